@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import { checkControl } from '../envelope/decoded-size/check.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_ANSWER_BYTES, MAX_DEPTH, MAX_FRAME_BYTES, MAX_PATTERNS } from './constants.ts'
+import { MAX_ANSWER_BYTES, MAX_DEPTH, MAX_DURATION_MS, MAX_FRAME_BYTES, MAX_PATTERNS } from './constants.ts'
 import type { AgentDescription, Query } from './messages.ts'
 
 const text = v.exactOptional(v.string())
@@ -37,6 +37,7 @@ const DESCRIPTION = v.object({
       output: document,
       metadata: document,
       idempotent: v.exactOptional(v.boolean()),
+      maxDuration: v.exactOptional(v.pipe(v.number(), v.minValue(0), v.maxValue(MAX_DURATION_MS))),
       digest: text,
       validated: v.exactOptional(v.boolean())
     })

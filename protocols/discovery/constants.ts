@@ -19,3 +19,5 @@ export const MAX_ANSWER_BYTES = 8 * 1024 * 1024
 export const MAX_DEPTH = 128
 /** Name patterns in one query. */
 export const MAX_PATTERNS = 256
+/** The longest `maxDuration` of an operation: 34 years. */
+export const MAX_DURATION_MS = 2 ** 40

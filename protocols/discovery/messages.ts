@@ -17,6 +17,8 @@ export interface OperationDescription {
   readonly metadata?: Readonly<Record<string, unknown>>
   /** Whether a gateway may repeat a call whose worker was lost. */
   readonly idempotent?: boolean
+  /** How long a run of the handler may take, in ms. A request without a `timeout` waits that much longer. */
+  readonly maxDuration?: number
   /** Present if this is only a summary. Name the type in the query's `details` to get the whole description. */
   readonly digest?: string
 }

@@ -61,6 +61,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'exactly-once',
     'durable',
     'key-order',
+    'upgrade/requests',
     'scheduling',
     'integration/torture',
     'copied-folder'

@@ -72,7 +72,6 @@ export interface AgentNode {
   readonly discovery: Pick<Discovery, 'discover' | 'onChange'>
   /** Reports a message that a typed subscription skipped. */
   invalidPublication(owner: string, pattern: string, error: Error): void
-  readonly requestTimeout: number
   /** Withdraws the calling agent from the mesh, and resolves once that is announced. */
   closeAgent(): Promise<void>
   withDeadline<T>(promise: Promise<T>, options: WaitOptions): Promise<T>

@@ -215,7 +215,8 @@ export class Agent {
 
   /**
    * Sends a request to an agent and resolves with the reply. A `Uint8Array` passed as `data` is not copied. Do not
-   * modify it until the request settles, because it may be sent again to another instance.
+   * modify it until the request settles, because it may be sent again to another instance. The default `timeout` is
+   * `limits.requestTimeout` plus the handler's `maxDuration`, if that is set.
    *
    * Rejects with the handler's error, or with:
    * - `ERR_NO_RESPONDERS`, immediately, if no agent has that name.
@@ -235,8 +236,7 @@ export class Agent {
     try {
       checkRequestOptions(options)
       const template = this.#requests.for(target, options)
-      const call = this.#callOptions(template, options, this.#node.requestTimeout)
-      return this.#node.request(template, data, call) as Promise<Message<T>>
+      return this.#node.request(template, data, this.#callOptions(template, options)) as Promise<Message<T>>
     } catch (error) {
       return Promise.reject(error)
     }
@@ -255,7 +255,7 @@ export class Agent {
   stream(target: Target, data: unknown, options: RequestOptions = NO_OPTIONS): AsyncIterable<Message<Payload>> {
     checkRequestOptions(options)
     const template = this.#requests.for(target, options)
-    return this.#node.stream(template, data, this.#callOptions(template, options, undefined))
+    return this.#node.stream(template, data, this.#callOptions(template, options))
   }
 
   /**
@@ -476,9 +476,9 @@ export class Agent {
       )
   }
 
-  #callOptions(template: Template, options: RequestOptions, fallback: number | undefined): AgentCallOptions {
+  #callOptions(template: Template, options: RequestOptions): AgentCallOptions {
     this.#assertOpen()
-    const { signal, timeout = fallback, idempotent = false } = options
+    const { signal, timeout, idempotent = false } = options
     const overrides = overridesOf(this.#node, template, options)
     return { overrides, constraints: overrides?.constraints, timeout, signal, idempotent }
   }

@@ -171,9 +171,9 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     sealer: sealing.sealer,
     unsealing,
     readers,
-    keyOf: (agent) => keys.own(agent).certificate.id,
-    requestTimeout: limits.requestTimeout
+    keyOf: (agent) => keys.own(agent).certificate.id
   })
+  caller.fetchDurations = (member, source) => void components.discovery.fetchDurations(member, source)
   const monitoring = { self: peer, instancesOf: node.members, emit }
   const cycles = new CycleMonitor({ ...monitoring, clock, membership, handling, registry, receipts: sent })
   const localState = new LocalStateMonitor(monitoring)

@@ -10,7 +10,7 @@ import type { MessageOptions, Target } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
 import { matchingMembers } from './fan-out.ts'
 
-/** `timeout` applies to each instance. Default: `limits.requestTimeout`. */
+/** `timeout` applies to each instance. Its default is that of `request()`. */
 export type GatherOptions = MessageOptions
 
 /** The answer of one instance. `instance` is undefined for a host that is known only through the directory. */

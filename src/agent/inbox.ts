@@ -10,6 +10,7 @@ import type { Inbound } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { DEFAULT_TYPE } from '../messaging/templates.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'
+import { DEFAULT_MAX_DURATION_MS } from './handler-queue.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from './types.ts'
@@ -90,7 +91,7 @@ export class Inbox {
     if (known) throw alreadyRegistered(type ?? 'every type')
     // A coordinated agent's messages may also reach another node, so all its handlers are exactly-once.
     const own = this.#host.coordinator === undefined ? options : { ...options, delivery: 'exactly-once' as const }
-    const all = { ...this.#defaults, ...own }
+    const all = { ...this.#defaults, ...this.#withContract(type, own) }
     if (this.#host.placed && all.overflow === 'spill-to-disk') {
       throw invalidOption(
         'overflow',
@@ -106,8 +107,18 @@ export class Inbox {
 
   handle(type: string, handler: RequestHandler, options: HandlerOptions): void {
     if (this.#responders.has(type)) throw alreadyRegistered(type)
-    this.#responders.set(type, new ResponderQueue(handler, options, this.#host, this.contract?.handle.get(type)))
+    const all = this.#withContract(type, options)
+    this.#responders.set(type, new ResponderQueue(handler, all, this.#host, this.contract?.handle.get(type)))
     this.#open()
+  }
+
+  #withContract(type: string | undefined, options: HandlerOptions): HandlerOptions {
+    const { maxDuration = this.#declared(type)?.maxDuration } = options
+    return { ...options, maxDuration }
+  }
+
+  #declared(type: string | undefined): OperationDescription | undefined {
+    return this.contract?.description.operations.find((operation) => operation.type === type)
   }
 
   /** `type` is undefined for a catch-all handler. */
@@ -135,7 +146,16 @@ export class Inbox {
       ...messages.map((type) => ({ type, kind: 'message' as const }))
     ]
     const types = new Set(declared.operations.map(({ type }) => type))
-    return { ...declared, operations: [...declared.operations, ...handled.filter(({ type }) => !types.has(type))] }
+    const operations = [...declared.operations, ...handled.filter(({ type }) => !types.has(type))]
+    return { ...declared, operations: operations.map((operation) => this.#withMaxDuration(operation)) }
+  }
+
+  /** Adds the limit of a request handler. Callers must not wait forever, so `Infinity` counts as the default limit. */
+  #withMaxDuration(operation: OperationDescription): OperationDescription {
+    const { type, kind } = operation
+    const ms = kind === 'message' ? undefined : (this.#responders.get(type) ?? this.#responders.get('*'))?.maxDuration
+    if (ms === undefined || ms === operation.maxDuration) return operation
+    return { ...operation, maxDuration: ms === Infinity ? DEFAULT_MAX_DURATION_MS : ms }
   }
 
   /** The ids of the operations that have a handler. */
@@ -267,9 +287,7 @@ export class Inbox {
    * a task prefers `handle` unless the contract declares a message, so it gets the same handler as a local task.
    */
   kindForJob({ type, guarantee }: WorkItem['message']): HandlerKind | undefined {
-    const isRequest =
-      guarantee?.job?.turn === true &&
-      this.contract?.description.operations.find((each) => each.type === type)?.kind !== 'message'
+    const isRequest = guarantee?.job?.turn === true && this.#declared(type)?.kind !== 'message'
     if (this.#receivers.has(type) && !(isRequest && this.#responders.has(type))) return 'receive'
     if (this.#responders.has(type)) return 'handle'
     if (this.#receiver !== undefined && !(isRequest && this.#responders.has('*'))) return 'receive'

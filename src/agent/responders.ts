@@ -71,8 +71,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly takesCalls = true
   /** What discovery reports if no contract declares the handler. */
   readonly kind: 'request' | 'stream'
+  readonly maxDuration: number | undefined
   readonly #handler: RequestHandler
-  readonly #maxDuration: number | undefined
   readonly #defaultConcurrency: boolean
   readonly #borrows: boolean
   readonly #host: ResponderHost
@@ -91,7 +91,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const checked = validating(handler, input)
     this.#handler = host.recorder?.wrap(checked) ?? checked
     this.#asynchronous = isAsynchronous(handler)
-    this.#maxDuration = maxDurationOf(options)
+    this.maxDuration = maxDurationOf(options)
     this.#borrows = borrows(options)
     this.#defaultConcurrency = options.concurrency === undefined
     this.#host = host
@@ -254,7 +254,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       }
       if (call.control !== undefined) call.control.renew = renew
       const interrupt = (reason: MeshError): void => call.interrupt!(INTERRUPTED, reason)
-      slot = this.lend(call.job, { maxDuration: this.#maxDuration, renew, interrupt, released: () => timer?.cancel() })
+      slot = this.lend(call.job, { maxDuration: this.maxDuration, renew, interrupt, released: () => timer?.cancel() })
     }
     let finished = false
     let returned: (() => void) | undefined
@@ -295,9 +295,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
    */
   #limit(run: Run): Timer | undefined {
     const { call } = run
-    const limit = this.#maxDuration ?? (call.deadline === undefined ? DEFAULT_MAX_DURATION_MS : Infinity)
+    const limit = this.maxDuration ?? (call.deadline === undefined ? DEFAULT_MAX_DURATION_MS : Infinity)
     const isExempt = (): boolean =>
-      this.#maxDuration === undefined && call.job === undefined && (run.phase === 'stream' || call.streamed === true)
+      this.maxDuration === undefined && call.job === undefined && (run.phase === 'stream' || call.streamed === true)
     if (limit === Infinity || isExempt()) return undefined
     return this.#host.clock.after(limit, () => {
       if (call.finished || isExempt()) return

@@ -181,6 +181,7 @@ export interface HandlerOptions extends MailboxOptions {
   /**
    * How long one run may take, in ms, or `Infinity`. After that `ctx.signal` is aborted and the attempt fails with
    * `ERR_TIMEOUT`. The default of 30 minutes does not apply to streams, or where the sender set a timeout of its own.
+   * If it is set, requests without a `timeout` wait that much longer than `limits.requestTimeout`.
    */
   maxDuration?: number | undefined
   /**

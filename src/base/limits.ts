@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { BATCH_BYTES, BATCH_FRAMES } from '../../protocols/framing/constants.ts'
 import { flag, MAX_TIMER, whole } from './config-schema.ts'
 import { DEFAULT_WINDOW_BUDGET_BYTES } from './core/adaptive-window.ts'
+import { DEFAULT_MAX_RETRIES } from './core/retry.ts'
 import { defaultDecodedBytes } from './decode-budget.ts'
 import type { Duration, Size } from './units.ts'
 
@@ -109,7 +110,7 @@ export interface Limits {
   subscriptions: number
   /** A publication for up to this many peers is sent to each directly. For more, it is broadcast. Default 32. */
   directFanout: number
-  /** The default `timeout` of a request. Default 5,000 ms. */
+  /** The default `timeout` of a request, to which a handler's `maxDuration` is added. Default 5,000 ms. */
   requestTimeout: number
   /** How long a sender waits without hearing from the receiver before it retries a message, in ms. Default 5,000. */
   deliveryTimeout: number
@@ -260,7 +261,7 @@ const members = v.strictObject(
     maxCrashes: count('crashes', 3),
     atMostOnceTimeout: ms(1_000),
     resolveTimeout: ms(2_000),
-    maxRetries: count('retries', 3, 0),
+    maxRetries: count('retries', DEFAULT_MAX_RETRIES, 0),
     spillBytes: v.optional(whole('bytes', 1_024, 2 ** 40), 2 ** 32),
     outboxMessages: count('messages', 1_000_000),
     durableTtl: ms(604_800_000),

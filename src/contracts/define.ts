@@ -6,6 +6,7 @@ import { decodeAnswer, encodeDescription } from '../../protocols/discovery/codec
 import { MAX_CONTRACT_BYTES } from '../../protocols/discovery/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { covers } from '../base/core/topic-pattern.ts'
+import { isDuration } from '../messaging/options.ts'
 import { inputSchemaOf, replySchemaOf } from './json-schema/export.ts'
 import type { AgentContract, AgentDescription, OperationContract, TopicContract } from './types.ts'
 
@@ -37,6 +38,7 @@ const messageFields = {
   description: v.optional(string),
   input: schema,
   idempotent: v.optional(v.boolean('must be true or false')),
+  maxDuration: v.optional(v.custom((ms) => isDuration(ms) && ms > 0, 'must be a positive number of ms')),
   metadata: v.optional(v.custom(isPlainObject, 'must be an object'))
 }
 const section = (fields: v.ObjectEntries): v.GenericSchema =>

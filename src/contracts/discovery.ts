@@ -4,6 +4,7 @@ import { decodeAnswer, decodeDescription } from '../../protocols/discovery/codec
 import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
 import type { DeclaredOperation, OperationDescription, Query } from '../../protocols/discovery/messages.ts'
 import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
+import { durationsOf } from '../../protocols/jobs/operations.ts'
 import { GenerationalCache } from '../base/core/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
@@ -14,6 +15,7 @@ import { checkWait, checkWaitKeys } from '../messaging/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { Router } from '../routing/core/router.ts'
+import type { Member } from '../routing/core/target-group.ts'
 import { agentKey } from '../routing/route-sync.ts'
 import { hasWildcard } from '../security/authorization/core/pattern.ts'
 import { Catalog, type CatalogComponents } from './catalog.ts'
@@ -126,6 +128,13 @@ export class Discovery {
       .flat()
       .flatMap((agent): readonly DeclaredOperation[] => (agent.name === name ? agent.operations : []))
       .filter(({ validated }) => validated !== undefined)
+  }
+
+  /** Gives a member from the directory the durations that a member of the view would have announced. Never rejects. */
+  async fetchDurations(member: Member, source: string): Promise<void> {
+    const { agent: name, locality, group } = member.target
+    const agents = await this.#answerOf(locality.peer, toQuery(source, { name }))
+    group.announceDurations(member, new Map(durationsOf(agents.find((agent) => agent.name === name)?.operations ?? [])))
   }
 
   onChange(listener: () => void): () => void {

@@ -20,6 +20,8 @@ export interface OperationContract {
    * replicated task keeps its steps. Default false.
    */
   readonly idempotent?: boolean | undefined
+  /** The default of the handler's option `maxDuration`, in ms. A request without a `timeout` waits that much longer. */
+  readonly maxDuration?: number | undefined
   /** Application-defined JSON, which discovery passes on. */
   readonly metadata?: Readonly<Record<string, unknown>> | undefined
 }

@@ -1,6 +1,6 @@
 /** Keeps the router in step with the membership view, and emits peer and agent events. */
 
-import { parseOperations } from '../../protocols/jobs/operations.ts'
+import { parseDurations, parseOperations } from '../../protocols/jobs/operations.ts'
 import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { isLive } from '../membership/core/claim.ts'
@@ -179,7 +179,15 @@ export class RouteSync {
 
   #add(name: string, instance: string, peer: string, announcement: unknown): void {
     const known = this.#router.group(name)?.member(peer, instance) !== undefined
-    this.#router.add(name, peer, instance, coordinatedBy(announcement), true, parseOperations(announcement))
+    const member = this.#router.add(
+      name,
+      peer,
+      instance,
+      coordinatedBy(announcement),
+      true,
+      parseOperations(announcement)
+    )
+    member.target.group.announceDurations(member, parseDurations(announcement))
     if (!known) this.#up(name, instance, peer)
   }
 

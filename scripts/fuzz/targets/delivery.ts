@@ -12,7 +12,7 @@ import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import * as framing from '../../../protocols/framing/messages.ts'
-import { operationId, parseOperations } from '../../../protocols/jobs/operations.ts'
+import { operationId, parseDurations, parseOperations } from '../../../protocols/jobs/operations.ts'
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
@@ -392,6 +392,12 @@ export const delivery: readonly Target[] = [
     read: (input) => parseOperations(unpack(input)),
     write: (operations) => pack(operations === undefined ? {} : { types: [...operations] }),
     values: [new Set([operationId('receive', 'resize'), operationId('handle', '*')]), new Set<number>(), undefined]
+  }),
+  target({
+    name: 'jobs durations',
+    read: (input) => parseDurations(unpack(input)),
+    write: (durations) => pack({ durations: [...durations] }),
+    values: [new Map([[operationId('handle', 'think'), 120_000]]), new Map<number, number>()]
   }),
   target({
     name: 'jobs reservation',

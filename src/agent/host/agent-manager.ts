@@ -2,7 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_ANNOUNCED_OPERATIONS } from '../../../protocols/jobs/operations.ts'
+import { durationsOf, MAX_ANNOUNCED_OPERATIONS } from '../../../protocols/jobs/operations.ts'
 import { pipelineOf } from '../../../protocols/pipeline/constants.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import { Agent } from '../../agent/agent.ts'
@@ -226,15 +226,18 @@ export class AgentManager {
     // Such an agent still serves this node. Without the report, a worker with the wrong certificate would look healthy.
     if (operations.length > 0 && authority.roles !== undefined) authority.refusalOfOwn('host', name)
     const contract = inbox.contract?.description.operations.length ? inbox.contract : undefined
+    const description = inbox.describe()
+    const durations = durationsOf(description.operations)
     const announcement = {
       ...(coordinated !== undefined && { coordinated }),
       ...(operations.length <= MAX_ANNOUNCED_OPERATIONS && { types: operations }),
+      ...(durations.length > 0 && { durations }),
       ...(contract !== undefined && { contract: true }),
       ...(ephemeral() && { ephemeral: true })
     }
     routeSync.localUp(name, instance, announcement)
     // The catalog's digest is set first, so that the version covers it. A pipeline's internal agent is not listed.
-    if (pipelineOf(name) === undefined) catalog.set(instance, inbox.describe(), contract)
+    if (pipelineOf(name) === undefined) catalog.set(instance, description, contract)
     return membership.set(agentKey(name, instance), announcement)
   }
 

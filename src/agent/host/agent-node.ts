@@ -60,12 +60,10 @@ interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPubl
   reports: ReportTopics
   /** The id of a local agent's signing key. */
   keyOf: (agent: string) => string
-  /** In ms. */
-  requestTimeout: number
 }
 
 export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'closeAgent'> {
-  const { clock, resolver, delivery, jobs, caller, pubsub, publications, requestTimeout } = components
+  const { clock, resolver, delivery, jobs, caller, pubsub, publications } = components
   const { authority, identity, self, policy, sealer, unsealing, readers, keyOf, tracer } = components
   /** Open subscriptions, each with its authorization check, which is repeated when the rules change. */
   const reading = new Map<UnsealedSubscription, () => MeshError | undefined>()
@@ -154,8 +152,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     parent: parentOf,
     discovery: components.discovery,
     invalidPublication: components.invalidPublication,
-    wallClock: () => clock.now(),
-    requestTimeout
+    wallClock: () => clock.now()
   }
 }
 

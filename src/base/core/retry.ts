@@ -20,6 +20,8 @@ export interface RetryPolicy {
   maxRetryDelay?: number | undefined
 }
 
+export const DEFAULT_MAX_RETRIES = 3
+
 /** The first and the longest retry delay, in ms. The first is enough for a reset link to reopen. */
 export const RETRY_BASE = 100
 export const RETRY_MAX = 5_000

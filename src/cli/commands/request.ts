@@ -24,7 +24,11 @@ export const request: Register = (program, cli) => {
   const command = program.command('request').description('Send a request to an agent and print the reply')
   command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
   withSession(withTarget(command))
-    .option('--timeout <ms>', 'how long the reply may take (default: 5000; no limit for a stream)', milliseconds)
+    .option(
+      '--timeout <ms>',
+      'how long the reply may take (default: 5000 + its maxDuration; none for a stream)',
+      milliseconds
+    )
     .option('--stream', 'print each part of a streamed reply')
     .option('--trace', 'sample the request, and draw its trace on standard error')
     .addHelpText('after', EXAMPLES)

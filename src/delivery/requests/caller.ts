@@ -4,6 +4,7 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { cancellableIterable } from '../../base/cancellable-iterable.ts'
 import { aborted } from '../../base/deadline.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { Requester } from '../../messaging/client-call.ts'
 import type { Serve } from '../../messaging/served-call.ts'
 import type { Template } from '../../messaging/templates.ts'
@@ -41,6 +42,7 @@ const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
     idempotent: false,
     internal: true
   },
+  timeout: undefined,
   deadline: undefined,
   stream: true,
   attempt: 1,
@@ -52,6 +54,8 @@ const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
 const TIMER_SLACK_MS = 10
 
 export class Caller {
+  /** Asks a host that is known only through the directory for its handlers' durations. Set while the node is assembled. */
+  fetchDurations: ((member: Member, source: string) => void) | undefined
   readonly #components: CallerComponents
   readonly #local: LocalCalls
   readonly #remote: RemoteCalls
@@ -79,13 +83,64 @@ export class Caller {
   }
 
   #createRequest(template: Template, data: unknown, options: CallOptions, stream: boolean): OutgoingRequest {
-    const { timeout } = options
+    const timeout = options.timeout ?? (stream ? undefined : this.#defaultTimeout(template))
     const { clock, pools, asked } = this.#components
     const since = clock.monotonic()
     const deadline = timeout === undefined ? undefined : since + timeout
     const ticket = pools.nextTicket()
     if (!stream && this.#countedUpTo === Infinity) this.#outstanding++
-    return { template, data, options, deadline, stream, attempt: 1, began: asked.begin(), ticket, since }
+    return { template, data, options, timeout, deadline, stream, attempt: 1, began: asked.begin(), ticket, since }
+  }
+
+  /** `limits.requestTimeout` covers the way to the handler, so that the handler gets the whole of its `maxDuration`. */
+  #defaultTimeout(template: Template): number {
+    return this.#components.limits.requestTimeout + this.#components.router.maxDurationOf(template)
+  }
+
+  /** Applies the announcements that have arrived since a request with the default timeout was made. */
+  #extend(request: OutgoingRequest): boolean {
+    const timeout = this.#defaultTimeout(request.template)
+    if (timeout <= request.timeout!) return false
+    request.timeout = timeout
+    request.deadline = request.since + timeout
+    return true
+  }
+
+  /**
+   * Sends a request with the default timeout. A deadline cannot change once it is sent. So if the member's announcement
+   * is still to come, the request goes without one, and is timed here.
+   */
+  #sendByDefault(member: Member, request: OutgoingRequest, asker: Requester): OpenCall {
+    this.#extend(request)
+    return hasAnnounced(member, request.template)
+      ? this.#send(member, request, asker)
+      : this.#sendTimed(member, request, asker)
+  }
+
+  #sendTimed(member: Member, request: OutgoingRequest, asker: Requester): OpenCall {
+    const { clock } = this.#components
+    const arm = (): Timer =>
+      clock.after(request.deadline! - clock.monotonic(), () => {
+        if (this.#extend(request)) timer = arm()
+        else call.cancel(new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
+      })
+    const call = this.#send(
+      member,
+      { ...request, deadline: undefined },
+      {
+        replied: (reply) => {
+          timer.cancel()
+          asker.replied(reply)
+        },
+        failed: (error) => {
+          timer.cancel()
+          asker.failed(error)
+        }
+      }
+    )
+    let timer = arm()
+    if (member.durations === undefined) this.fetchDurations?.(member, request.template.attributes.source)
+    return call
   }
 
   /** Unanswered requests that were made before `beginDrain`. Streams do not count, because they may never end. */
@@ -166,7 +221,10 @@ export class Caller {
       }
       let call: OpenCall
       try {
-        call = this.#send(member, request, asker)
+        call =
+          request.options.timeout === undefined
+            ? this.#sendByDefault(member, request, asker)
+            : this.#send(member, request, asker)
       } catch (error) {
         resolve(this.#resolveAndAsk(this.#notSent(request, member, error), undefined))
         return
@@ -365,22 +423,31 @@ export class Caller {
   }
 }
 
+/** Whether this node knows how long the member's handler may take. An external host never tells. */
+function hasAnnounced({ operations, durations, target }: Member, { operation }: Template): boolean {
+  if (durations === undefined) return target.locality.foreign === true
+  return operations === undefined || operations.has(operation.id) || operations.has(operation.catchAll)
+}
+
 /** A timeout concerns the whole target only if it ends a probe that the worker has not even confirmed. */
 function outcomeOfTimeout({ target }: Member, call: OpenCall | undefined): CallOutcome {
   return target.circuit?.state === 'half-open' && call?.started === undefined ? 'failure' : 'late'
 }
 
 /** The error of a request that timed out. `started` is undefined if the worker has reported nothing. */
-function requestTimedOut({ template, options }: OutgoingRequest, started: boolean | undefined): MeshError {
+function requestTimedOut({ template, options, timeout }: OutgoingRequest, started: boolean | undefined): MeshError {
   const state =
     started === undefined
       ? 'The worker has not confirmed that the handler started.'
       : started
         ? 'The handler had started and was told to stop.'
         : 'The handler had not started.'
-  const summary = `The request to "${template.name}" timed out after ${options.timeout} ms.`
-  const remedy = 'Pass a larger "timeout" or raise limits.requestTimeout.'
+  const summary = `The request to "${template.name}" timed out after ${timeout} ms.`
+  const remedy =
+    options.timeout === undefined
+      ? 'Give the handler a larger "maxDuration", for which its callers then wait. Or pass a "timeout", or raise limits.requestTimeout.'
+      : 'Pass a larger "timeout".'
   return new MeshError('ERR_TIMEOUT', `${summary} ${state} ${remedy}`, {
-    details: { agent: template.name, timeout: options.timeout, started }
+    details: { agent: template.name, timeout, started }
   })
 }

@@ -53,7 +53,7 @@ export interface CallerComponents {
 export interface CallOptions {
   overrides: MessageOverrides | undefined
   constraints: RouteConstraints | undefined
-  /** In ms. Undefined means no deadline. */
+  /** In ms. Undefined means the default timeout for a request, and no deadline for a stream. */
   timeout: number | undefined
   signal: Cancellable | undefined
   /** Allows a retry even if the request may have reached a member. */
@@ -83,8 +83,10 @@ export interface OutgoingRequest {
   readonly template: Template
   readonly data: unknown
   readonly options: CallOptions
+  /** In ms from `since`. A default timeout grows when an instance announces a longer `maxDuration`. */
+  timeout: number | undefined
   /** Monotonic ms. */
-  readonly deadline: number | undefined
+  deadline: number | undefined
   /** Whether the caller expects a stream of replies. */
   readonly stream: boolean
   /** Counts from 1, excluding the attempts that certainly did not start. */

@@ -158,9 +158,9 @@ export class RequestRouter {
   }
 }
 
-export function timedCallOf({ template, options }: OutgoingRequest): TimedCall {
+export function timedCallOf({ template, timeout = Number.POSITIVE_INFINITY }: OutgoingRequest): TimedCall {
   const { source, type } = template.attributes
-  return { source, type, timeout: options.timeout ?? Number.POSITIVE_INFINITY }
+  return { source, type, timeout }
 }
 
 function failedOnOf({ options, refusals, rejectedBy }: OutgoingRequest): readonly string[] | undefined {

@@ -3,7 +3,14 @@
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
 import { isSampled } from '../../../protocols/envelope/trace.ts'
 import type { ErrorCode } from '../../../protocols/errors.ts'
-import { backoff, failureDelay, MAX_RETRY_AFTER, RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
+import {
+  backoff,
+  DEFAULT_MAX_RETRIES,
+  failureDelay,
+  MAX_RETRY_AFTER,
+  RETRY_BASE,
+  RETRY_MAX
+} from '../../base/core/retry.ts'
 import { plural } from '../../base/plural.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'
@@ -29,8 +36,6 @@ const MAX_MISS_DELAY_MS = 1_000
 const LOSS_REVIEW_MS = 250
 /** A retry that is due within this time still fits into a default drain. */
 const DUE_SOON_MS = 20_000
-
-const DEFAULT_MAX_RETRIES = 3
 
 /** What differs between the send paths. The listener's methods end by calling their counterparts of the runner. */
 export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListener<S> {

@@ -1,7 +1,7 @@
 /** The failures of a pool since its last success, and the probes that follow them. Part of `OutlierDetector`. */
 
 import { BoundedMap } from '../../base/core/bounded-map.ts'
-import { backoff } from '../../base/core/retry.ts'
+import { backoff, DEFAULT_MAX_RETRIES } from '../../base/core/retry.ts'
 
 /** The time between probes doubles to this limit, so that a few bad items in a row cost a healthy pool little. */
 const FIRST_PROBE_MS = 50
@@ -11,7 +11,7 @@ const PROBE_PATIENCE_MS = 3_000
 /** How long the last retries are kept for a healthy worker, if no worker of the pool has ever finished an item. */
 const NEW_POOL_GRACE_MS = 150_000
 /** More retries than the default give no precedence. Bad items with many retries would otherwise be the only probes. */
-const MAX_RANK = 3
+const MAX_RANK = DEFAULT_MAX_RETRIES
 /** How long an item without retries is spared. A stream of bad items would otherwise keep it waiting for good. */
 const SPARE_MS = 60_000
 /** The pool stops failing if its probes have only been postponed or cancelled for this long. */

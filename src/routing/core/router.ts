@@ -254,6 +254,11 @@ export class Router {
     )
   }
 
+  /** The longest `maxDuration` that an instance has announced for the type, in ms, or 0. */
+  maxDurationOf({ name, operation }: Route): number {
+    return this.#lookUp(name)?.maxDurationOf(operation) ?? 0
+  }
+
   /** Whether any instance has ever announced the type to this node. */
   wasAnnounced({ name, operation }: Route): boolean {
     const operations = this.#announced.get(name)
@@ -537,8 +542,10 @@ export class Router {
       if (target === undefined) continue
       const members = [...target.members]
       for (const { instance } of members) this.remove(group.name, from.peer, instance)
-      for (const { instance, coordinated, listed, operations } of members)
-        this.add(group.name, to.peer, instance, coordinated, listed, operations)
+      for (const { instance, coordinated, listed, operations, durations } of members) {
+        const moved = this.add(group.name, to.peer, instance, coordinated, listed, operations)
+        if (durations !== undefined) moved.target.group.announceDurations(moved, durations)
+      }
     }
   }
 }

@@ -1,5 +1,6 @@
 /** The instances of one agent name, and the load balancing among them. */
 
+import type { Operation } from '../../../protocols/jobs/messages.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Locality, Tier } from '../../base/core/locality.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
@@ -53,6 +54,8 @@ export interface Member {
   withdrawn: boolean
   /** The ids of the operations that it has announced. Undefined if they are unknown. */
   operations: ReadonlySet<number> | undefined
+  /** The `maxDuration` of its request handlers, in ms by operation id. Undefined until its node has told. */
+  durations: ReadonlyMap<number, number> | undefined
   /** The operations that it has refused for lack of a handler, and until when that is believed, in monotonic ms. */
   lacks: Map<number, number> | undefined
 }
@@ -77,6 +80,8 @@ export class TargetGroup {
   /** Until then, in monotonic ms, a member may be ejected or known to lack a handler. */
   exceptionsUntil = Number.NEGATIVE_INFINITY
   #uniform: boolean | undefined
+  /** The longest of the members' durations. Undefined after a change. */
+  #durations: Map<number, number> | undefined
   readonly #tiers: readonly [Member[], Member[], Member[], Member[]] = [[], [], [], []]
   readonly #settings: RoutingSettings
   readonly #draws: RandomIntegers
@@ -105,6 +110,21 @@ export class TargetGroup {
     member.operations = operations
     member.lacks = this.#uniform = undefined
     return true
+  }
+
+  announceDurations(member: Member, durations: ReadonlyMap<number, number>): void {
+    member.durations = durations
+    this.#durations = undefined
+  }
+
+  /** The longest `maxDuration` that a member has announced for the operation, in ms, or 0. */
+  maxDurationOf({ id, catchAll }: Operation): number {
+    if (this.#durations === undefined) {
+      this.#durations = new Map()
+      for (const { durations = [] } of this.members())
+        for (const [key, ms] of durations) this.#durations.set(key, Math.max(ms, this.#durations.get(key) ?? 0))
+    }
+    return this.#durations.size === 0 ? 0 : (this.#durations.get(id) ?? this.#durations.get(catchAll) ?? 0)
   }
 
   /** Nearest first. */
@@ -146,6 +166,7 @@ export class TargetGroup {
       rejoined: false,
       withdrawn: false,
       operations: undefined,
+      durations: undefined,
       lacks: undefined
     }
     this.#uniform = undefined
@@ -163,7 +184,7 @@ export class TargetGroup {
     take(target.members, member)
     if (member.listed) take(this.#tiers[target.locality.tier], member)
     this.#size--
-    this.#uniform = undefined
+    this.#uniform = this.#durations = undefined
     if (target.members.length > 0) return undefined
     this.targets.delete(peer)
     return target
