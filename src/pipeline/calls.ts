@@ -57,7 +57,7 @@ export function pipelineCalls({
   }
   let tickets = 0
   return {
-    request: (agent, data, { type, routing, trace, attempt = 1, timeout = limits.requestTimeout, signal, stage }) => {
+    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, stage }) => {
       const { pipeline = '', correlation } = routing
       return caller.request(templatesOf(pipeline).for(agent, { type }), data, {
         overrides: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
@@ -68,7 +68,7 @@ export function pipelineCalls({
         stage
       })
     },
-    hold: (pipeline, { agent, name: type }, retriesLeft, signal) => {
+    hold: (pipeline, { agent, name: type }, probe, signal) => {
       const template = templatesOf(pipeline).for(agent, { type })
       if (!held.applies(template)) return undefined
       const released = Promise.withResolvers<void>()
@@ -77,7 +77,7 @@ export function pipelineCalls({
         get gone(): boolean {
           return signal.aborted
         },
-        retriesLeft,
+        ...probe,
         isOrdered: true,
         maxRetryDelay: 0,
         release: () => released.resolve()

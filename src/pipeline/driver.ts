@@ -5,6 +5,7 @@ import { rootTrace } from '../../protocols/envelope/message-trace.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
+import { DEFAULT_MAX_RETRIES } from '../base/core/retry.ts'
 import type { Clock, RandomSource, Timer } from '../base/ports.ts'
 import type { Charges, Outcome } from '../delivery/core/failure-policy.ts'
 import { lossOf } from '../delivery/core/worker-loss.ts'
@@ -85,13 +86,13 @@ export class PipelineDriver {
     this.admission = new AdmissionQueue(() => this.#machine.capacity > 0)
   }
 
-  /** Adds an item. There must be capacity, so call it through the admission queue. */
-  enter(value: unknown, submitter: ItemOwner): number {
+  /** Adds an item. There must be capacity, so call it through the admission queue. `submitter` is another node. */
+  enter(value: unknown, given: ItemOwner, submitter?: string): number {
     const sequence = this.#machine.nextSequence
-    const owner = this.#record?.(submitter, this.id) ?? submitter
+    const owner = this.#record?.(given, this.id) ?? given
     const correlation = `${this.#run}/${sequence}`
     this.#items.set(sequence, { owner, correlation, trace: owner.trace ?? rootTrace(correlation, false) })
-    this.#handle({ kind: 'enter', value })
+    this.#handle({ kind: 'enter', value, submitter })
     return sequence
   }
 
@@ -227,6 +228,7 @@ export class PipelineDriver {
     let input: PipelineInput
     let member: Member | undefined
     let sentAt = began
+    let isExempt = false
     const sentTo = (chosen: Member): void => {
       sentAt = this.#clock.monotonic()
       member = chosen
@@ -235,7 +237,17 @@ export class PipelineDriver {
       queueMicrotask(() => this.#handle({ kind: 'acquitted', sequence }))
     }
     try {
-      const held = this.#port.hold?.(this.id, stage, stage.retries - (charges?.retries ?? 0), cancellation)
+      const retries = charges?.retries ?? 0
+      // A stage that has never worked, or has fewer retries than the default, is meant to fail early.
+      const mayBorrow = established && retries >= DEFAULT_MAX_RETRIES
+      const probe = {
+        retriesLeft: stage.retries - retries,
+        followers: () => (mayBorrow ? this.#machine.queuedAt(sequence) : 0),
+        exempt: () => {
+          isExempt = mayBorrow
+        }
+      }
+      const held = this.#port.hold?.(this.id, stage, probe, cancellation)
       if (held !== undefined) await held
       const { data } = await this.#port.request(stage.agent, value, {
         type: stage.name,
@@ -253,6 +265,7 @@ export class PipelineDriver {
       const outcome = outcomeOfStage(error, wasGone, member?.withdrawn === true)
       if (member !== undefined && outcome === 'failed' && !cancellation.aborted)
         this.#port.judge?.(this.id, stage, member, sentAt, correlation)
+      if (isExempt && outcome === 'failed') charges!.retries--
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
       // A gateway that reports a lost worker is alive itself, so each report counts.
       const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)

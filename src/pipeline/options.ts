@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_NAME_CHARS, MAX_STAGES } from '../../protocols/pipeline/constants.ts'
 import { MAX_NAME_BYTES } from '../../protocols/point-to-point/constants.ts'
+import { DEFAULT_MAX_RETRIES } from '../base/core/retry.ts'
 import type { OnError, StagePlan } from './core/types.ts'
 import type { WaitOptions } from './wait.ts'
 
@@ -15,8 +16,8 @@ export interface StageOptions {
   concurrency?: number | undefined
   /**
    * What happens to an item that fails with no retries left. `'stop'` fails all items in flight with `ERR_PIPELINE`.
-   * `'skip'` drops the item, and `'dead-letter'` keeps it as a dead letter. `'retry'`, the default, is `'stop'` with
-   * retries enabled.
+   * `'skip'` drops the item, and `'dead-letter'` keeps it as a dead letter. `'retry'`, the default, enables
+   * retries, and then fails only the items in flight that the same node has submitted.
    */
   onError?: OnError | undefined
   /** Attempts after the first. Default 3 with `'retry'`, otherwise 0. */
@@ -93,7 +94,7 @@ const stage = v.pipe(
       maxCrashes: given.maxCrashes ?? Math.max(3, (given.retries ?? 0) + 1),
       repeatable: given.retries !== 0,
       timeout: given.timeout ?? Number.POSITIVE_INFINITY,
-      retries: given.retries ?? (given.onError === 'retry' ? 3 : 0)
+      retries: given.retries ?? (given.onError === 'retry' ? DEFAULT_MAX_RETRIES : 0)
     })
   )
 )

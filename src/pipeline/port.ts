@@ -1,10 +1,12 @@
 /** The interface between pipelines and the node: stage calls, hosting and events. */
 
 import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message.ts'
+import type { Context } from '../agent/types.ts'
 import type { Cancellable } from '../base/cancellation.ts'
 import type { Charges } from '../delivery/core/failure-policy.ts'
 import type { StageCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
+import type { ProbeCandidate } from '../routing/core/failure-streak.ts'
 import type { Member } from '../routing/core/target-group.ts'
 import type { WaitOptions } from './wait.ts'
 
@@ -28,13 +30,18 @@ interface StageRoute {
 }
 
 /** A handler of a pipeline's internal agent. The signal aborts when the caller gives up. */
-export type PipelineHandler = (message: Message, ctx: { readonly signal: AbortSignal }) => Promise<unknown>
+export type PipelineHandler = (message: Message, ctx: Pick<Context, 'signal' | 'sender'>) => Promise<unknown>
 
 export interface PipelinePort {
   /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
   request(agent: string, data: unknown, call: StageCall): Promise<Message>
   /** While the stage's pool is failing, returns the item's wait for its release. Aborting `signal` rejects it. */
-  hold?(pipeline: string, stage: StageRoute, retriesLeft: number, signal: Cancellable): Promise<void> | undefined
+  hold?(
+    pipeline: string,
+    stage: StageRoute,
+    probe: Pick<ProbeCandidate, 'retriesLeft' | 'followers' | 'exempt'>,
+    signal: Cancellable
+  ): Promise<void> | undefined
   /** Counts a call for the stage's pool: as a success, or as a failure of `failedItem`. */
   judge?(pipeline: string, stage: StageRoute, member: Member, began: number, failedItem?: string): void
   /** Takes back the crashes that were charged for workers of the agent that are alive. */

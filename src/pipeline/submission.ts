@@ -38,7 +38,8 @@ export async function submit(
   item: unknown,
   overflow: 'buffer' | 'reject',
   signal: AbortSignal | undefined,
-  trace: TraceContext | undefined
+  trace: TraceContext | undefined,
+  submitter?: string
 ): Promise<Outcome> {
   const { id, admission, highWatermark } = driver
   if (!admission.free && admission.closed === undefined) {
@@ -72,7 +73,7 @@ export async function submit(
       else resolve({ status: 'lost', sequence, reason: 'stopped', loss })
     }
   }
-  const sequence = await admission.pass(() => driver.enter(own, owner), signal)
+  const sequence = await admission.pass(() => driver.enter(own, owner, submitter), signal)
   if (signal === undefined) return await promise
   const withdraw = () => {
     driver.withdraw(sequence)

@@ -86,7 +86,7 @@ class FakeMesh implements PipelinePort {
     signal.addEventListener('abort', () => gone.reject(signal.reason), { once: true })
     this.#failing.set(agent, gone.reject)
     const message = createMessage(data, { source: '/test', type: options.type })
-    const context = { attempt, signal, options }
+    const context = { attempt, signal, options, sender: { peer: 'feeder' } }
     const answer = (async () =>
       (handler as (first: unknown, second: unknown) => unknown)(hosted(agent) ? message : data, context))()
     const reply = await Promise.race([answer, gone.promise]).catch((error) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Message } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
+import { numbers } from '../kit/numbers.ts'
 import { collect } from './fakes.ts'
 
 const STAGE = { name: 'work', agent: 'worker' }
@@ -137,6 +138,23 @@ describe('long jobs in a pipeline', () => {
     await mesh.nodes[1]!.stop()
     assert.deepEqual(await results, items)
     assert.equal(started.length, items.length)
+  })
+
+  it('loses no item in an outage of two minutes, if the stage has worked before', async () => {
+    let isDown = false
+    const work = async ({ data }: Message<number>): Promise<number> => {
+      await mesh.sleep(200)
+      if (isDown) throw new Error('the model is down')
+      return data
+    }
+    await mesh.nodes[1]!.agent('worker', { handle: { work } })
+    const pipeline = await mesh.nodes[0]!.pipeline('outage', { stages: [{ ...STAGE, concurrency: 5 }] })
+    const results = collect(pipeline.process(numbers(60))).catch(({ code }) => code)
+    await mesh.advance(500)
+    isDown = true
+    await mesh.advance(120_000)
+    isDown = false
+    assert.deepEqual(await results, numbers(60))
   })
 
   it('reports the original error of a stage on its worker', async () => {

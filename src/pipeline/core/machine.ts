@@ -65,7 +65,17 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
 
   /** The sequence numbers of items whose outcome has not been reported, in order. */
   unfinished(): number[] {
-    return [...this.#items.values()].filter((item) => item.state !== 'dropped').map((item) => item.sequence)
+    return this.#unreported().map((item) => item.sequence)
+  }
+
+  /** The number of items that wait for the stage of this one. */
+  queuedAt(sequence: number): number {
+    const item = this.#items.get(sequence)
+    return item?.state === 'running' ? stageOf(item).queued : 0
+  }
+
+  #unreported(): Item[] {
+    return [...this.#items.values()].filter((item) => item.state !== 'dropped')
   }
 
   handle(input: PipelineInput, now: number, effects: Effects): void {
@@ -73,7 +83,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     const idle = this.idle
     switch (input.kind) {
       case 'enter':
-        this.#enter(input.value, effects)
+        this.#enter(input, effects)
         break
       case 'succeeded':
         this.#succeeded(this.#running(input), input.value, effects)
@@ -90,15 +100,17 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       case 'release':
         if (this.#held > this.#items.size) this.#held--
         break
-      case 'withdraw':
-        this.#withdraw(this.#items.get(input.sequence), effects)
+      case 'withdraw': {
+        const item = this.#items.get(input.sequence)
+        if (item !== undefined && item.state !== 'dropped') this.#drop([item], effects)
         break
+      }
       case 'reconfigure':
         this.#lines.push(createStageChain(input.stages, this.#next, this.#lines.at(-1)))
         this.#shiftLines(effects)
         break
       case 'abort':
-        this.#clear(effects)
+        this.#drop(this.#unreported(), effects)
     }
     if (full && this.capacity > 0) effects.push({ kind: 'room' })
     if (!idle && this.idle) effects.push({ kind: 'idle' })
@@ -110,13 +122,14 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     return item?.state === 'running' && item.attempts === attempt ? item : undefined
   }
 
-  #enter(value: unknown, effects: Effects): void {
+  #enter({ value, submitter }: PipelineInput & { kind: 'enter' }, effects: Effects): void {
     if (this.capacity <= 0) throw new RangeError('An item entered a full pipeline.')
     const line = this.#lines.at(-1)!
     const sequence = this.#next++
     const item: Item = {
       sequence,
       line,
+      submitter,
       original: value,
       value,
       stage: 0,
@@ -202,7 +215,9 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       this.#arrive(item, effects)
     } else {
       item.state = 'finished'
-      this.#settle(item, effects)
+      line.unfinished--
+      this.#leave(effects)
+      this.#shiftLines(effects)
     }
     this.#startWaiting(line, index, effects)
   }
@@ -236,13 +251,13 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       const skip = plan.onError === 'skip'
       counters[skip ? 'skipped' : 'deadLettered']++
       effects.push({ kind: skip ? 'skipped' : 'dead-lettered', loss })
-      this.#drop(item, effects)
+      this.#drop([item], effects, item)
     } else {
-      const unfinished = this.unfinished()
-      leaveStage(item)
-      item.state = 'dropped'
-      this.#clear(effects)
-      effects.push({ kind: 'stopped', loss, unfinished })
+      const items = this.#unreported().filter(
+        ({ submitter }) => plan.onError === 'stop' || submitter === item.submitter
+      )
+      this.#drop(items, effects, item)
+      effects.push({ kind: 'stopped', loss, unfinished: items.map((each) => each.sequence) })
     }
   }
 
@@ -266,30 +281,18 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     this.#startWaiting(item.line, item.stage, effects)
   }
 
-  #withdraw(item: Item | undefined, effects: Effects): void {
-    if (item === undefined || item.state === 'dropped') return
-    if (item.state === 'finished') {
-      // It is waiting for earlier items, and will now leave without a result.
+  /** Drops items in any state and unblocks those behind them. The call of the `failed` item has ended already. */
+  #drop(items: readonly Item[], effects: Effects, failed?: Item): void {
+    for (const item of items) {
+      if (item !== failed) recall(item, effects)
+      if (item.state !== 'finished') item.line.unfinished--
+      leaveStage(item)
       item.state = 'dropped'
-      return
     }
-    recall(item, effects)
-    this.#drop(item, effects)
-  }
-
-  /** Drops an item and unblocks the items behind it. */
-  #drop(item: Item, effects: Effects): void {
-    const { line, stage: index } = item
-    leaveStage(item)
-    item.state = 'dropped'
-    this.#settle(item, effects)
-    for (let i = index; i < line.stages.length; i++) this.#startWaiting(line, i, effects)
-  }
-
-  #settle(item: Item, effects: Effects): void {
-    item.line.unfinished--
     this.#leave(effects)
     this.#shiftLines(effects)
+    const [line] = this.#lines
+    for (const index of line.stages.keys()) this.#startWaiting(line, index, effects)
   }
 
   /** Emits the completed items at the head, in order. */
@@ -310,22 +313,6 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       if (this.#lines.length === 1) effects.push({ kind: 'reconfigured' })
       this.#startWaiting(this.#lines[0], 0, effects)
     }
-  }
-
-  /** Empties the pipeline; counters stay. */
-  #clear(effects: Effects): void {
-    for (const item of this.#items.values()) {
-      recall(item, effects)
-      leaveStage(item)
-    }
-    this.#held -= this.#items.size
-    this.#items.clear()
-    this.#head = this.#next
-    for (const line of this.#lines) {
-      line.unfinished = 0
-      for (const stage of line.stages) stage.next = this.#next
-    }
-    this.#shiftLines(effects)
   }
 }
 

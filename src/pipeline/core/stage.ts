@@ -9,6 +9,8 @@ export type ItemState = 'waiting' | 'running' | 'pausing' | 'finished' | 'droppe
 export interface Item {
   readonly sequence: number
   readonly line: StageChain
+  /** The node that submitted it. Undefined for the coordinator. */
+  readonly submitter: string | undefined
   /** The value that entered the pipeline. */
   readonly original: unknown
   /** The current stage's input, or the final result. */

@@ -49,8 +49,8 @@ export interface StageStatus extends StageCounters {
 }
 
 export type PipelineInput =
-  /** Adds an item with the number `nextSequence`. Allowed only while `room` is above 0. */
-  | { kind: 'enter'; value: unknown }
+  /** Adds an item with the number `nextSequence`, while `capacity` is above 0. `submitter` is set for another node. */
+  | { kind: 'enter'; value: unknown; submitter?: string | undefined }
   | { kind: 'succeeded'; sequence: number; attempt: number; value: unknown }
   /** `worker` is the node that failed the item, or the process that was lost with it. `outcome` defaults to 'failed'. */
   | {
@@ -105,9 +105,7 @@ export type PipelineEffect =
   | { kind: 'skipped' | 'dead-lettered'; loss: Loss }
   /** Keep a dead letter of an item that reached `maxCrashes`. The effect of the stage's own policy follows. */
   | { kind: 'poisoned'; loss: Loss }
-  /**
-   * An item exhausted its attempts under 'stop' or 'retry'. `unfinished` lists all items in flight, including that one.
-   */
+  /** An item exhausted its attempts under 'stop' or 'retry'. `unfinished` lists it and the items that fail with it. */
   | { kind: 'stopped'; loss: Loss; unfinished: number[] }
   /** The pipeline is no longer full. */
   | { kind: 'room' }

@@ -74,7 +74,7 @@ export class World {
   #enter(item: number): void {
     assert.equal(this.machine.nextSequence, item)
     this.#lines.set(item, this.#stages)
-    this.#input({ kind: 'enter', value: { item, path: [] } satisfies Trip })
+    this.#input({ kind: 'enter', value: { item, path: [] } satisfies Trip, submitter: `node ${item % 3}` })
   }
 
   #take(): void {
