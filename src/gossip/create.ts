@@ -1,7 +1,7 @@
 import type { Limits } from '../base/limits.ts'
 import type { Broadcast } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { FirstJoin, MembershipDriver } from '../membership/types.ts'
 import { publicationCodec } from '../pubsub/common/publishing.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { Store } from '../storage/types.ts'
@@ -19,6 +19,7 @@ interface Components extends FeatureContext<GossipEvent> {
   broadcast: Broadcast
   links: LinkTable
   membership: MembershipDriver
+  firstJoin: FirstJoin
   neighbours: () => readonly string[]
   authority: Authorizer
   store: () => Store
@@ -26,27 +27,12 @@ interface Components extends FeatureContext<GossipEvent> {
 
 /** Creates the gossip service. Call it after publish-subscribe is created, because they share the broadcast. */
 export function createGossip(config: Config, components: Components): GossipDriver {
-  const { host, clock, rng, counters, emit, broadcast, links, membership, neighbours, authority, store } = components
+  const { host, counters, authority } = components
   const dropped = (): void => {
     counters.subscriptionsDropped++
   }
   const codec = publicationCodec(config.limits, host.peer)
   const { clockSkew: skew } = config.security
   const admits = (peer: string, name: string): boolean => authority.refusalOfHost('gossip', peer, name) === undefined
-  return new GossipDriver({
-    broadcast,
-    links,
-    membership,
-    neighbours,
-    store,
-    host,
-    clock,
-    rng,
-    emit,
-    dropped,
-    codec,
-    admits,
-    skew,
-    options: config.gossip
-  })
+  return new GossipDriver({ ...components, dropped, codec, admits, skew, options: config.gossip })
 }

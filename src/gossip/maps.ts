@@ -17,7 +17,7 @@ import type { GossipComponents, MapKind } from './types.ts'
 export interface MapsComponents
   extends Pick<
     GossipComponents,
-    'host' | 'links' | 'membership' | 'clock' | 'rng' | 'store' | 'options' | 'admits' | 'neighbours'
+    'host' | 'links' | 'membership' | 'firstJoin' | 'clock' | 'rng' | 'store' | 'options' | 'admits' | 'neighbours'
   > {
   /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
@@ -167,8 +167,9 @@ export class Maps {
 
   async #join(map: SharedMap): Promise<void> {
     const { signal } = this.#stopped
-    const { membership } = this.#c
+    const { membership, firstJoin } = this.#c
     await map.load()
+    await firstJoin()
     signal.throwIfAborted()
     if (map.closed) return
     await membership.announced(membership.set(ENTRY_PREFIX + map.id, true), { signal })

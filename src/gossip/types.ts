@@ -3,7 +3,7 @@
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
-import type { Membership } from '../membership/types.ts'
+import type { FirstJoin, Membership } from '../membership/types.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
 import type { Store } from '../storage/types.ts'
 import type { GossipOptions } from './core/options.ts'
@@ -13,6 +13,7 @@ export interface GossipComponents {
   links: Links
   broadcast: Broadcast
   membership: Membership
+  firstJoin: FirstJoin
   /** The overlay's neighbours, which map rounds prefer to other connected peers. */
   neighbours?: () => readonly string[]
   clock: Clock

@@ -30,6 +30,13 @@ export interface Membership {
   subscribe(listener: (event: MembershipEvent) => void): () => void
 }
 
+/**
+ * Holds the calls that would do harm on the empty view of a node that has yet to reach its bootstrap peers. The promise
+ * resolves once the node has joined, has given up after a few seconds, or has stopped. All callers share that one wait.
+ * The result is undefined after it, and on a node that has nothing to wait for.
+ */
+export type FirstJoin = () => Promise<void> | undefined
+
 /** Keeps chosen peers in a view that cannot hold the whole mesh. */
 export interface Pinning {
   /**

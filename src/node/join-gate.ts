@@ -1,4 +1,4 @@
-/** Keeps gateways from answering out of a view that lacks the mesh's agents. */
+/** Keeps a node from acting on a view that lacks the mesh's agents, subscriptions, maps and rate limits. */
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { LocalAgent } from '../agent/host/registry.ts'
@@ -13,6 +13,8 @@ const HOLD_MS = 5_000
 const SETTLE_MS = 4_000
 /** After this time without a peer, the node serves topics and workers alone. It also stops waiting for its module. */
 const ALONE_MS = 30_000
+/** How long the node's own calls wait for the first join. It is below the default timeout of an acknowledged publication. */
+const FIRST_JOIN_MS = 4_000
 const POLL_MS = 25
 
 /**
@@ -26,6 +28,9 @@ export class NodeJoinGate implements JoinGate {
   /** When the gateways opened, and when the first exchange of views was noticed, in monotonic ms. */
   #openedAt = 0
   #metAt: number | undefined
+  #firstJoin: Promise<void> | undefined
+  /** Set once the wait for the first join has ended, whatever its result. */
+  #hasWaited = false
 
   constructor(services: Services, readiness: ReadinessTracker) {
     this.#services = services
@@ -40,6 +45,38 @@ export class NodeJoinGate implements JoinGate {
       this.#state = event.reason === 'left' ? 'joined' : 'isolated'
       this.#metAt = undefined
     })
+    // With these two facts at hand, the first call of a seed or of a node that has joined is not held.
+    void this.#readiness.checkSeed()
+    membership.joined(1).then(
+      () => this.#isJoined(),
+      () => {}
+    )
+  }
+
+  stop(): void {
+    this.#hasWaited = true
+  }
+
+  /** See `FirstJoin`. */
+  firstJoin(): Promise<void> | undefined {
+    if (this.#firstJoin === undefined && !this.#awaitsFirstJoin) return undefined
+    return this.#hasWaited ? undefined : (this.#firstJoin ??= this.#waitForFirstJoin())
+  }
+
+  get #awaitsFirstJoin(): boolean {
+    return !this.#hasWaited && this.#state === 'joining' && !this.#isJoined()
+  }
+
+  async #waitForFirstJoin(): Promise<void> {
+    await this.#poll(FIRST_JOIN_MS, () => !this.#awaitsFirstJoin)
+    const { peers, attempts } = this.#services.membership.joinStatus()
+    const hasFailed = this.#awaitsFirstJoin && peers === 0
+    this.#hasWaited = true
+    if (!hasFailed) return
+    const summary =
+      `The node has reached no peer after waiting ${FIRST_JOIN_MS} ms. Until it does, publications reach only its own ` +
+      'subscribers, shared maps hold only its own entries, and shared rate limits grant it their whole quota.'
+    this.#services.emit({ kind: 'join-failed', message: [summary, ...attempts].join(' ') })
   }
 
   hold(need: MeshNeed): Promise<void> | undefined {
@@ -59,13 +96,17 @@ export class NodeJoinGate implements JoinGate {
   }
 
   async #wait(need: MeshNeed): Promise<void> {
+    await this.#poll(HOLD_MS, () => this.#admits(need) || this.#readiness.state === 'draining')
+    if (!this.#admits(need)) throw this.#refusal()
+  }
+
+  /** Resolves once `isOver`, or after `ms`. */
+  async #poll(ms: number, isOver: () => boolean): Promise<void> {
     const { clock } = this.#services
-    const deadline = clock.monotonic() + HOLD_MS
+    const deadline = clock.monotonic() + ms
     void this.#readiness.checkSeed()
-    do {
-      if (clock.monotonic() >= deadline || this.#readiness.state === 'draining') throw this.#refusal()
+    while (!isOver() && clock.monotonic() < deadline)
       await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))
-    } while (!this.#admits(need))
   }
 
   #admits(need: MeshNeed): boolean {

@@ -27,6 +27,7 @@ export class Lifecycle {
     this.#services = services
     this.#readiness = new ReadinessTracker(services)
     this.joinGate = new NodeJoinGate(services, this.#readiness)
+    services.firstJoin = () => this.joinGate.firstJoin()
   }
 
   /** `node` answers the control socket. Without it, none is opened. */
@@ -172,6 +173,7 @@ export class Lifecycle {
     await services.pubsub.stop().catch(() => {})
     await services.gossip.stop()
     services.rates.stop()
+    this.joinGate.stop()
     services.discovery.stop()
     services.monitoring.stop()
     services.sealing.stop()

@@ -34,7 +34,7 @@ import { ReplicatedJobs } from '../jobs/create.ts'
 import { createLinks } from '../links/create.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import { createMembership } from '../membership/create.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { FirstJoin, MembershipDriver } from '../membership/types.ts'
 import { createMessageBuilder } from '../messaging/create.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { PointToPoint } from '../messaging/point-to-point.ts'
@@ -140,6 +140,8 @@ export class Services {
   readonly decoding: DecodeBudget
   readonly tracer: NodeTracer
   readonly monitoring: Monitoring
+  /** Set by the lifecycle, which owns the join gate. */
+  firstJoin: FirstJoin = () => undefined
 
   constructor(config: NodeConfig, platform: Platform) {
     const { network, clock, rng } = platform
@@ -171,6 +173,7 @@ export class Services {
       tracer: this.tracer,
       identity: platform.identity,
       gate: network.gate,
+      firstJoin: () => this.firstJoin(),
       store: () => persistence.store,
       spills: () => persistence.spills,
       state: () => persistence.state
@@ -259,7 +262,7 @@ export class Services {
     this.gossip = createGossip(config, { ...networkTier, neighbours: () => this.overlay.neighbours })
     const first =
       config.bootstrap.length === 0 && config.bootstrapFile === undefined && !config.libp2p?.peerDiscovery?.length
-    this.rates = new RateLimitDriver({ clock, links, membership, authority: security.authority, first, emit })
+    this.rates = new RateLimitDriver({ ...networkTier, first })
     this.discovery = new Discovery(routingTier)
     this.monitoring = new Monitoring({
       ...deliveryTier,

@@ -7,7 +7,7 @@ import type { OrderingGroups } from '../consensus/total-order/types.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
 import type { Directory } from '../directory/types.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { FirstJoin, MembershipDriver } from '../membership/types.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { PublishedMessage } from '../messaging/published-message.ts'
 import type { SentLog } from '../messaging/sent-log.ts'
@@ -36,6 +36,7 @@ interface Components extends FeatureContext<PubSubEvent | StorageEvent> {
   broadcast: Broadcast
   links: LinkTable
   membership: MembershipDriver
+  firstJoin: FirstJoin
   directory: Directory
   order: CausalDriver
   router: Router
@@ -63,6 +64,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const decoder = new StandaloneDecoder()
   const pubsub = createPubSub({
     membership,
+    firstJoin: components.firstJoin,
     directory: components.directory,
     links,
     broadcast,

@@ -26,7 +26,7 @@ export interface PublisherComponents {
   readonly stats: PubSubStats
   readonly view: Pick<InterestView, 'partial'>
   readonly routes: TopicRoutes
-  readonly rendezvous: Pick<Rendezvous, 'holds'>
+  readonly rendezvous: Pick<Rendezvous, 'holds' | 'awaitsJoin'>
 }
 
 /** Estimated memory overhead of a buffered publication. */
@@ -132,10 +132,14 @@ export class Publisher implements WayPublisher {
     if (options.timeout === 0) {
       throw new MeshError(
         'ERR_BACKPRESSURE',
-        `Subscribers of "${topic}" are applying backpressure. Retry later or pass a timeout above 0.`
+        `The publication to "${topic}" would have to wait ${this.#obstacle}. Retry later or pass a timeout above 0.`
       )
     }
     return this.#wait(publication, options.timeout ?? blockTimeoutOf(route, publication), options.signal)
+  }
+
+  get #obstacle(): string {
+    return this.#c.rendezvous.awaitsJoin ? 'for the node to join the mesh' : 'for subscribers that apply backpressure'
   }
 
   #routeOf({ topic, ways }: Publication): TopicRoute {
@@ -179,7 +183,10 @@ export class Publisher implements WayPublisher {
     }
     const expire = () =>
       cancel(
-        new MeshError('ERR_TIMEOUT', `The publication to "${topic}" timed out after ${timeout} ms of backpressure.`)
+        new MeshError(
+          'ERR_TIMEOUT',
+          `The publication to "${topic}" timed out after waiting ${timeout} ms ${this.#obstacle}.`
+        )
       )
     const timer = timeout === undefined ? undefined : clock.after(timeout, expire)
     const abort = () => cancel(new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: signal?.reason }))

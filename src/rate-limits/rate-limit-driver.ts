@@ -7,7 +7,7 @@ import type { RateEntry, RateMessage } from '../../protocols/rate-limits/message
 import type { Clock } from '../base/ports.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
-import type { Membership } from '../membership/types.ts'
+import type { FirstJoin, Membership } from '../membership/types.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import { isSameQuota, legacyQuota } from './core/quotas.ts'
 import { RateLimiter } from './rate-limiter.ts'
@@ -17,6 +17,7 @@ export interface RateLimitDriverComponents {
   clock: Clock
   links: Links
   membership: Membership
+  firstJoin: FirstJoin
   authority: Pick<Authorizer, 'policy' | 'checkHost' | 'refusalOfHost' | 'refusalOfOwn' | 'onChange'>
   /** The node has no bootstrap peers, so an empty view means that it is alone. */
   first: boolean
@@ -100,14 +101,18 @@ export class RateLimitDriver implements LinkHandler {
   }
 
   #limit(definition: Omit<RateLimit, 'ready'>): RateLimiter {
-    const { clock, membership, emit } = this.#components
+    const { clock, membership, firstJoin, emit } = this.#components
     return new RateLimiter(
       {
         self: membership.self.peer,
         clock,
         emit,
         send: (to, message) => this.#send(to, message),
-        announce: (id, entry) => membership.announced(membership.set(ENTRY_PREFIX + id, entry))
+        announce: (id, entry) => {
+          const version = membership.set(ENTRY_PREFIX + id, entry)
+          const announced = (): Promise<void> => membership.announced(version)
+          return firstJoin()?.then(announced) ?? announced()
+        }
       },
       definition
     )

@@ -15,7 +15,7 @@ export interface RateLimiterComponents {
   self: string
   clock: Clock
   send: (to: string, message: RateMessage) => void
-  /** Announces this node's participation. Resolves once all live members have it. */
+  /** Announces this node's participation. Resolves once the node has joined and all live members have it. */
   announce: (id: string, entry: RateEntry) => Promise<void>
   emit: (event: RateLimitEvent) => void
 }

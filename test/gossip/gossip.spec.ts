@@ -38,6 +38,7 @@ describe('the gossip of a node', () => {
         links,
         broadcast,
         membership,
+        firstJoin: () => undefined,
         clock: place.clock,
         rng: place.rng,
         codec,

@@ -235,7 +235,20 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
     }
     const directory = { locate: async () => undefined }
     const create = i === 0 ? createFirst : createPubSub
-    const pubsub = create({ membership, directory, links, broadcast, host, clock, rng, codec, emit, overflow, limits })
+    const pubsub = create({
+      membership,
+      firstJoin: () => undefined,
+      directory,
+      links,
+      broadcast,
+      host,
+      clock,
+      rng,
+      codec,
+      emit,
+      overflow,
+      limits
+    })
     nodes.push({ name, peer: host.peer, place, membership, links, pubsub, events })
   }
   await world.time.run(connect(nodes), 60_000)

@@ -16,7 +16,7 @@ import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { DeadLetterQueue, ReplicatedLetters } from '../../delivery/sender/dead-letters.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
-import type { Membership, Pinning } from '../../membership/types.ts'
+import type { FirstJoin, Membership, Pinning } from '../../membership/types.ts'
 import type { PublishResult, WaitOptions } from '../../messaging/types.ts'
 import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
@@ -48,6 +48,7 @@ export interface MessageCodec {
 
 export interface PubSubComponents {
   membership: Membership & Pinning
+  firstJoin: FirstJoin
   directory: Pick<Directory, 'locate'>
   links: Links & WindowSizing
   broadcast: Broadcast

@@ -1,4 +1,4 @@
-/** Brings publishers and subscribers into each other's views in a mesh that is larger than the view. */
+/** Holds publications until their subscribers are in the view: at the first join, and in a mesh larger than the view. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeMeet, encodeMeet } from '../../../protocols/subscriber-listings/codec.ts'
@@ -10,7 +10,7 @@ import type { Clock, Host, RandomSource, Timer } from '../../base/ports.ts'
 import { whenNeeded } from '../../directory/activation.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
-import type { Membership, Pinning } from '../../membership/types.ts'
+import type { FirstJoin, Membership, Pinning } from '../../membership/types.ts'
 import { TopicCache } from '../core/cache.ts'
 import type { InterestView } from './interest-view.ts'
 import { ListingExchange, reply } from './listing-exchange.ts'
@@ -22,6 +22,7 @@ export interface RendezvousComponents extends Pick<PinnedPublishersComponents, '
   readonly host: Host
   readonly links: Links
   readonly membership: Membership & Pinning
+  readonly firstJoin: FirstJoin
   readonly directory: Pick<Directory, 'locate'>
   readonly clock: Clock
   readonly rng: RandomSource
@@ -67,6 +68,8 @@ export class Rendezvous implements LinkHandler {
   #round: Timer | undefined
   #unsubscribe: (() => void) | undefined
   #stopped = false
+  /** The state of the wait for the first join, which the first publication begins. */
+  #join: 'unasked' | 'awaited' | 'over' = 'unasked'
 
   constructor(components: RendezvousComponents) {
     const { host, membership, clock, links } = components
@@ -174,6 +177,7 @@ export class Rendezvous implements LinkHandler {
 
   /** Pins the topic's listed subscribers, and returns whether its publications must wait for them. */
   holds(topic: string): boolean {
+    if (this.#join !== 'over' && this.#awaitJoin()) return true
     if (!this.active || this.#stopped) return false
     if (this.#filling !== undefined) return true
     const { table } = this.#exchange
@@ -186,9 +190,25 @@ export class Rendezvous implements LinkHandler {
     return isHeld
   }
 
+  /** Returns whether publications must wait for the first join. */
+  #awaitJoin(): boolean {
+    if (this.#join === 'awaited') return true
+    const joined = this.#c.firstJoin()
+    this.#join = joined === undefined ? 'over' : 'awaited'
+    void joined?.then(() => {
+      this.#join = 'over'
+      this.#c.released()
+    })
+    return joined !== undefined
+  }
+
+  get awaitsJoin(): boolean {
+    return this.#join === 'awaited'
+  }
+
   /** Whether publications may be waiting for subscribers outside the view. Each waits for a limited time. */
   get isHolding(): boolean {
-    return this.#filling !== undefined || this.#subscribers.isHolding
+    return this.awaitsJoin || this.#filling !== undefined || this.#subscribers.isHolding
   }
 
   /** The number of subscribers that a stopping node still waits to meet. */
@@ -231,6 +251,7 @@ export class Rendezvous implements LinkHandler {
 
   async stop(): Promise<void> {
     this.#stopped = true
+    this.#join = 'over'
     this.#round?.cancel()
     this.#unsubscribe?.()
     this.#filled()
