@@ -1,6 +1,5 @@
 /** Checks a JSON or event-stream response before an SDK parses it. */
 
-import { type DecodeLimit, mayExceed } from '../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { Media } from '../../protocols/http2/constants.ts'
 
@@ -11,15 +10,18 @@ const LF = 0x0a
 const CR = 0x0d
 const DATA_LINE = /^data(?::|$)/
 
+export interface BodyBounds {
+  readonly maxBytes: number
+  readonly guard: JsonGuard
+}
+
 /**
  * Passes a body on in units that `guard` has seen: event by event for an event stream, and otherwise as a whole. A unit
- * of more than `maxBytes` fails the body with `ERR_MESSAGE_TOO_LARGE`. Events too short to exceed `limit` skip the guard.
+ * of more than `maxBytes` fails the body with `ERR_MESSAGE_TOO_LARGE`.
  */
 export function boundedBody(
   { headers }: Response,
-  maxBytes: number,
-  limit: DecodeLimit | undefined,
-  guard: JsonGuard
+  { maxBytes, guard }: BodyBounds
 ): TransformStream<Uint8Array, Uint8Array> {
   const events = headers.get('content-type')?.toLowerCase().includes(Media.events) ? new EventEnds() : undefined
   let pieces: Uint8Array[] = []
@@ -37,7 +39,7 @@ export function boundedBody(
     // An SDK that expects JSON ignores the media type.
     if (/^\ufeff?\s*[[{]/.test(unit.toString('utf8')))
       throw new MeshError('ERR_MALFORMED', 'The response is not an event stream.')
-    return limit === undefined || mayExceed(unit.length, limit) ? guardEvent(unit, guard) : unit
+    return guardEvent(unit, guard)
   }
   return new TransformStream({
     transform(chunk, controller) {

@@ -10,13 +10,12 @@ import {
 } from '@a2a-js/sdk/client'
 import { checkData, type DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { Media } from '../../../protocols/http2/constants.ts'
 import type { Gatekeeper } from '../../base/ports.ts'
 import { gatedFetch } from '../../system/gated-fetch.ts'
 import { boundedBody } from '../bounded-body.ts'
 import { type Fetch, withCookies } from '../cookies.ts'
 import { isLoopback } from '../listener-config.ts'
-import { taggingIntegers } from './wire-json.ts'
+import { tagResponse } from './wire-json.ts'
 
 const legacyCompat = { enabled: true }
 const MAX_REDIRECTS = 5
@@ -67,10 +66,6 @@ export function createFetch(
 ): typeof fetch {
   const send = withCookies(gatedFetch(gate), new URL(url))
   const { origin } = new URL(url)
-  const guard = (json: Uint8Array): Uint8Array => {
-    checkData(json, 'json', limit)
-    return json
-  }
   return async (input, init) => {
     const headers = new Headers(init?.headers)
     if (token !== undefined) headers.set('authorization', `Bearer ${token}`)
@@ -83,9 +78,12 @@ export function createFetch(
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response from ${origin} exceeds ${maxBytes} bytes.`)
       }
     })
-    const body = response.body?.pipeThrough(limiter).pipeThrough(boundedBody(response, maxBytes, limit, guard))
-    const isEventStream = response.headers.get('content-type')?.startsWith(Media.events) === true
-    return new Response(response.ok ? body?.pipeThrough(taggingIntegers(isEventStream)) : body, response)
+    const guard = (json: Uint8Array): Uint8Array => {
+      checkData(json, 'json', limit)
+      return response.ok ? tagResponse(json) : json
+    }
+    const body = response.body?.pipeThrough(limiter).pipeThrough(boundedBody(response, { maxBytes, guard }))
+    return new Response(body, response)
   }
 }
 

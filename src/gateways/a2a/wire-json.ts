@@ -33,30 +33,15 @@ export function checkParts(body: unknown, isLegacy: boolean): void {
   }
 }
 
-/** Gives the large integers in a response their tagged form. An event stream is passed on line by line. */
-export function taggingIntegers(isEventStream: boolean): TransformStream<Uint8Array, Uint8Array> {
-  const decoder = new TextDecoder('utf-8', { fatal: true })
-  const rewrite = (text: string): Uint8Array =>
-    Buffer.from(isEventStream ? text.replace(/(?<=^data:)[^\r\n]+/gm, rewriteJson) : rewriteJson(text))
-  let pending = ''
-  return new TransformStream({
-    transform(chunk, controller) {
-      const text = decoder.decode(chunk, { stream: true })
-      const end = isEventStream ? text.lastIndexOf('\n') + 1 : 0
-      if (end > 0) controller.enqueue(rewrite(pending + text.slice(0, end)))
-      pending = end > 0 ? text.slice(end) : pending + text
-    },
-    flush: (controller) => controller.enqueue(rewrite(pending + decoder.decode()))
-  })
-}
-
-function rewriteJson(text: string): string {
-  if (!/\d{16}/.test(text)) return text
+/** Gives the large integers in a response or event their tagged form. Throws if it is not UTF-8. */
+export function tagResponse(json: Uint8Array): Uint8Array {
+  const text = new TextDecoder('utf-8', { fatal: true }).decode(json)
+  if (!/\d{16}/.test(text)) return json
   try {
-    return JSON.stringify(withTaggedIntegers(parseText(text)))
+    return Buffer.from(JSON.stringify(withTaggedIntegers(parseText(text))))
   } catch {
     // The SDK reports invalid JSON.
-    return text
+    return json
   }
 }
 

@@ -1,9 +1,9 @@
 /** Applies `limits.decodedBytes` to the messages of a hosted MCP server, before the SDK parses them. */
 
-import { ProtocolError } from '@modelcontextprotocol/client'
 import { checkData, type DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, meshErrorOf, propertyOf } from '../../../protocols/errors.ts'
-import { boundedBody, type JsonGuard } from '../bounded-body.ts'
+import type { JsonGuard } from '../bounded-body.ts'
+import type { Outcome } from './relay/frames.ts'
 
 const INTERNAL_ERROR = -32_603
 /** The member of an error's data that holds the code of this node's refusal. */
@@ -42,28 +42,12 @@ function idOfResponse(json: Buffer): string | undefined {
   return (head + tail).includes('"method"') ? undefined : ID.exec(head + tail)?.[1]
 }
 
-/** Returns the mesh error behind an error response of `responseGuard`. */
-export function refusalIn(error: unknown): MeshError | undefined {
-  const code = error instanceof ProtocolError ? propertyOf(error.data, REFUSED) : undefined
-  if (code !== 'ERR_MESSAGE_TOO_LARGE' && code !== 'ERR_MALFORMED') return undefined
-  return meshErrorOf(code, (error as Error).message)
-}
-
-export function guardedFetch(
-  send: typeof fetch,
-  maxBytes: number,
-  limit: DecodeLimit | undefined,
-  guard: JsonGuard
-): typeof fetch {
-  return async (input, init) => {
-    const response = await send(input, init)
-    if (response.body === null) return response
-    const guarded = new Response(response.body.pipeThrough(boundedBody(response, maxBytes, limit, guard)), response)
-    return Object.defineProperties(guarded, {
-      url: { value: response.url },
-      redirected: { value: response.redirected }
-    })
-  }
+/** Throws the mesh error behind an error response of `responseGuard`, and returns any other outcome. */
+export function throwIfRefused(outcome: Outcome): Outcome {
+  if (!('error' in outcome)) return outcome
+  const code = propertyOf(outcome.error.data, REFUSED)
+  if (code === 'ERR_MESSAGE_TOO_LARGE' || code === 'ERR_MALFORMED') throw meshErrorOf(code, outcome.error.message)
+  return outcome
 }
 
 /** Splits a byte stream into lines of bounded length. */

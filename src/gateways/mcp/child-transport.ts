@@ -4,7 +4,7 @@ import { type JSONRPCMessage, serializeMessage, type Transport } from '@modelcon
 import { getDefaultEnvironment } from '@modelcontextprotocol/client/stdio'
 import { MeshError } from '../../../protocols/errors.ts'
 import { ProcessGroup } from '../../system/process-group.ts'
-import type { JsonGuard } from '../bounded-body.ts'
+import type { BodyBounds } from '../bounded-body.ts'
 import { LineBuffer } from './bounded-input.ts'
 import type { McpCommandServer } from './config.ts'
 import { messageIn } from './exact-messages.ts'
@@ -13,11 +13,9 @@ const MAX_LOG_LINE = 1_000
 /** Python's SDK logs each request by default, in two lines. The node's pings and lists would fill the log. */
 const PROBE_LOG = /Processing request of type +(server\.py|Ping|List)|^ +(Ping|List\w+)Request *$/
 
-export interface ChildTransportOptions {
+/** A line of more than `maxBytes` ends the child. */
+export interface ChildTransportOptions extends BodyBounds {
   readonly server: McpCommandServer
-  /** A longer line ends the child. */
-  readonly maxLineBytes: number
-  readonly guard: JsonGuard
   /** Receives standard error, and the lines of standard output that are not JSON-RPC. */
   onOutput(line: string): void
 }
@@ -25,7 +23,6 @@ export interface ChildTransportOptions {
 /** Replaces the SDK's stdio transport, which signals only its direct child and has no hook before a line is parsed. */
 export class ChildTransport implements Transport {
   onclose: Transport['onclose']
-  onerror: Transport['onerror']
   onmessage: Transport['onmessage']
   /** Why the child stopped serving, unless `close()` came first. */
   failure: Error | undefined
@@ -37,21 +34,12 @@ export class ChildTransport implements Transport {
     this.#options = options
   }
 
-  /** The SDK recognises a stdio transport by `pid` and `stderr`. */
-  get pid(): number | undefined {
-    return this.#group?.child.pid
-  }
-
-  get stderr(): unknown {
-    return this.#group?.child.stderr
-  }
-
   async start(): Promise<void> {
-    const { server, maxLineBytes } = this.#options
+    const { server, maxBytes } = this.#options
     const env = { ...getDefaultEnvironment(), ...server.env }
     const group = new ProcessGroup(server.command, server.args ?? [], { env, cwd: server.cwd })
     this.#group = group
-    const lines = new LineBuffer(maxLineBytes)
+    const lines = new LineBuffer(maxBytes)
     group.child.stdout.on('data', (chunk: Buffer) => {
       try {
         for (const line of lines.split(chunk)) this.#receive(line)

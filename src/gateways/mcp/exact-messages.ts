@@ -7,13 +7,12 @@ import {
   type FetchLike,
   type JSONRPCMessage,
   ProtocolErrorCode,
-  parseJSONRPCMessage,
-  type Transport
+  parseJSONRPCMessage
 } from '@modelcontextprotocol/client'
 import { parseText } from '../../../protocols/envelope/json.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
+import { type BodyBounds, boundedBody } from '../bounded-body.ts'
 import { mapBigints } from '../json-values.ts'
-import { guardedFetch } from './bounded-input.ts'
 
 /** Many servers also log to their standard output. A malformed response becomes an error, so that its call ends. */
 export function messageIn(line: string): JSONRPCMessage | undefined {
@@ -32,30 +31,41 @@ export function messageIn(line: string): JSONRPCMessage | undefined {
   }
 }
 
-/** Makes an HTTP transport of the SDK deliver the result of `messageIn` in place of its own copy of each message. */
-export function withExactMessages<T extends Transport>(send: FetchLike, create: (fetch: FetchLike) => T): T {
-  /** The messages that the SDK has read but not delivered yet, in order. */
-  const read: JSONRPCMessage[] = []
-  const transport = create(
-    guardedFetch(send as typeof fetch, Infinity, undefined, (json) => {
+/** Keeps the messages that one HTTP transport of the SDK reads, until that transport delivers its own copies. */
+export class ExactMessages {
+  readonly #send: FetchLike
+  readonly #bounds: BodyBounds
+  /** In the order of their arrival. */
+  readonly #undelivered: JSONRPCMessage[] = []
+
+  constructor(endpoint: BodyBounds & { readonly fetch: FetchLike }) {
+    this.#send = endpoint.fetch
+    const guard = (given: Uint8Array): Uint8Array => {
+      const json = endpoint.guard(given)
       const message = json.length === 0 ? undefined : messageIn(new TextDecoder().decode(json))
-      if (message !== undefined) read.push(message)
+      if (message !== undefined) this.#undelivered.push(message)
       return json
+    }
+    this.#bounds = { maxBytes: endpoint.maxBytes, guard }
+  }
+
+  /** The transport's `fetch` option. */
+  readonly fetch: FetchLike = async (input, init) => {
+    const response = await this.#send(input, init)
+    if (response.body === null) return response
+    const guarded = new Response(response.body.pipeThrough(boundedBody(response, this.#bounds)), response)
+    return Object.defineProperties(guarded, {
+      url: { value: response.url },
+      redirected: { value: response.redirected }
     })
-  )
-  const exact = (copy: JSONRPCMessage): JSONRPCMessage => {
-    const at = read.findIndex((each) =>
+  }
+
+  originalOf(copy: JSONRPCMessage): JSONRPCMessage {
+    const at = this.#undelivered.findIndex((each) =>
       ['id', 'method'].every((key) => propertyOf(each, key) === propertyOf(copy, key))
     )
-    return read.splice(0, at + 1).at(-1) ?? copy
+    return this.#undelivered.splice(0, at + 1).at(-1) ?? copy
   }
-  let onmessage: Transport['onmessage']
-  return Object.defineProperty(transport, 'onmessage', {
-    get: () => onmessage,
-    set: (deliver: Transport['onmessage']) => {
-      onmessage = deliver && ((copy, extra) => deliver(exact(copy), extra))
-    }
-  })
 }
 
 function isToolList(result: unknown): boolean {

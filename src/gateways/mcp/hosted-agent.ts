@@ -44,7 +44,7 @@ export function hostedAgent(options: HostedAgentOptions): {
   // A tool may be called `__proto__`.
   const handle: Record<string, WithOptions<RequestHandler>> = Object.create(null)
   for (const [type, tool] of tools) {
-    operations.push(operationOf(type, advertisingTasks(tool, upstream.client)))
+    operations.push(operationOf(type, advertisingTasks(tool, upstream)))
     const relay: RequestHandler = (message, context) => server.handle(message, context, { shared, tool })
     handle[type] = withTasks(relay, tool, server, shared)
   }

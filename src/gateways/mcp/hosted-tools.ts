@@ -1,6 +1,6 @@
 /** Reads a hosted server's tools, and gives each a message type. */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { ProtocolErrorCode, type Tool } from '@modelcontextprotocol/client'
 import { MAX_CONTRACT_BYTES } from '../../../protocols/discovery/constants.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
@@ -14,20 +14,20 @@ import type { Upstream } from './upstream.ts'
 const MAX_TOOLS = 20_000
 const MAX_TOOL_BYTES = 4 * MAX_CONTRACT_BYTES
 const MAX_LIST_BYTES = 256 * 2 ** 20
-const TOOLS_PER_TURN = 50
+const TOOLS_PER_ITERATION = 50
 const TYPE = /^[^\p{Cc}\p{Cs}]{1,255}$/u
 
-/** Returns the tools by message type. `report` hears of each tool that is changed or left out. */
+/** Returns the tools by message type. `timeout` is for one page. `report` hears of each tool that is changed or left out. */
 export async function readTools(
   upstream: Upstream,
-  pageTimeout: number,
+  timeout: number,
   report: (problem: string) => void
 ): Promise<Map<string, Tool>> {
   const tools = new Map<string, Tool>()
   if (upstream.client.getServerCapabilities()?.tools === undefined) return tools
-  const isLegacy = upstream.client.getProtocolEra() !== 'modern'
+  const isLegacy = !upstream.isModern
   const fetchPage = (cursor: string | undefined): Promise<Page> =>
-    upstream.listPage('tools/list', { cursor }, pageTimeout).catch((error: unknown) => {
+    upstream.listPage('tools/list', { cursor }, { timeout }).catch((error: unknown) => {
       if (cursor !== undefined || propertyOf(error, 'code') !== ProtocolErrorCode.MethodNotFound) throw error
       report('The server advertises tools but does not implement tools/list, so it is hosted without tools.')
       return { items: [], nextCursor: undefined }
@@ -35,7 +35,7 @@ export async function readTools(
   let total = 0
   for await (const { item, position } of readList('tools/list', fetchPage, START, report)) {
     if (item === undefined) continue
-    if (position.offset % TOOLS_PER_TURN === 0) await new Promise(setImmediate)
+    if (position.offset % TOOLS_PER_ITERATION === 0) await new Promise(setImmediate)
     const subject = `Tool ${JSON.stringify(String(propertyOf(item, 'name')).slice(0, 100))}`
     const { entry: tool, changes } = repairTool(item)
     const bytes = tool === undefined ? 0 : Buffer.byteLength(JSON.stringify(tool))
@@ -60,8 +60,8 @@ export async function readTools(
 /** A name that cannot be a message type, or that is the type of a forwarded method, gets a stable substitute. */
 function typeOf(name: string): string {
   if (TYPE.test(name) && name !== '*' && !Object.hasOwn(FORWARDED_METHODS, name)) return name
-  const hash = createHash('sha256').update(JSON.stringify(name)).digest('hex').slice(0, 8)
-  return `${name.slice(0, 64).replace(/[^\w-]/g, '_')}_${hash}`
+  const suffix = hash('sha256', JSON.stringify(name)).slice(0, 8)
+  return `${name.slice(0, 64).replace(/[^\w-]/g, '_')}_${suffix}`
 }
 
 /** A 2025 server's structured results are always objects, so its schema describes one even if it does not say so. */

@@ -9,7 +9,8 @@ import {
 } from '@modelcontextprotocol/client'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
-import { withExactMessages } from './exact-messages.ts'
+import type { BodyBounds } from '../bounded-body.ts'
+import { ExactMessages } from './exact-messages.ts'
 import { isTransient } from './http-errors.ts'
 
 /** The delays apply unless the server sets its own with `retry`. */
@@ -22,7 +23,7 @@ const LINGER_MS = 1_000
 
 export type SendOptions = Parameters<Transport['send']>[1]
 
-export interface HttpEndpoint {
+export interface HttpEndpoint extends BodyBounds {
   readonly url: URL
   readonly headers: Readonly<Record<string, string>>
   readonly fetch: FetchLike
@@ -34,17 +35,21 @@ export interface SessionHeaders {
 }
 
 export function sdkTransport(
-  { url, headers, fetch: send }: HttpEndpoint,
+  endpoint: HttpEndpoint,
   { id, protocolVersion }: SessionHeaders,
-  maxRetries = 0
+  maxRetries = 0,
+  receive?: (message: JSONRPCMessage) => void
 ): StreamableHTTPClientTransport {
-  const options = {
-    requestInit: { headers },
+  const messages = new ExactMessages(endpoint)
+  const transport = new StreamableHTTPClientTransport(endpoint.url, {
+    fetch: messages.fetch,
+    requestInit: { headers: endpoint.headers },
     reconnectionOptions: { ...RECONNECTION, maxRetries },
     ...(id !== undefined && { sessionId: id }),
     ...(protocolVersion !== undefined && { protocolVersion })
-  }
-  return withExactMessages(send, (fetch) => new StreamableHTTPClientTransport(url, { ...options, fetch }))
+  })
+  transport.onmessage = (copy) => receive?.(messages.originalOf(copy))
+  return transport
 }
 
 /**
@@ -62,8 +67,7 @@ export class HttpExchange {
   constructor(endpoint: HttpEndpoint, session: SessionHeaders, receive: (message: JSONRPCMessage) => void) {
     this.#endpoint = endpoint
     const fetch: FetchLike = (url, init) => (init?.method === 'GET' ? this.#resume(url, init) : this.#post(url, init))
-    this.#transport = sdkTransport({ ...endpoint, fetch }, session, MAX_FAILED_RESUMPTIONS)
-    this.#transport.onmessage = receive
+    this.#transport = sdkTransport({ ...endpoint, fetch }, session, MAX_FAILED_RESUMPTIONS, receive)
     this.#transport.onerror = ({ cause }) => {
       // A stream that exceeds a limit would do so again.
       if (cause instanceof MeshError) this.abort(cause)

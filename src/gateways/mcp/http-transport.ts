@@ -14,7 +14,7 @@ import {
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { withCookies } from '../cookies.ts'
-import { withExactMessages } from './exact-messages.ts'
+import { ExactMessages } from './exact-messages.ts'
 import { isTransient, isUnknownSession, statusOf } from './http-errors.ts'
 import { type HttpEndpoint, HttpExchange, type SendOptions, sdkTransport } from './http-exchange.ts'
 
@@ -54,7 +54,6 @@ interface Session {
 export class HttpTransport implements Transport {
   readonly hasPerRequestStream = true
   onclose: Transport['onclose']
-  onerror: Transport['onerror']
   onmessage: Transport['onmessage']
   readonly #endpoint: HttpEndpoint
   readonly #events: SessionEvents
@@ -185,17 +184,13 @@ export class HttpTransport implements Transport {
       await response.body?.cancel()
       return new Response('', { headers: { 'content-type': Media.events } })
     }
-    const listener = sdkTransport({ ...this.#endpoint, fetch }, session, Infinity)
-    session.listener = listener
-    listener.onmessage = (message) => {
+    session.listener = sdkTransport({ ...this.#endpoint, fetch }, session, Infinity, (message) => {
       this.#note(session, message)
       this.onmessage?.(message)
-    }
-    await listener.start()
-    await listener.send(
-      { jsonrpc: '2.0', method: INITIALIZED },
-      { requestSignal: AbortSignal.timeout(SEND_TIMEOUT_MS) }
-    )
+    })
+    await session.listener.start()
+    const requestSignal = AbortSignal.timeout(SEND_TIMEOUT_MS)
+    await session.listener.send({ jsonrpc: '2.0', method: INITIALIZED }, { requestSignal })
   }
 
   async #renew(): Promise<void> {
@@ -257,22 +252,28 @@ export class HttpTransport implements Transport {
  * The older HTTP+SSE transport. Its session is its stream, so the transport closes when the stream ends. The SDK would
  * continue in a new session that was never initialized, and leave the requests in flight waiting.
  */
-export function sseTransport({ url, headers, fetch: plain }: HttpEndpoint): Transport {
-  const send = withCookies(plain, url)
+export function sseTransport(endpoint: HttpEndpoint): Transport {
+  const { url, headers } = endpoint
+  const messages = new ExactMessages({ ...endpoint, fetch: withCookies(endpoint.fetch, url) })
   const fetch: FetchLike = async (input, init) => {
-    const response = await send(input, init)
+    const response = await messages.fetch(input, init)
     if (init?.method !== 'POST' || response.status < 400) return response
     const { status } = response
     const data = { status, text: await response.text(), retryAfter: response.headers.get('retry-after') }
     throw new SdkHttpError(SdkErrorCode.ClientHttpNotImplemented, `The server answered with HTTP ${status}.`, data)
   }
-  const transport = withExactMessages(
-    fetch,
-    (tapped) => new SSEClientTransport(url, { requestInit: { headers }, fetch: tapped })
-  )
-  transport.onerror = (error) => {
+  const sse = new SSEClientTransport(url, { requestInit: { headers }, fetch })
+  const transport: Transport = {
+    start: () => sse.start(),
+    send: (message) => sse.send(message),
+    close: () => sse.close(),
+    setProtocolVersion: (version) => sse.setProtocolVersion(version)
+  }
+  sse.onmessage = (copy) => transport.onmessage?.(messages.originalOf(copy))
+  sse.onclose = () => transport.onclose?.()
+  sse.onerror = (error) => {
     // The event source schedules its reconnection after it reports the error.
-    if (error instanceof SseError) queueMicrotask(() => void transport.close())
+    if (error instanceof SseError) queueMicrotask(() => void sse.close())
   }
   return transport
 }

@@ -9,3 +9,8 @@ const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown }
 export function withDigits<T>(json: T): T {
   return survey(json) & Kind.bigint ? (mapBigints(json, (value) => rawJSON(String(value))) as T) : json
 }
+
+/** A reviver for `JSON.parse`. An integer beyond 2 ** 53 stays as its text, which `JSON.stringify` writes unchanged. */
+export function keepDigits(_key: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
+  return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? rawJSON(source) : value
+}

@@ -39,7 +39,7 @@ export function listHandler(method: ListMethod, options: ListHandlerOptions): Re
     const part = size === undefined ? undefined : v.parse(PART, { from, bytes: Number(size) })
     const _meta = { ...(isJsonObject(params._meta) && params._meta), ...trace }
     const fetchPage = (cursor: string | undefined) =>
-      upstream.listPage(method, { ...params, _meta, cursor }, PAGE_TIMEOUT_MS, signal).catch(rethrow)
+      upstream.listPage(method, { ...params, _meta, cursor }, { timeout: PAGE_TIMEOUT_MS, signal }).catch(rethrow)
     const end = performance.now() + PART_MS
     const items: unknown[] = []
     // The other half is a margin for the encoding.

@@ -26,7 +26,7 @@ export class ListRevisions {
   compare(upstream: Upstream, list: ListName, onChanged: () => void): void {
     if (upstream.client.getServerCapabilities()?.[list] === undefined) return
     const check = async (method: ListMethod): Promise<void> => {
-      const { items } = await upstream.listPage(method, {}, TIMEOUT_MS)
+      const { items } = await upstream.listPage(method, {}, { timeout: TIMEOUT_MS })
       const digest = digestOfSet(withDigits(items))
       if ((this.#digests.get(method) ?? digest) !== digest) onChanged()
       this.#digests.set(method, digest)

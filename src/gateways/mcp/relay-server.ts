@@ -48,6 +48,7 @@ export class RelayServer extends Server {
     this.transport?.send(withDigits({ jsonrpc: '2.0', ...notification }) as JSONRPCMessage).catch(() => {})
   }
 
+  /** The only patch of an SDK object. The SDK recognises its own transports by class, so they cannot be wrapped. */
   #unwrapErrors(transport: Transport | undefined): void {
     if (transport === undefined || Object.hasOwn(transport, 'send')) return
     const send = transport.send.bind(transport)

@@ -1,6 +1,6 @@
 /** Keeps clients' roots from a server without `trustRoots`, because a root chooses a folder on the host. */
 
-import type { JSONRPCMessage, Transport } from '@modelcontextprotocol/client'
+import type { JSONRPCMessage } from '@modelcontextprotocol/client'
 import { isJsonObject } from '../json-values.ts'
 
 /** Some servers' JSON decoders also accept these spellings of a field. */
@@ -8,11 +8,10 @@ const RESPONSES = /^input_?responses$/iu
 const ROOTS = /^roots$/iu
 
 /**
- * Empties the roots in every response and input response that the transport sends. Calls, tasks and lists all pass
+ * Empties the roots in a response, and in the input responses of a request. Calls, tasks and lists all pass
  * here. The server chooses the keys of input responses, and a client may send them unasked, so only their form counts.
  */
-export function withholdRoots(transport: Transport, onWithheld: () => void): void {
-  const send = transport.send.bind(transport)
+export function withoutRoots(message: JSONRPCMessage, onWithheld: () => void): JSONRPCMessage {
   const withhold = (): unknown[] => {
     onWithheld()
     return []
@@ -20,14 +19,12 @@ export function withholdRoots(transport: Transport, onWithheld: () => void): voi
   const filter = (answer: unknown): object => mapValues(answer, (value, key) => (ROOTS.test(key) ? withhold() : value))
   const filterParam = (value: unknown, key: string): unknown =>
     RESPONSES.test(key) && value !== undefined ? mapValues(value, filter) : value
-  transport.send = (message, options) => {
-    const { result, params } = message as { result?: unknown; params?: unknown }
-    const filtered = {
-      ...(result !== undefined && { result: filter(result) }),
-      ...(params !== undefined && { params: mapValues(params, filterParam) })
-    }
-    return send({ ...message, ...filtered } as JSONRPCMessage, options)
-  }
+  const { result, params } = message as { result?: unknown; params?: unknown }
+  return {
+    ...message,
+    ...(result !== undefined && { result: filter(result) }),
+    ...(params !== undefined && { params: mapValues(params, filterParam) })
+  } as JSONRPCMessage
 }
 
 /** Returns an empty object if `object` is not a JSON object. */

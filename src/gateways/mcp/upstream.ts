@@ -10,22 +10,22 @@ import {
 } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import { MeshError, propertyOf } from '../../../protocols/errors.ts'
+import { propertyOf } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { JsonGuard } from '../bounded-body.ts'
-import { guardedFetch, refusalIn, responseGuard } from './bounded-input.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
+import { responseGuard, throwIfRefused } from './bounded-input.ts'
 import { ChildTransport } from './child-transport.ts'
 import type { McpCommandServer, McpUrlServer } from './config.ts'
-import { IMPLEMENTATION, LISTS, type ListMethod, type ListName } from './conventions.ts'
+import { IMPLEMENTATION, LIST_FIELDS, LISTS, type ListMethod, type ListName } from './conventions.ts'
 import { Liveness } from './core/liveness.ts'
 import { callErrorOf, isTransient, statusOf } from './http-errors.ts'
 import { HttpTransport, sseTransport } from './http-transport.ts'
 import type { Page } from './list-pages.ts'
 import { Pinger } from './pinger.ts'
-import { hideListEntries, RAW_ENTRIES } from './raw-lists.ts'
-import type { JsonObject, Outcome, RpcMessage } from './relay/frames.ts'
+import type { JsonObject, Outcome, RpcError, RpcMessage } from './relay/frames.ts'
 import { RawChannel, type RawListener, type RawRequestOptions } from './relay/raw-channel.ts'
-import { withholdRoots } from './roots-filter.ts'
+import { envelopeOf } from './relay/revisions.ts'
+import { withoutRoots } from './roots-filter.ts'
 
 /** A first `npx` or `docker run` has to download the server. */
 const START_TIMEOUT_MS = 300_000
@@ -66,12 +66,11 @@ export interface UpstreamOptions {
 export class Upstream {
   readonly #options: UpstreamOptions
   readonly #lost = Promise.withResolvers<never>()
-  readonly #guard: JsonGuard
   readonly #children = new Set<Upstream>()
   readonly #liveness = new Liveness()
   #client: Client
   #transport: Transport | undefined
-  #channel: RawChannel | undefined
+  #channel!: RawChannel
   #pinger: Pinger | undefined
   #open = true
   #nextProbe: Timer | undefined
@@ -86,7 +85,6 @@ export class Upstream {
 
   constructor(options: UpstreamOptions) {
     this.#options = options
-    this.#guard = responseGuard(options.limit, (line) => options.onOutput(line))
     this.#client = this.#createClient()
     this.lost.catch(() => {})
     if (options.parent !== undefined) options.parent.#children.add(this)
@@ -128,41 +126,47 @@ export class Upstream {
     }
     this.#pinger = new Pinger(this.#client)
     this.#client.onclose = () => this.#fail(this.#exitReason() ?? new Error('The connection closed.'))
-    hideListEntries(this.#transport!)
-    if (server.trustRoots !== true) withholdRoots(this.#transport!, this.#options.onRootsWithheld)
-    this.#channel = new RawChannel(this.#transport!, this.isModern, this.#options.listener)
-    this.#noteAnswers(this.#transport!)
+    this.#channel.listen(this.#options.listener, this.isModern)
     this.#watch(this.#client.autoOpenedSubscription)
   }
 
   /** Reads one page of a list, without validating its entries. */
-  async listPage(
-    method: ListMethod,
-    params: object,
-    timeout: number,
-    signal: AbortSignal = new AbortController().signal
-  ): Promise<Page> {
-    const request = this.#client.request({ method, params: { ...params } }, v.looseObject({}), { timeout, signal })
-    const { [RAW_ENTRIES]: items, nextCursor } = await this.#track(request, signal)
+  async listPage(method: ListMethod, params: JsonObject, options: RawRequestOptions): Promise<Page> {
+    const { [LIST_FIELDS[method].field]: items, nextCursor } = await this.call(method, params, options)
     return { items: Array.isArray(items) ? items : [], nextCursor }
   }
 
-  /** Resolves with the server's response as it is. The caller's timeout applies through the signal. */
+  /** Sends a request as the node's own client. Resolves with the result as it is, or rejects with a `ProtocolError`. */
+  async call(method: string, params: JsonObject, options: RawRequestOptions = {}): Promise<JsonObject> {
+    const profile = { modern: true, capabilities: this.#options.capabilities }
+    const envelope = this.isModern && envelopeOf(profile, this.#client.getNegotiatedProtocolVersion()!)
+    const full = envelope ? { ...params, _meta: { ...envelope, ...(params._meta as object) } } : params
+    const outcome = await this.request({ method, params: full }, options)
+    if ('result' in outcome) return outcome.result
+    throw protocolErrorOf(outcome.error)
+  }
+
+  /** Resolves with the server's response as it is. */
   async request(request: RpcMessage, options: RawRequestOptions): Promise<Outcome> {
-    const answered = this.#channel!.request(request, options).then((outcome) => {
-      const refusal = 'error' in outcome && refusalIn(new ProtocolError(0, outcome.error.message, outcome.error.data))
-      return refusal ? Promise.reject(refusal) : outcome
-    })
-    return this.#track(answered, options.signal).catch((error: unknown) => {
+    using _ = this.hold()
+    try {
+      return await this.#channel.request(request, options).then(throwIfRefused)
+    } catch (cause) {
+      // The call may have hung the server. Calls that follow this probe do not delay a restart.
+      if (options.signal?.aborted) queueMicrotask(() => void this.probe())
+      // A URL has no process whose end would show that the server is gone.
+      else if (statusOf(cause) === undefined && 'url' in this.#options.server) await this.probe()
+      const error = callErrorOf(cause)
       // A 2026 server sends some errors with an HTTP status.
-      if (!(error instanceof ProtocolError)) throw error
-      return { error: { code: error.code, message: error.message, data: error.data } }
-    })
+      if (error instanceof ProtocolError)
+        return { error: { code: error.code, message: error.message, data: error.data } }
+      throw error
+    }
   }
 
   /** Sends a notification or a response. */
   send(message: JsonObject): void {
-    this.#channel?.send(message)
+    this.#channel.post(message)
   }
 
   /** Resolves when the server has answered a request that has no effect. */
@@ -217,7 +221,7 @@ export class Upstream {
 
   /** Ends the session or the child's process group, and fails the calls in flight. Takes a few seconds at most. */
   async close(): Promise<void> {
-    this.#fail(new MeshError('ERR_STOPPED', 'The node is stopped.'))
+    this.#fail(stoppedError())
     this.#closing ??= this.#transport?.close().catch(() => {})
     await Promise.all([this.#closing, ...Array.from(this.#children, (child) => child.close())])
     const { parent } = this.#options
@@ -248,14 +252,6 @@ export class Upstream {
   }
 
   /** Notifications do not count, because a thread of a deadlocked server may still send them. */
-  #noteAnswers(transport: Transport): void {
-    const { onmessage } = transport
-    transport.onmessage = (message, extra) => {
-      if ('id' in message) this.#onAnswer()
-      onmessage?.(message, extra)
-    }
-  }
-
   #onAnswer(): void {
     const wasSilent = this.isSilent
     this.#liveness.onAnswer()
@@ -313,7 +309,7 @@ export class Upstream {
     return new Client(IMPLEMENTATION, { listChanged, capabilities: this.#options.capabilities })
   }
 
-  /** Tries the 2025 handshake first, because the SDK starts a second child to negotiate. */
+  /** Tries the 2025 handshake first, because some servers exit if another request precedes it. */
   async #initialize(server: McpCommandServer | McpUrlServer): Promise<void> {
     try {
       await this.#connect(server, 'legacy')
@@ -363,38 +359,31 @@ export class Upstream {
       await this.#transport.close()
       this.#client = this.#createClient()
     }
-    if (!this.#open) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+    if (!this.#open) throw stoppedError()
     this.#transport = this.#createTransport(server)
+    this.#channel = new RawChannel(this.#transport, {
+      filter: (message) => (server.trustRoots ? message : withoutRoots(message, this.#options.onRootsWithheld)),
+      onAnswer: () => this.#onAnswer()
+    })
     this.#client.setVersionNegotiation({ mode, probe: { timeoutMs } })
-    await this.#client.connect(this.#transport, { timeout: START_TIMEOUT_MS })
+    await this.#client.connect(this.#channel, { timeout: START_TIMEOUT_MS })
   }
 
   #createTransport(server: McpCommandServer | McpUrlServer): Transport {
-    const { limit, onOutput, onListChanged } = this.#options
-    const maxBytes = READ_BUFFER_MESSAGES * this.#options.maxBytes
-    if (!('url' in server)) return new ChildTransport({ server, maxLineBytes: maxBytes, guard: this.#guard, onOutput })
-    const fetch = guardedFetch(this.#options.fetch, maxBytes, limit, this.#guard)
-    const endpoint = { url: new URL(server.url), headers: server.headers ?? {}, fetch }
+    const { limit, fetch, onOutput, onListChanged } = this.#options
+    const bounds = { maxBytes: READ_BUFFER_MESSAGES * this.#options.maxBytes, guard: responseGuard(limit, onOutput) }
+    if (!('url' in server)) return new ChildTransport({ ...bounds, server, onOutput })
+    const endpoint = { ...bounds, url: new URL(server.url), headers: server.headers ?? {}, fetch }
     if (server.type === 'sse') return sseTransport(endpoint)
     return new HttpTransport(endpoint, {
       onRenewed: (greeting) => this.#renewed(greeting),
       onReconnected: () => onListChanged('tools')
     })
   }
+}
 
-  async #track<T>(call: Promise<T>, signal: AbortSignal): Promise<T> {
-    using _ = this.hold()
-    try {
-      return await call
-    } catch (error) {
-      const isAnswer = error instanceof ProtocolError || statusOf(error) !== undefined
-      // The call may have hung the server. Calls that follow this probe do not delay a restart.
-      if (signal.aborted) queueMicrotask(() => void this.probe())
-      // A URL has no process whose end would show that the server is gone.
-      if (!signal.aborted && !isAnswer && 'url' in this.#options.server) await this.probe()
-      throw refusalIn(error) ?? callErrorOf(error)
-    }
-  }
+export function protocolErrorOf({ code, message, data }: RpcError): ProtocolError {
+  return new ProtocolError(code, message, data)
 }
 
 function refusesPost(error: unknown): boolean {

@@ -6,7 +6,7 @@ import { ROOT } from '../../kit/project.ts'
 const read = (path: string) => JSON.parse(readFileSync(join(ROOT, path), 'utf8'))
 
 describe('the MCP SDK', () => {
-  it('is pinned to the installed version, because the bridge patches its transports', () => {
+  it('is pinned to the installed version, because the bridge patches a transport', () => {
     const { dependencies } = read('package.json')
     const names = Object.keys(dependencies).filter((name) => name.startsWith('@modelcontextprotocol/'))
     assert.ok(names.length > 0)

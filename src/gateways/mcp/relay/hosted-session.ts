@@ -2,22 +2,26 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RequestId } from '@modelcontextprotocol/client'
+import { propertyOf } from '../../../../protocols/errors.ts'
+import { withDeadline } from '../../../base/deadline.ts'
 import { isJsonObject } from '../../json-values.ts'
+import { isTransient, statusOf } from '../http-errors.ts'
 import { withDigits } from '../large-integers.ts'
+import { RELATED_TASK } from '../tasks/frames.ts'
 import { Upstream, type UpstreamOptions } from '../upstream.ts'
 import { LOG_LEVELS, relayedPart } from './client-profile.ts'
 import type { JsonObject, Outcome, RpcMessage } from './frames.ts'
-import { LegacySession } from './legacy-session.ts'
 import { Questions } from './questions.ts'
 import type { RelayedCall } from './relayed-call.ts'
-import { envelopeOf, invalidState, runRounds, withMissingCapability } from './revisions.ts'
+import { envelopeOf, invalidState, runRounds, withMissingCapability, withoutMeta } from './revisions.ts'
 import { Subscribers } from './subscribers.ts'
 
+const OPEN_LEGACY_TIMEOUT_MS = 10_000
 const SET_LEVEL_TIMEOUT_MS = 2_000
 /** Nothing tells a client when a server has applied its roots. */
 const ROOTS_PAUSE_MS = 100
 const MAX_LOG_LINE = 1_000
-const FOR_THE_SDK = /^notifications\/(\w+\/list_changed|subscriptions\/acknowledged|tasks\/status)$/
+const FOR_THE_SDK = /^notifications\/(\w+\/list_changed|subscriptions\/acknowledged)$/
 
 export interface HostedSessionOptions extends Omit<UpstreamOptions, 'listener' | 'onSessionRenewed'> {
   /** A second caller has used the session. */
@@ -25,15 +29,24 @@ export interface HostedSessionOptions extends Omit<UpstreamOptions, 'listener' |
   onAmbiguous(method: string): void
 }
 
+/** Gets what a 2025 server sends about one of its tasks. */
+interface TaskListener {
+  onStatus(task: JsonObject): void
+  onRequest(id: RequestId, request: RpcMessage): void
+}
+
 /** Relays calls to one connection, and gives what the server sends only to the client that caused it. */
 export class HostedSession {
   readonly upstream: Upstream
   readonly subscribers: Subscribers
+  /** By the server's id of the task. */
+  readonly tasks = new Map<unknown, TaskListener>()
   readonly #options: HostedSessionOptions
   readonly #questions: Questions
-  readonly #legacy: LegacySession<HostedSession>
   /** By the progress token that the server sees. */
   readonly #progress = new Map<unknown, { readonly call: RelayedCall; readonly token: unknown }>()
+  /** Resolves with undefined if the server offers no 2025 session. It is then not asked again. */
+  #legacy: Promise<HostedSession | undefined> | undefined
   #firstCaller: string | undefined
   #isShared = false
   #logLevel: string | undefined
@@ -46,7 +59,9 @@ export class HostedSession {
       ...options,
       listener: {
         onRequest: (id, request, origin) => {
-          if (request.method === 'roots/list' && !options.server.trustRoots) respond(id, { result: { roots: [] } })
+          const task = this.tasks.get(propertyOf(propertyOf(request.params?._meta, RELATED_TASK), 'taskId'))
+          if (task !== undefined) task.onRequest(id, { ...request, params: withoutMeta(request.params!, RELATED_TASK) })
+          else if (request.method === 'roots/list' && !options.server.trustRoots) respond(id, { result: { roots: [] } })
           else this.#questions.receive(id, request, origin as RelayedCall | undefined)
         },
         onNotification: (notification, origin) => this.#route(notification, origin as RelayedCall | undefined)
@@ -56,8 +71,6 @@ export class HostedSession {
         this.subscribers.end()
       }
     })
-    const legacy = { ...options, parent: this.upstream, onListChanged: () => {} }
-    this.#legacy = new LegacySession(() => new HostedSession(legacy), options.clock)
     this.subscribers = new Subscribers(this.upstream)
     this.upstream.lost.catch(() => this.subscribers.end())
   }
@@ -86,7 +99,28 @@ export class HostedSession {
   async sessionFor({ profile }: RelayedCall): Promise<HostedSession> {
     if (profile.modern || !this.#isStateless || !this.upstream.isOpen) return this
     if (Object.keys(relayedPart(profile.capabilities)).every((name) => name === 'extensions')) return this
-    return (await this.#legacy.get()) ?? this
+    this.#legacy ??= this.#openLegacy()
+    return (await this.#legacy) ?? this
+  }
+
+  /** A tool that sends requests to its client during a call needs this, because revision 2026 has no channel for them. */
+  async #openLegacy(): Promise<HostedSession | undefined> {
+    const session = new HostedSession({ ...this.#options, parent: this.upstream, onListChanged: () => {} })
+    const { upstream } = session
+    try {
+      await withDeadline(session.connect(), this.#options.clock, { timeout: OPEN_LEGACY_TIMEOUT_MS })
+      if (upstream.hasHttpSession) {
+        upstream.lost.catch(() => {
+          this.#legacy = undefined
+          void upstream.retire()
+        })
+        return session
+      }
+    } catch (error) {
+      if (error instanceof TypeError || isTransient(statusOf(error) ?? 0)) this.#legacy = undefined
+    }
+    void upstream.close()
+    return undefined
   }
 
   /** A 2026 server behind a URL has no session. */
@@ -139,8 +173,7 @@ export class HostedSession {
     if (this.upstream.client.getServerCapabilities()?.logging === undefined) return
     this.#logLevel = level
     // The answer does not matter, and a lost connection is reported elsewhere.
-    const signal = AbortSignal.timeout(SET_LEVEL_TIMEOUT_MS)
-    await this.upstream.request({ method: 'logging/setLevel', params: { level } }, { signal }).catch(() => {})
+    await this.upstream.call('logging/setLevel', { level }, { timeout: SET_LEVEL_TIMEOUT_MS }).catch(() => {})
   }
 
   #route(notification: RpcMessage, origin: RelayedCall | undefined): boolean {
@@ -152,6 +185,7 @@ export class HostedSession {
       return target !== undefined
     }
     if (method === 'notifications/cancelled') this.#questions.withdraw(params?.requestId)
+    else if (method === 'notifications/tasks/status') this.tasks.get(params?.taskId)?.onStatus(params!)
     else if (method === 'notifications/resources/updated') this.subscribers.updated(notification)
     else this.#deliver(notification, origin ?? this.#questions.soleClientCall)
     return method !== 'notifications/cancelled'

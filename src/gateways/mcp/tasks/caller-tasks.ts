@@ -1,6 +1,7 @@
 /** Serves the task methods of both MCP revisions to one caller. */
 
 import {
+  CLIENT_CAPABILITIES_META_KEY,
   type JSONRPCMessage,
   MissingRequiredClientCapabilityError,
   ProtocolError,
@@ -15,18 +16,10 @@ import { fromJsonValue } from '../../json-values.ts'
 import { clientExtension } from '../conventions.ts'
 import { withDigits } from '../large-integers.ts'
 import { traceOf } from '../mesh-requests.ts'
+import type { JsonObject, Outcome } from '../relay/frames.ts'
 import type { MeshTool } from '../tool-definitions.ts'
 import { dataOf, forRevision } from '../tool-schemas.ts'
-import {
-  CLIENT_CAPABILITIES,
-  type Json,
-  type Outcome,
-  RELATED_TASK,
-  TASK_MESSAGE,
-  TASKS_EXTENSION,
-  type TaskAnswers,
-  type TaskStart
-} from './frames.ts'
+import { RELATED_TASK, TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
 import type { TaskCall, TaskStore } from './store.ts'
 import { legacyResult, legacyTask, modernTask, type TaskView, viewOf } from './task-view.ts'
 
@@ -91,7 +84,12 @@ export class CallerTasks {
   }
 
   /** Answers a `tools/call` that may become a task. Returns undefined for any other. */
-  call(tool: MeshTool, params: Json, context: ServerContext, origin: CallOrigin): Promise<Json> | undefined {
+  call(
+    tool: MeshTool,
+    params: JsonObject,
+    context: ServerContext,
+    origin: CallOrigin
+  ): Promise<JsonObject> | undefined {
     const support = tool.definition.execution?.taskSupport ?? 'forbidden'
     const { envelope } = context.mcpReq
     if (support === 'forbidden') return undefined
@@ -108,12 +106,12 @@ export class CallerTasks {
     const id = propertyOf(message, 'id')
     if (typeof id !== 'string' || !id.startsWith(QUESTION_ID) || propertyOf(message, 'method')) return undefined
     const [, taskId = '', ...key] = id.split(' ')
-    const { result, error } = message as Json
+    const { result, error } = message as JsonObject
     const outcome = (error === undefined ? { result } : { error }) as Outcome
     return this.#answer(taskId, { [key.join(' ')]: outcome })
   }
 
-  async #start(tool: MeshTool, params: Json, context: ServerContext, origin: CallOrigin): Promise<Json> {
+  async #start(tool: MeshTool, params: JsonObject, context: ServerContext, origin: CallOrigin): Promise<JsonObject> {
     const { envelope, signal } = context.mcpReq
     const id = await this.#store.start({ ...callOf(tool, params, context, origin.session), peer: await origin.peer() })
     let view = await this.#get(id)
@@ -147,10 +145,13 @@ export class CallerTasks {
     }
   }
 
-  async #update(taskId: string, context: ServerContext): Promise<Json> {
+  async #update(taskId: string, context: ServerContext): Promise<JsonObject> {
     if (!isModern(context)) throw new ProtocolError(ProtocolErrorCode.MethodNotFound, 'Method not found')
     const responses = Object.entries(context.mcpReq.inputResponses ?? {})
-    await this.#answer(taskId, Object.fromEntries(responses.map(([key, result]) => [key, { result: result as Json }])))
+    await this.#answer(
+      taskId,
+      Object.fromEntries(responses.map(([key, result]) => [key, { result: result as JsonObject }]))
+    )
     return {}
   }
 
@@ -169,7 +170,7 @@ export class CallerTasks {
       view = await this.#next(view, signal).catch(() => ({ ...view, inputRequests: {} }))
   }
 
-  async #cancel(taskId: string, context: ServerContext): Promise<Json> {
+  async #cancel(taskId: string, context: ServerContext): Promise<JsonObject> {
     const modern = isModern(context)
     const wasFinal = isFinal(await this.#get(taskId))
     if (!wasFinal) await this.#store.cancel(taskId).catch(rethrow)
@@ -183,19 +184,19 @@ export class CallerTasks {
   }
 
   /** A 2025 client receives a task's questions while it waits for the result. */
-  async #result(taskId: string, server: Server, { mcpReq }: ServerContext): Promise<Json> {
+  async #result(taskId: string, server: Server, { mcpReq }: ServerContext): Promise<JsonObject> {
     const asked = new Set<string>()
     let view = await this.#get(taskId)
     for (; !isFinal(view); view = await this.#next(view, mcpReq.signal)) {
       for (const [key, { method, params }] of Object.entries(view.inputRequests ?? {})) {
         if (asked.has(key)) continue
         asked.add(key)
-        const _meta = { ...(propertyOf(params, '_meta') as Json), [RELATED_TASK]: { taskId } }
+        const _meta = { ...(propertyOf(params, '_meta') as JsonObject), [RELATED_TASK]: { taskId } }
         const request = {
           jsonrpc: '2.0',
           id: `${QUESTION_ID}${taskId} ${key}`,
           method,
-          params: { ...(params as Json), _meta }
+          params: { ...(params as JsonObject), _meta }
         }
         await server.transport?.send(request as JSONRPCMessage, { relatedRequestId: mcpReq.id })
       }
@@ -204,8 +205,8 @@ export class CallerTasks {
   }
 
   /** The cursor is the id of the last task of the previous page. */
-  async #list(cursor: string | undefined): Promise<Json> {
-    const tasks: Json[] = []
+  async #list(cursor: string | undefined): Promise<JsonObject> {
+    const tasks: JsonObject[] = []
     let hasStarted = cursor === undefined
     for await (const id of this.#store.ids()) {
       if (tasks.length === PAGE_SIZE) return { tasks, nextCursor: tasks.at(-1)!.taskId }
@@ -236,7 +237,7 @@ export class CallerTasks {
   }
 }
 
-function callOf(tool: MeshTool, params: Json, context: ServerContext, client?: string): TaskCall {
+function callOf(tool: MeshTool, params: JsonObject, context: ServerContext, client?: string): TaskCall {
   const { mcpReq } = context
   const { agent, type, kind, definition, idempotent } = tool
   const { envelope, inputResponses } = mcpReq
@@ -246,18 +247,22 @@ function callOf(tool: MeshTool, params: Json, context: ServerContext, client?: s
   const { outputSchema } = forRevision(definition, false)
   const wrapsOutput = outputSchema !== undefined && outputSchema.type !== 'object'
   const record = { kind: kind === 'message' ? 'request' : kind, ttl, wrapsOutput } as const
-  const args = (params.arguments ?? {}) as Json
+  const args = (params.arguments ?? {}) as JsonObject
   const common = { agent, type, trace, record, idempotent }
   if (kind !== 'hosted') return { ...common, data: fromJsonValue(dataOf(tool, args)) }
   const { progressToken: _, ...meta } = mcpReq._meta ?? {}
   const call = { arguments: args, _meta: meta, inputResponses, requestState: mcpReq.requestState() }
   const extensions = { ...MARKED, ...clientExtension(client) }
-  const start: TaskStart = { params: call, capabilities: propertyOf(envelope, CLIENT_CAPABILITIES) as Json, ttl }
+  const start: TaskStart = {
+    params: call,
+    capabilities: propertyOf(envelope, CLIENT_CAPABILITIES_META_KEY) as JsonObject,
+    ttl
+  }
   return { ...common, data: JSON.stringify(withDigits(start)), extensions }
 }
 
 function declaresTasks({ mcpReq }: ServerContext): boolean {
-  const extensions = propertyOf(propertyOf(mcpReq.envelope, CLIENT_CAPABILITIES), 'extensions')
+  const extensions = propertyOf(propertyOf(mcpReq.envelope, CLIENT_CAPABILITIES_META_KEY), 'extensions')
   return propertyOf(extensions, TASKS_EXTENSION) !== undefined
 }
 
@@ -278,7 +283,7 @@ function isFinal({ status }: TaskView): boolean {
 }
 
 /** Throws the error with which the task has ended. */
-function resultIn({ outcome }: TaskView): { result: Json } {
+function resultIn({ outcome }: TaskView): { result: JsonObject } {
   if (outcome === undefined) throw new ProtocolError(ProtocolErrorCode.InternalError, 'The task was cancelled.')
   if ('result' in outcome) return outcome
   throw new ProtocolError(outcome.error.code, outcome.error.message, outcome.error.data)

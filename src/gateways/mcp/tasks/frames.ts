@@ -1,27 +1,18 @@
 /** How a gateway runs a hosted tool as a task. Both sides may be of different versions, so this is a wire format. */
 
+import type { JsonObject, Outcome, RpcMessage } from '../relay/frames.ts'
+
 export const TASKS_EXTENSION = 'io.modelcontextprotocol/tasks'
 export const RELATED_TASK = 'io.modelcontextprotocol/related-task'
-export const CLIENT_CAPABILITIES = 'io.modelcontextprotocol/clientCapabilities'
 
 /** The message extension that marks the data as the JSON text of a `TaskStart` or a `TaskAnswers`. */
 export const TASK_MESSAGE = 'mcptask'
 
-export type Json = Record<string, unknown>
-
-export interface RpcError {
-  readonly code: number
-  readonly message: string
-  readonly data?: unknown
-}
-
-export type Outcome = { readonly result: Json } | { readonly error: RpcError }
-
 /** A stream request. Each part of its reply is the JSON text of a `TaskFrame`. */
 export interface TaskStart {
-  readonly params: Json
+  readonly params: JsonObject
   /** Those of a 2026 client, which can also take a result without a task. Undefined for a 2025 client. */
-  readonly capabilities?: Json | undefined
+  readonly capabilities?: JsonObject | undefined
   readonly ttl: number
 }
 
@@ -37,14 +28,8 @@ export interface TaskFrame {
   readonly run?: string | undefined
   readonly statusMessage?: string | undefined
   readonly pollInterval?: number | undefined
-  readonly inputRequests?: Readonly<Record<string, Json>> | undefined
+  readonly inputRequests?: Readonly<Record<string, RpcMessage>> | undefined
   readonly outcome?: Outcome | undefined
   /** Set if the server has ended the task in another state than its outcome implies. */
   readonly status?: 'failed' | 'cancelled' | undefined
-}
-
-/** A reviver for `JSON.parse`. An integer beyond 2 ** 53 stays as its text, which `JSON.stringify` writes unchanged. */
-export function keepDigits(_key: string, value: unknown, context?: { source?: string }): unknown {
-  const isRounded = typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? '')
-  return isRounded ? (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(context!.source!) : value
 }

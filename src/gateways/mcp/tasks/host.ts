@@ -1,14 +1,16 @@
 /** The hosting node's side of tasks. */
 
-import type { Client, Tool } from '@modelcontextprotocol/client'
+import type { Tool } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { describeThrown, MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import type { CallContext } from '../../../agent/context.ts'
 import type { Context, RequestHandler } from '../../../agent/types.ts'
+import { keepDigits } from '../large-integers.ts'
 import type { HostedServer } from '../relay/hosted-server.ts'
 import type { HostedSession } from '../relay/hosted-session.ts'
-import { keepDigits, TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
+import type { Upstream } from '../upstream.ts'
+import { TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
 import { HostedTask } from './hosted-task.ts'
 
 const object = v.looseObject({})
@@ -27,8 +29,8 @@ const taskMessage = v.pipe(
 const runningTasks = new WeakMap<object, Map<string, HostedTask>>()
 
 /** A 2026 server decides per call, so any of its tools may become a task. */
-export function advertisingTasks(tool: Tool, client: Client): Tool {
-  const hasTasks = client.getProtocolEra() === 'modern' && client.getServerCapabilities()?.extensions?.[TASKS_EXTENSION]
+export function advertisingTasks(tool: Tool, { isModern, client }: Upstream): Tool {
+  const hasTasks = isModern && client.getServerCapabilities()?.extensions?.[TASKS_EXTENSION]
   return hasTasks ? { ...tool, execution: { taskSupport: 'optional' } } : tool
 }
 
@@ -53,7 +55,7 @@ export function withTasks(
     using lease = await server.lease(message, signal, shared)
     using _ = lease.session.upstream.hold()
     const ended = new AbortController()
-    const task = new HostedTask(lease.session.upstream.client, tool, AbortSignal.any([signal, ended.signal]), attempt)
+    const task = new HostedTask(lease.session, tool, AbortSignal.any([signal, ended.signal]), attempt)
     tasks.set(task.id, task)
     try {
       // The access rules have judged the message's type, so only that tool may run.

@@ -2,41 +2,33 @@
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, ProtocolError, type Tool } from '@modelcontextprotocol/client'
-import * as v from 'valibot'
+import { CLIENT_CAPABILITIES_META_KEY, ProtocolError, type Tool } from '@modelcontextprotocol/client'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { abortable } from '../../../base/deadline.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { APPS } from '../apps.ts'
 import { withDigits } from '../large-integers.ts'
 import { paramHeaders } from '../param-headers.ts'
-import {
-  CLIENT_CAPABILITIES,
-  type Json,
-  type Outcome,
-  type RpcError,
-  TASKS_EXTENSION,
-  type TaskAnswers,
-  type TaskFrame,
-  type TaskStart
-} from './frames.ts'
-import { listenToTask } from './related-messages.ts'
+import type { JsonObject, Outcome, RpcError, RpcMessage } from '../relay/frames.ts'
+import type { HostedSession } from '../relay/hosted-session.ts'
+import { protocolErrorOf } from '../upstream.ts'
+import { TASKS_EXTENSION, type TaskAnswers, type TaskFrame, type TaskStart } from './frames.ts'
 
-/** The SDK always sets a timer, and this is the longest. The task's time to live applies through the signal. */
-const NO_TIMEOUT_MS = 2 ** 31 - 1
+const CANCEL_TIMEOUT_MS = 60_000
 const POLL_MS = { min: 100, default: 1_000, max: 5_000 }
 /** The polls in a row that may fail for another reason than the server's own error. */
 const MAX_FAILED_POLLS = 5
-const ANY_RESULT = v.looseObject({})
 /** A 2025 client's capabilities are not known per request. It answers with an error if it lacks one. */
 const ALL_INPUT = { elicitation: {}, sampling: {}, roots: {} }
 
 interface Question {
-  readonly request: Json
-  respond(outcome: Outcome): Promise<unknown>
+  readonly request: RpcMessage
+  respond(outcome: Outcome): unknown
 }
 
 export class HostedTask {
   readonly id = randomUUID()
-  readonly #client: Client
+  readonly #session: HostedSession
   readonly #tool: Tool
   readonly #signal: AbortSignal
   /** Ends the keys of a repeated task's questions, because a client answers each key only once. */
@@ -44,7 +36,7 @@ export class HostedTask {
   readonly #questions = new Map<string, Question>()
   /** The server's keys that were shown to the client. A poll may repeat one that has been answered. */
   readonly #asked = new Set<string>()
-  #meta: Json = {}
+  #meta: JsonObject = {}
   #keys = 0
   #status: TaskFrame = {}
   #changed = Promise.withResolvers<void>()
@@ -52,16 +44,17 @@ export class HostedTask {
   /** The server's id of the task, while it is unfinished. */
   #taskId: string | undefined
 
-  constructor(client: Client, tool: Tool, signal: AbortSignal, attempt: number) {
+  constructor(session: HostedSession, tool: Tool, signal: AbortSignal, attempt: number) {
     this.#keySuffix = attempt > 1 ? `.${attempt}` : ''
     this.#tool = tool
-    this.#client = client
+    this.#session = session
     this.#signal = signal
   }
 
   /** Yields the status whenever it changes. A slow reader skips to the latest one. */
   async *frames(start: TaskStart): AsyncGenerator<string> {
-    this.#run(start).then(
+    const running = this.#session.upstream.isModern ? this.#runModern(start) : this.#runLegacy(start)
+    running.then(
       (outcome) => this.#update({ outcome }),
       (error: unknown) => this.#fail(error)
     )
@@ -89,33 +82,30 @@ export class HostedTask {
 
   #fail(error: unknown): void {
     const taskId = this.#taskId
-    if (taskId !== undefined) {
-      const params = { taskId, _meta: this.#meta }
-      // The task has ended for its client in any case.
-      this.#client.request({ method: 'tasks/cancel', params }, ANY_RESULT).catch(() => {})
-    }
+    // The task has ended for its client in any case.
+    const options = { timeout: CANCEL_TIMEOUT_MS }
+    if (taskId !== undefined)
+      this.#session.upstream.call('tasks/cancel', { taskId, _meta: this.#meta }, options).catch(() => {})
     if (!(error instanceof ProtocolError)) this.#failure = { error }
     else this.#update({ outcome: { error: { code: error.code, message: error.message, data: error.data } } })
     this.#update({})
-  }
-
-  #run(start: TaskStart): Promise<Outcome> {
-    return this.#client.getProtocolEra() === 'modern' ? this.#runModern(start) : this.#runLegacy(start)
   }
 
   async #runLegacy({ params, ttl }: TaskStart): Promise<Outcome> {
     const created = await this.#request('tools/call', { ...params, task: { ttl } })
     if (!isJsonObject(created.task)) return { result: created }
     const taskId = (this.#taskId = String(created.task.taskId))
-    const stopListening = listenToTask(this.#client.transport!, taskId, {
+    const { upstream, tasks } = this.#session
+    tasks.set(taskId, {
       onStatus: (task) => this.#observe(task),
-      onRequest: (request, respond) => this.#ask(`input-${++this.#keys}`, { request, respond })
+      onRequest: (id, request) =>
+        this.#ask(`input-${++this.#keys}`, { request, respond: (outcome) => upstream.send({ id, ...outcome }) })
     })
     try {
       let task = created.task
       // The server sends its questions in the course of this request.
-      let outcome: Promise<Json> | undefined
-      const fetchOutcome = (): Promise<Json> => (outcome ??= this.#request('tasks/result', { taskId }))
+      let outcome: Promise<JsonObject> | undefined
+      const fetchOutcome = (): Promise<JsonObject> => (outcome ??= this.#request('tasks/result', { taskId }))
       for (this.#observe(task); !isFinal(task); task = await this.#poll(taskId))
         if (task.status === 'input_required') fetchOutcome().catch(() => {})
       this.#taskId = undefined
@@ -123,18 +113,17 @@ export class HostedTask {
       if (task.status === 'failed') this.#status = { ...this.#status, status: 'failed' }
       return { result: await fetchOutcome() }
     } finally {
-      stopListening()
+      tasks.delete(taskId)
     }
   }
 
   async #runModern({ params, capabilities }: TaskStart): Promise<Outcome> {
     this.#meta = {
-      [CLIENT_CAPABILITIES]: capabilities ?? { ...ALL_INPUT, extensions: { ...APPS, [TASKS_EXTENSION]: {} } }
+      [CLIENT_CAPABILITIES_META_KEY]: capabilities ?? { ...ALL_INPUT, extensions: { ...APPS, [TASKS_EXTENSION]: {} } }
     }
-    acceptTaskResults(this.#client)
     let task = await this.#request('tools/call', params)
     while (task.resultType === 'input_required' && capabilities === undefined) {
-      const inputResponses = await this.#askAll(task.inputRequests)
+      const inputResponses = await this.#askAll(task)
       task = await this.#request('tools/call', { ...params, inputResponses, requestState: task.requestState })
     }
     if (task.resultType !== 'task') return { result: task }
@@ -145,30 +134,29 @@ export class HostedTask {
       for (const [key, request] of entriesOf(task.inputRequests)) {
         if (this.#asked.has(key)) continue
         this.#asked.add(key)
-        const respond = (outcome: Outcome): Promise<unknown> =>
+        const respond = (outcome: Outcome): unknown =>
           'result' in outcome
             ? this.#request('tasks/update', { taskId, inputResponses: { [key]: outcome.result } })
-            : Promise.resolve(this.#fail(errorOf(outcome.error)))
+            : this.#fail(protocolErrorOf(outcome.error))
         this.#ask(key, { request, respond })
       }
     } while (!isFinal(task) && this.#status.outcome === undefined)
     this.#taskId = undefined
     if (this.#status.outcome !== undefined) return this.#status.outcome
     if (task.status === 'cancelled') return this.#cancelled()
-    return task.status === 'failed' ? { error: task.error as RpcError } : { result: task.result as Json }
+    return task.status === 'failed' ? { error: task.error as RpcError } : { result: task.result as JsonObject }
   }
 
   /** Turns the questions that precede a 2026 task into questions of the 2025 client's task. */
-  async #askAll(requests: unknown): Promise<Json> {
-    const answers = entriesOf(requests).map(async ([key, request]) => {
-      const { promise, resolve, reject } = Promise.withResolvers<Outcome>()
-      const abort = (): void => reject(this.#signal.reason)
-      this.#signal.addEventListener('abort', abort, { once: true })
-      this.#ask(`input-${++this.#keys}`, { request, respond: async (outcome) => resolve(outcome) })
-      const outcome = await promise.finally(() => this.#signal.removeEventListener('abort', abort))
-      if ('error' in outcome) throw errorOf(outcome.error)
+  async #askAll({ inputRequests, requestState }: JsonObject): Promise<JsonObject> {
+    const answers = entriesOf(inputRequests).map(async ([key, request]) => {
+      const answered = new Promise<Outcome>((respond) => this.#ask(`input-${++this.#keys}`, { request, respond }))
+      const outcome = await abortable(answered, this.#signal)
+      if ('error' in outcome) throw protocolErrorOf(outcome.error)
       return [key, outcome.result]
     })
+    if (answers.length === 0 && typeof requestState !== 'string')
+      throw new MeshError('ERR_PROTOCOL', 'The MCP server asked for input with neither a request nor a state.')
     if (answers.length === 0) await sleep(POLL_MS.default, undefined, { signal: this.#signal })
     return Object.fromEntries(await Promise.all(answers))
   }
@@ -178,7 +166,7 @@ export class HostedTask {
     this.#update({ run: this.id })
   }
 
-  async #poll(taskId: string): Promise<Json> {
+  async #poll(taskId: string): Promise<JsonObject> {
     for (let failures = 1; ; failures++) {
       const interval = Math.min(POLL_MS.max, Math.max(POLL_MS.min, this.#status.pollInterval ?? POLL_MS.default))
       await sleep(interval, undefined, { signal: this.#signal })
@@ -187,12 +175,13 @@ export class HostedTask {
         this.#observe(task)
         return task
       } catch (error) {
-        if (error instanceof ProtocolError || failures === MAX_FAILED_POLLS || !this.#client.transport) throw error
+        if (error instanceof ProtocolError || failures === MAX_FAILED_POLLS || !this.#session.upstream.isOpen)
+          throw error
       }
     }
   }
 
-  #observe({ statusMessage, pollIntervalMs, pollInterval = pollIntervalMs }: Json): void {
+  #observe({ statusMessage, pollIntervalMs, pollInterval = pollIntervalMs }: JsonObject): void {
     this.#update({
       run: this.id,
       statusMessage: typeof statusMessage === 'string' ? statusMessage : undefined,
@@ -211,31 +200,19 @@ export class HostedTask {
     this.#changed = Promise.withResolvers()
   }
 
-  #request(method: string, params: Json): Promise<Json> {
-    const request = { method, params: { ...params, _meta: { ...(params._meta as Json), ...this.#meta } } }
-    const hasHeaders = method === 'tools/call' && this.#client.getProtocolEra() === 'modern'
-    const headers = hasHeaders ? paramHeaders(this.#tool.inputSchema, params.arguments as Json) : {}
-    const options = { signal: this.#signal, timeout: NO_TIMEOUT_MS, allowInputRequired: true, headers }
-    return this.#client.request(request, ANY_RESULT, options)
+  #request(method: string, params: JsonObject): Promise<JsonObject> {
+    const { upstream } = this.#session
+    const hasHeaders = method === 'tools/call' && upstream.isModern
+    const headers = hasHeaders ? paramHeaders(this.#tool.inputSchema, params.arguments) : undefined
+    const _meta = { ...(params._meta as JsonObject), ...this.#meta }
+    return upstream.call(method, { ...params, _meta }, { signal: this.#signal, headers })
   }
 }
 
-/** The SDK's own tasks extension would declare the capability on every request, also for clients without it. */
-function acceptTaskResults(client: Client): void {
-  ;(client as unknown as { acceptResultType(method: string, type: string): void }).acceptResultType(
-    'tools/call',
-    'task'
-  )
-}
-
-function isFinal({ status }: Json): boolean {
+function isFinal({ status }: JsonObject): boolean {
   return status === 'completed' || status === 'failed' || status === 'cancelled'
 }
 
-function entriesOf(requests: unknown): [string, Json][] {
-  return isJsonObject(requests) ? (Object.entries(requests) as [string, Json][]) : []
-}
-
-function errorOf({ code, message, data }: RpcError): ProtocolError {
-  return new ProtocolError(code, message, data)
+function entriesOf(requests: unknown): [string, RpcMessage][] {
+  return isJsonObject(requests) ? (Object.entries(requests) as [string, RpcMessage][]) : []
 }

@@ -3,7 +3,9 @@
 import { toRemoteShape } from '../../../../protocols/errors.ts'
 import { isJsonObject, toJsonValue } from '../../json-values.ts'
 import { agentResultOf, summaryOf } from '../agent-result.ts'
-import { type Json, keepDigits, type Outcome, RELATED_TASK, type TaskFrame } from './frames.ts'
+import { keepDigits } from '../large-integers.ts'
+import type { JsonObject, Outcome } from '../relay/frames.ts'
+import { RELATED_TASK, type TaskFrame } from './frames.ts'
 import type { StoredTask } from './store.ts'
 
 const POLL_MS = 1_000
@@ -46,7 +48,7 @@ function agentView(stored: StoredTask): TaskView {
 }
 
 /** The fields of a 2026 task. With `details`, also its questions or its outcome. */
-export function modernTask(view: TaskView, details: boolean): Json {
+export function modernTask(view: TaskView, details: boolean): JsonObject {
   const { stored, status, pollInterval = POLL_MS, inputRequests, outcome } = view
   const task = { ...commonFields(view), ttlMs: stored.record.ttl, pollIntervalMs: pollInterval }
   if (status === 'cancelled' || outcome === undefined) return details ? { ...task, inputRequests } : task
@@ -56,28 +58,28 @@ export function modernTask(view: TaskView, details: boolean): Json {
 }
 
 /** The fields of a 2025 task, which has failed if its result is an error. */
-export function legacyTask(view: TaskView): Json {
+export function legacyTask(view: TaskView): JsonObject {
   const { stored, pollInterval = POLL_MS, outcome } = view
   const isError = outcome !== undefined && 'result' in outcome && outcome.result.isError === true
   return { ...commonFields(view), ...(isError && { status: 'failed' }), ttl: stored.record.ttl, pollInterval }
 }
 
 /** The answer to a 2025 client's `tasks/result`. */
-export function legacyResult({ id, record }: StoredTask, outcome: { result: Json }): Json {
+export function legacyResult({ id, record }: StoredTask, outcome: { result: JsonObject }): JsonObject {
   const result = resultOf(outcome)
   const { structuredContent: value } = result
   const wraps = value !== undefined && (record.wrapsOutput || !isJsonObject(value))
-  const _meta = { ...(result._meta as Json), [RELATED_TASK]: { taskId: id } }
+  const _meta = { ...(result._meta as JsonObject), [RELATED_TASK]: { taskId: id } }
   return { ...result, ...(wraps && { structuredContent: { result: value } }), _meta }
 }
 
 /** Leaves out the fields that belong to the host's connection with its server. */
-function resultOf({ result: { resultType: _, _meta, ...result } }: { result: Json }): Json {
-  const { [RELATED_TASK]: __, ...meta } = (_meta ?? {}) as Json
+function resultOf({ result: { resultType: _, _meta, ...result } }: { result: JsonObject }): JsonObject {
+  const { [RELATED_TASK]: __, ...meta } = (_meta ?? {}) as JsonObject
   return Object.keys(meta).length === 0 ? result : { ...result, _meta: meta }
 }
 
-function commonFields({ stored, status, statusMessage, outcome }: TaskView): Json {
+function commonFields({ stored, status, statusMessage, outcome }: TaskView): JsonObject {
   return {
     taskId: stored.id,
     status,
@@ -92,7 +94,7 @@ function errorMessageOf(outcome: Outcome | undefined): string | undefined {
 }
 
 /** A failure in the mesh is a result that the model can read, as for a call without a task. */
-function failureOf(error: unknown): Json {
+function failureOf(error: unknown): JsonObject {
   const { code, message, retryable } = toRemoteShape(error)
   const content = [{ type: 'text', text: `${code}: ${message}` }]
   return { isError: true, content, _meta: { 'phoenix-mesh/error': { code, retryable } } }
