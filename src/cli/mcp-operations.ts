@@ -30,9 +30,8 @@ export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promi
       const caller = await sender(signal)
       const store = new GatewayTasks({ ...settings, storage: mcp?.tasks, jobs: () => node.jobs as TurnJobs })
       using _tasks = { [Symbol.dispose]: () => store.stop() }
-      const tasks = store.of(caller.name, () => caller)
       const gate = (node as { [JOIN_GATE]?: JoinGate })[JOIN_GATE]
-      await using session = new StdioSession(caller, expose, { ...settings, tasks }, () => gate?.hold(expose))
+      await using session = new StdioSession(caller, expose, { ...settings, tasks: store }, () => gate?.hold(expose))
       signal.addEventListener('abort', () => void session[Symbol.asyncDispose](), { once: true })
       const id = nextId++
       sessions.set(id, session)

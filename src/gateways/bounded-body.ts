@@ -1,4 +1,4 @@
-/** Checks a JSON or event-stream response before an SDK parses it. */
+/** Bounds the responses that gateways read, and checks JSON or event streams before an SDK parses them. */
 
 import { MeshError } from '../../protocols/errors.ts'
 import { Media } from '../../protocols/http2/constants.ts'
@@ -28,7 +28,7 @@ export function boundedBody(
   let held = 0
   const hold = (piece: Uint8Array): void => {
     held += piece.length
-    if (held > maxBytes) throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response exceeds ${maxBytes} bytes.`)
+    if (held > maxBytes) throw tooLarge(maxBytes)
     pieces.push(piece)
   }
   const take = (): Uint8Array => {
@@ -53,6 +53,21 @@ export function boundedBody(
     },
     flush: (controller) => controller.enqueue(take())
   })
+}
+
+/** Buffers a body. Rejects with `ERR_MESSAGE_TOO_LARGE` once it exceeds `maxBytes`. */
+export async function readBody(body: AsyncIterable<Uint8Array>, maxBytes: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  for await (const chunk of body) {
+    if ((bytes += chunk.length) > maxBytes) throw tooLarge(maxBytes)
+    chunks.push(chunk)
+  }
+  return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes)
+}
+
+function tooLarge(maxBytes: number): MeshError {
+  return new MeshError('ERR_MESSAGE_TOO_LARGE', `The response exceeds the limit of ${maxBytes} bytes.`)
 }
 
 function guardEvent(event: Buffer, guard: JsonGuard): Uint8Array {

@@ -31,8 +31,13 @@ export function mayHaveTags(json: unknown, depth = 0): boolean {
 export function mapBigints(json: unknown, replace: (value: bigint) => unknown): unknown {
   if (typeof json === 'bigint') return replace(json)
   if (Array.isArray(json)) return json.map((item) => mapBigints(item, replace))
-  if (!isJsonObject(json)) return json
-  return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, mapBigints(value, replace)]))
+  return isJsonObject(json) ? mapValues(json, (value) => mapBigints(value, replace)) : json
+}
+
+/** Returns an empty object if `json` is not an object. */
+export function mapValues(json: unknown, map: (value: unknown, key: string) => unknown): Record<string, unknown> {
+  const entries = Object.entries(isJsonObject(json) ? json : {})
+  return Object.fromEntries(entries.map(([key, value]) => [key, map(value, key)]))
 }
 
 export function isJsonObject(json: unknown): json is Record<string, unknown> {

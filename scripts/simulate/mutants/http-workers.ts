@@ -9,7 +9,7 @@ export const httpWorkers: readonly Mutant[] = [
     ...TAKEOVER,
     name: 'a gateway does not ask the leader for the holder of a job',
     soon: true,
-    file: 'src/gateways/http2/workers/job-router.ts',
+    file: 'src/gateways/http2/workers/assignment-router.ts',
     find: 'await this.#takeOver(key, caller, ticket, holder)',
     replace: 'undefined'
   },
@@ -45,7 +45,7 @@ export const httpWorkers: readonly Mutant[] = [
     ...TAKEOVER,
     name: 'a worker gets a job before the voters have its key',
     file: 'src/gateways/http2/workers/worker-pool.ts',
-    find: '(await job.hold(stored, RECORD_MS)) !== PENDING',
+    find: '(await assignment.hold(stored, RECORD_MS)) !== PENDING',
     replace: 'true'
   }
 ]

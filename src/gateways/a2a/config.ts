@@ -1,4 +1,5 @@
 import * as v from 'valibot'
+import { whole } from '../../base/config-schema.ts'
 import type { Duration } from '../../base/units.ts'
 import { exposeSchema } from '../expose.ts'
 
@@ -33,18 +34,13 @@ const remote = v.lazy((given) =>
 )
 const name = v.pipe(v.string(), v.regex(/^\P{Cc}{1,255}$/u, 'must be named like an agent'))
 
-function count(unit: string, fallback: number, max: number): v.OptionalSchema<v.GenericSchema<number>, number> {
-  const rule = `must be a whole number of ${unit} from 1 to ${max}`
-  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(1, rule), v.maxValue(max, rule)), fallback)
-}
-
 export const a2a = v.strictObject(
   {
     expose: v.optional(exposeSchema, []),
     agents: v.optional(v.record(name, remote, 'must be an object of URLs by agent name'), {}),
     tasks: v.optional(v.picklist(['local', 'replicated'], 'must be "local" or "replicated"'), 'local'),
-    maxTasks: count('tasks', 1_000, 100_000),
-    taskTtl: count('milliseconds', 86_400_000, 2 ** 40)
+    maxTasks: v.optional(whole('tasks', 1, 100_000), 1_000),
+    taskTtl: v.optional(whole('milliseconds', 1, 2 ** 40), 86_400_000)
   },
   'must be an object'
 )

@@ -1,15 +1,13 @@
 /** Recognises a message that a client sends again. */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { Message, Role, type Task } from '@a2a-js/sdk'
 import { sortedCopy } from '../../delivery/sender/canonical-data.ts'
 
 /** Clients that use one message id for everything still get a task for each different message. */
 export function digestOf({ messageId, parts, metadata, referenceTaskIds }: Message): string {
   const json = Message.toJSON({ ...Message.fromJSON({}), messageId, parts, metadata, referenceTaskIds })
-  return createHash('sha256')
-    .update(JSON.stringify(sortedCopy(json)))
-    .digest('hex')
+  return hash('sha256', JSON.stringify(sortedCopy(json)))
 }
 
 export function hasMessage({ history }: Task, message: Message): boolean {
@@ -21,9 +19,7 @@ export function hasMessage({ history }: Task, message: Message): boolean {
 
 /** A UUID of version 8 that depends only on `values`, so that every gateway derives the same one. */
 export function derivedId(...values: readonly unknown[]): string {
-  const hex = createHash('sha256')
-    .update(JSON.stringify(sortedCopy(values)))
-    .digest('hex')
+  const hex = hash('sha256', JSON.stringify(sortedCopy(values)))
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(13, 16)}-a${hex.slice(17, 20)}-${hex.slice(20, 32)}`
 }
 

@@ -5,19 +5,15 @@ import { toLegacyHTTPError } from '@a2a-js/sdk/compat/v0_3/server'
 import { A2AError, ContentTypeNotSupportedError, RequestMalformedError, toRestErrorBody } from '@a2a-js/sdk/errors'
 import { agentCardHandler, restHandler } from '@a2a-js/sdk/server/express'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { receivedTrace } from '../../../protocols/envelope/trace.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
-import { parentOf } from '../../messaging/trace-context.ts'
 import { isExposed } from '../expose.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
-import { localTaskWarning } from '../tasks/deployment.ts'
 import { cardOf, type ListenerSecurity } from './card.ts'
 import type { A2aConfig } from './config.ts'
-import { JobTasks } from './job-tasks.ts'
 import { LEGACY_VERSION, serveJsonRpc } from './json-rpc.ts'
-import { LocalTasks } from './local-tasks.ts'
-import { RemoteContexts } from './remote-contexts.ts'
 import { MeshRequestHandler } from './request-handler.ts'
 import { ResponseWriter } from './response-writer.ts'
 import type { Session } from './task-store.ts'
@@ -36,13 +32,12 @@ const legacyCompat = { enabled: true }
 /** Serves each exposed agent under `/a2a/<name>`: JSON-RPC at that path, and the card and REST below it. */
 export class A2aMount implements HttpMount {
   readonly paths = ['/a2a/', ROOT_CARD_PATH]
-  readonly continuesCalls = true
   readonly isSubscription = (path: string, method: unknown): boolean =>
     method === 'SubscribeToTask' || method === 'tasks/resubscribe' || /:subscribe\/?(?:\?|$)/i.test(path)
   readonly #config: A2aConfig
   readonly #security: ListenerSecurity
   readonly #messageBytes: number
-  #started: { handler: MeshRequestHandler; local: LocalTasks; rest: Router; clock: Clock } | undefined
+  #started: { handler: MeshRequestHandler; rest: Router; clock: Clock } | undefined
 
   constructor(config: A2aConfig, security: ListenerSecurity, messageBytes: number) {
     this.#config = config
@@ -58,12 +53,9 @@ export class A2aMount implements HttpMount {
       taskBytes: 2 * this.#messageBytes,
       decodedBytes: decoding.capacity
     })
-    const local = new LocalTasks(table, clock, localTaskWarning(components, 'a2a', this.#config.tasks))
-    const replicated = this.#config.tasks === 'replicated' ? new JobTasks(components, this.#config.taskTtl) : undefined
-    const contexts = new RemoteContexts(local, replicated && components)
-    const handler = new MeshRequestHandler(local, replicated, contexts, (event) => components.emit(event))
+    const handler = new MeshRequestHandler(components, table, this.#config)
     const userBuilder = async (request: unknown): Promise<Session> => (request as { session: Session }).session
-    this.#started = { handler, local, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
+    this.#started = { handler, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
     await table.open()
   }
 
@@ -72,7 +64,7 @@ export class A2aMount implements HttpMount {
   }
 
   async stop(): Promise<void> {
-    await this.#started?.local.stop()
+    await this.#started?.handler.local.stop()
   }
 
   agentsAt(path: string): readonly string[] {
@@ -80,7 +72,7 @@ export class A2aMount implements HttpMount {
     return segment === undefined ? this.#config.expose : [decodeName(segment)]
   }
 
-  async handle(request: Request, caller: HttpCaller): Promise<Response> {
+  async handle(request: Request, caller: HttpCaller, bytes: Uint8Array): Promise<Response> {
     const { handler, rest, clock } = this.#started!
     const { method, headers, signal } = request
     const { pathname, searchParams } = new URL(request.url)
@@ -101,7 +93,7 @@ export class A2aMount implements HttpMount {
       userName: caller.name,
       agent,
       proxy: caller.agent('/a2a'),
-      trace: traceOf(headers),
+      trace: receivedTrace(headers.get('traceparent'), headers.get('tracestate')),
       extensions: headers.get('a2a-extensions') ?? headers.get('x-a2a-extensions') ?? undefined,
       signal,
       whenWritable: () => writer.whenWritable()
@@ -125,7 +117,7 @@ export class A2aMount implements HttpMount {
         return Response.json(AgentCard.toJSON(card), { headers: { 'cache-control': 'no-cache' } })
       return route(agentCardHandler({ agentCardProvider: async () => card, legacyCompat, cache: { maxAge: 0 } }), '/')
     }
-    const body = await readBody(request, caller.limit)
+    const body = bodyOf(headers.get('content-type') ?? '', bytes, caller.limit)
     const isAboutTask = path === '' ? TASK_METHODS.has(propertyOf(body, 'method')) : path.endsWith(':cancel')
     if (method === 'POST' && !isAboutTask) caller.assertAccepting()
     if (path === '' && method === 'POST') {
@@ -136,9 +128,8 @@ export class A2aMount implements HttpMount {
       if (body instanceof A2AError) throw body
       checkParts(body, version === LEGACY_VERSION)
     } catch (error) {
-      return Response.json(version === LEGACY_VERSION ? toLegacyHTTPError(error) : toRestErrorBody(error, 400), {
-        status: 400
-      })
+      const problem = version === LEGACY_VERSION ? toLegacyHTTPError(error) : toRestErrorBody(error, 400)
+      return Response.json(problem, { status: 400 })
     }
     return route(rest, `/${path}`, body)
   }
@@ -169,9 +160,7 @@ function decodeName(segment: string): string {
  * Returns the error if the body is not JSON, because each binding reports it differently. A refusal by the limit is
  * thrown, so that it gets the same response as a body with too many bytes.
  */
-async function readBody(request: Request, limit: DecodeLimit): Promise<unknown> {
-  const bytes = new Uint8Array(await request.arrayBuffer())
-  const type = request.headers.get('content-type') ?? ''
+function bodyOf(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
   if (bytes.length > 0 && type !== '' && !JSON_TYPE.test(type)) {
     return new ContentTypeNotSupportedError(`Content-Type "${type}" is not supported. Send application/json.`)
   }
@@ -180,16 +169,5 @@ async function readBody(request: Request, limit: DecodeLimit): Promise<unknown> 
   } catch (error) {
     if (propertyOf(error, 'code') !== 'ERR_MALFORMED' && error instanceof MeshError) throw error
     return new RequestMalformedError(`The body cannot be read: ${(error as Error).message}`)
-  }
-}
-
-/** Invalid trace headers are ignored, as W3C Trace Context requires. */
-function traceOf(headers: Headers): Session['trace'] {
-  const traceparent = headers.get('traceparent')
-  const tracestate = headers.get('tracestate')
-  try {
-    return traceparent ? parentOf(tracestate ? { traceparent, tracestate } : { traceparent }) : undefined
-  } catch {
-    return undefined
   }
 }

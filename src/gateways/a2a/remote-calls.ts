@@ -14,7 +14,7 @@ import { endsTask, refusalOf } from './refusal.ts'
 import { type Checkpoint, openCheckpoint } from './remote-checkpoint.ts'
 import { RemoteClient } from './remote-client.ts'
 import { RemoteTask } from './remote-task.ts'
-import { digestOf, finalParts, resultOf, ValueStream } from './remote-values.ts'
+import { artifactDigest, finalParts, resultOf, ValueStream } from './remote-values.ts'
 import { isInterrupted, isTerminal, needsAuthorization } from './task-model.ts'
 
 const MAX_CONVERSATIONS = 10_000
@@ -185,6 +185,6 @@ function headersOf({ trace, extensions }: Message): Record<string, string> {
 
 function waitingOf({ id: taskId, status, artifacts }: Task, messageId: string): Conversation['waiting'] {
   if (!isInterrupted(status)) return undefined
-  const digests = artifacts.slice(-MAX_REMEMBERED_ARTIFACTS).map(digestOf)
+  const digests = artifacts.slice(-MAX_REMEMBERED_ARTIFACTS).map(artifactDigest)
   return { taskId, messageId, needsAuthorization: needsAuthorization(status), artifacts: digests }
 }

@@ -4,8 +4,8 @@ import type { AgentCard, SendMessageRequest, StreamResponse, Task } from '@a2a-j
 import type { Client, RequestOptions } from '@a2a-js/sdk/client'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { backoff, RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
-import { abortable } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
+import { pause } from '../timers.ts'
 import { createClient } from './connect.ts'
 import { endsTask, refusalOf } from './refusal.ts'
 
@@ -78,7 +78,7 @@ export class RemoteClient {
 
   /** Waits for `ms`, or for as long as the response asks. */
   pause(ms: number, signal: AbortSignal, exchange: Exchange = this.#lastGet): Promise<void> {
-    return abortable(new Promise((resolve) => this.#clock.after(this.#delayOf(ms, exchange), resolve)), signal)
+    return pause(this.#clock, this.#delayOf(ms, exchange), signal)
   }
 
   #delayOf(ms: number, { response }: Exchange): number {

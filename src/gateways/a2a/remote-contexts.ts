@@ -2,6 +2,7 @@
 
 import type { Task } from '@a2a-js/sdk'
 import { propertyOf } from '../../../protocols/errors.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { ReplicatedTasks } from '../tasks/replicated-tasks.ts'
 import { MAX_OPENING_MS } from './conventions.ts'
@@ -17,7 +18,7 @@ const CLAIM_POLL_MS = 50
 
 /**
  * Reads the id from an earlier task of the same caller and context, so it outlives the relay. Among replicated tasks,
- * a generated context id names its first task. Otherwise tasks claim the context in turn, until one has opened it.
+ * a generated context id names its first task. Otherwise tasks claim the context one after another, until one has opened it.
  */
 export class RemoteContexts {
   readonly #local: TaskStore
@@ -61,7 +62,7 @@ export class RemoteContexts {
       let feed: Feed | undefined
       while (!(feed = await tasks.open(session, String(claim.record)).catch(skipForbidden))) {
         if (Math.abs(clock.now() - claim.createdAt) > CLAIM_GRACE_MS) break
-        await new Promise<void>((resolve) => clock.after(CLAIM_POLL_MS, resolve))
+        await sleep(clock, CLAIM_POLL_MS)
       }
       yield feed
     }

@@ -120,14 +120,8 @@ export class RemoteTask {
     let previous: TaskStatus | undefined
     try {
       for (let next = events.next(), isFirst = true; ; ) {
-        const result = await withDeadline(
-          next.catch(() => {}),
-          clock,
-          { timeout: SILENCE_MS }
-        ).then(
-          () => next,
-          () => {}
-        )
+        const arrived = withDeadline(Promise.allSettled([next]), clock, { timeout: SILENCE_MS })
+        const result = (await arrived.catch(() => undefined)) && (await next)
         if (result?.done) break
         if (result === undefined) {
           const id = this.task.id || taskId

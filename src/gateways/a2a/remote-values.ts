@@ -1,7 +1,7 @@
 /** Reduces a remote task to the values that a mesh caller gets. */
 
-import { createHash } from 'node:crypto'
 import { type Artifact, Part, type StreamResponse, type Task } from '@a2a-js/sdk'
+import { digestOf } from '../../contracts/summaries.ts'
 import { fromPart, fromParts, isText } from './parts.ts'
 import { joinText, partsAfter } from './task-model.ts'
 
@@ -22,7 +22,7 @@ export class ValueStream {
     }
     if (payload?.$case !== 'task') return []
     return payload.value.artifacts.flatMap((artifact) => {
-      const isEarlier = !this.#seen.has(artifact.artifactId) && this.#earlier.includes(digestOf(artifact))
+      const isEarlier = !this.#seen.has(artifact.artifactId) && this.#earlier.includes(artifactDigest(artifact))
       const parts = this.#add(artifact, false)
       return isEarlier ? [] : parts.map(fromPart)
     })
@@ -38,9 +38,8 @@ export class ValueStream {
   }
 }
 
-export function digestOf({ artifactId, parts }: Artifact): string {
-  const json = JSON.stringify([artifactId, joinText(parts).map((part) => Part.toJSON(part))])
-  return createHash('sha256').update(json).digest('base64url').slice(0, 22)
+export function artifactDigest({ artifactId, parts }: Artifact): string {
+  return digestOf(JSON.stringify([artifactId, joinText(parts).map((part) => Part.toJSON(part))]))
 }
 
 /** The parts of the final message, which is the result of a task without artifacts. */

@@ -21,17 +21,21 @@ import {
   UnsupportedOperationError
 } from '@a2a-js/sdk/errors'
 import type { A2ARequestHandler, ServerCallContext } from '@a2a-js/sdk/server'
+import type { GatewayComponents } from '../gateway.ts'
+import { localTaskWarning } from '../tasks/deployment.ts'
 import { cardOf } from './card.ts'
+import type { A2aConfig } from './config.ts'
 import { Extension } from './conventions.ts'
-import type { A2aEvent } from './events.ts'
-import type { LocalTasks } from './local-tasks.ts'
+import { JobTasks } from './job-tasks.ts'
+import { LocalTasks } from './local-tasks.ts'
 import { derivedId, digestOf, hasMessage, mirroredId } from './message-identity.ts'
 import { withContent } from './parts.ts'
 import { errorOf } from './refusal.ts'
-import type { RemoteContexts } from './remote-contexts.ts'
+import { RemoteContexts } from './remote-contexts.ts'
 import { listPage } from './task-list.ts'
 import { isInterrupted, isTerminal, needsAuthorization, snapshot } from './task-model.ts'
 import type { Feed, Session, Step, TaskRecord, TaskStore } from './task-store.ts'
+import type { TaskTable } from './task-table.ts'
 import { wasNotTaken } from './turn.ts'
 import { callOf, isRelay } from './turn-call.ts'
 
@@ -58,10 +62,10 @@ interface Accepted {
  * for every streamed part, and queues events without a bound.
  */
 export class MeshRequestHandler implements A2ARequestHandler {
-  readonly #local: LocalTasks
+  readonly local: LocalTasks
   readonly #replicated: TaskStore | undefined
   readonly #contexts: RemoteContexts
-  readonly #emit: (event: A2aEvent) => void
+  readonly #emit: GatewayComponents['emit']
   readonly #draining = new AbortController()
 
   readonly createTaskPushNotificationConfig = refusePush
@@ -69,23 +73,18 @@ export class MeshRequestHandler implements A2ARequestHandler {
   readonly listTaskPushNotificationConfigs = refusePush
   readonly deleteTaskPushNotificationConfig = refusePush
 
-  /** With `replicated`, new tasks go there, and the tasks that `local` already has stay in it. */
-  constructor(
-    local: LocalTasks,
-    replicated: TaskStore | undefined,
-    contexts: RemoteContexts,
-    emit: (event: A2aEvent) => void
-  ) {
-    this.#local = local
-    this.#replicated = replicated
-    this.#contexts = contexts
-    this.#emit = emit
+  /** With replicated tasks, those that `table` already has stay in it. */
+  constructor(components: GatewayComponents, table: TaskTable, { tasks, taskTtl }: A2aConfig) {
+    this.local = new LocalTasks(table, components.clock, localTaskWarning(components, 'a2a', tasks))
+    this.#replicated = tasks === 'replicated' ? new JobTasks(components, taskTtl) : undefined
+    this.#contexts = new RemoteContexts(this.local, this.#replicated && components)
+    this.#emit = components.emit
   }
 
   /** Subscriptions to replicated tasks end at once, because another gateway can continue them. */
   drain(): Promise<void> {
     this.#draining.abort()
-    return this.#local.drain()
+    return this.local.drain()
   }
 
   async getAgentCard(): Promise<AgentCard> {
@@ -141,7 +140,7 @@ export class MeshRequestHandler implements A2ARequestHandler {
     if (isTerminal(task.status))
       throw new UnsupportedOperationError('The task has ended. Get it instead of subscribing.')
     yield { payload: { $case: 'task', value: task } }
-    const signal = this.#local.has(session, id)
+    const signal = this.local.has(session, id)
       ? session.signal
       : AbortSignal.any([session.signal, this.#draining.signal])
     for await (const { event } of steps(signal)) {
@@ -167,12 +166,12 @@ export class MeshRequestHandler implements A2ARequestHandler {
 
   async listTasks(request: ListTasksRequest, context: ServerCallContext): Promise<ListTasksResponse> {
     const session = context.user as Session
-    const summaries = [...(await this.#local.list(session)), ...((await this.#replicated?.list(session)) ?? [])]
+    const summaries = [...(await this.local.list(session)), ...((await this.#replicated?.list(session)) ?? [])]
     return listPage(request, summaries, async (id) => (await this.#find(session, id))?.task)
   }
 
   #storeOf(session: Session, id: string): TaskStore {
-    return this.#replicated === undefined || this.#local.has(session, id) ? this.#local : this.#replicated
+    return this.#replicated === undefined || this.local.has(session, id) ? this.local : this.#replicated
   }
 
   #find(session: Session, id: string): Promise<Feed | undefined> {

@@ -1,10 +1,9 @@
 /** Adapts the A2A SDK's Express responses to web-standard responses. */
 
-import { HEARTBEAT } from '../../../protocols/http2/event-stream.ts'
+import { HEARTBEAT, HEARTBEAT_MS } from '../../../protocols/http2/event-stream.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { every } from '../timers.ts'
 
-/** Keeps proxies and clients from closing the event stream of a quiet task. */
-const HEARTBEAT_MS = 15_000
 const BUFFERED_EVENTS = 8
 
 /** The subset of an Express response that the SDK's routers use. It produces a web-standard `Response`. */
@@ -57,7 +56,7 @@ export class ResponseWriter {
     }
     const source = { start, pull: () => this.#resume(), cancel: () => this.#close() }
     this.send(new ReadableStream<Uint8Array>(source, { highWaterMark: BUFFERED_EVENTS }))
-    this.#scheduleHeartbeat()
+    this.#heartbeat = every(this.#clock, HEARTBEAT_MS, () => this.#writable === undefined && this.write(HEARTBEAT))
   }
 
   write(text: string | Uint8Array): void {
@@ -81,13 +80,6 @@ export class ResponseWriter {
   fail(error: unknown): void {
     this.#response.reject(error)
     this.end()
-  }
-
-  #scheduleHeartbeat(): void {
-    this.#heartbeat = this.#clock.after(HEARTBEAT_MS, () => {
-      if (this.#writable === undefined) this.write(HEARTBEAT)
-      this.#scheduleHeartbeat()
-    })
   }
 
   #resume(): void {

@@ -83,11 +83,8 @@ export class TaskTable {
       this.#charge(entry, bytes, decodedBytes)
       if (task.status?.state !== TaskState.TASK_STATE_WORKING) continue
       const error = new MeshError('ERR_STOPPED', 'The node stopped before the task finished.')
-      task.status = statusOf(
-        TaskState.TASK_STATE_FAILED,
-        this.#clock.now(),
-        messageOf(error, task, `${task.id}-stopped`)
-      )
+      const message = messageOf(error, task, `${task.id}-stopped`)
+      task.status = statusOf(TaskState.TASK_STATE_FAILED, this.#clock.now(), message)
       // On a full disk, the next start does this again.
       await this.save(entry).catch(() => {})
     }

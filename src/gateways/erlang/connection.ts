@@ -2,15 +2,16 @@
 
 import type { Duplex } from 'node:stream'
 import { AtomCache } from '../../../protocols/distributed-erlang/atom-cache.ts'
-import { Header, PASS_THROUGH } from '../../../protocols/distributed-erlang/constants.ts'
+import { Header, LOCAL_FLAGS, PASS_THROUGH } from '../../../protocols/distributed-erlang/constants.ts'
 import { FrameSplitter } from '../../../protocols/distributed-erlang/frame-splitter.ts'
 import { writeMarked } from '../../../protocols/distributed-erlang/marks.ts'
-import type { Identity, Signal } from '../../../protocols/distributed-erlang/messages.ts'
+import type { Addressee, Identity, Signal } from '../../../protocols/distributed-erlang/messages.ts'
 import { readSignal } from '../../../protocols/distributed-erlang/signal-reader.ts'
-import { SignalWriter } from '../../../protocols/distributed-erlang/signal-writer.ts'
+import { SignalWriter, writeSendHead } from '../../../protocols/distributed-erlang/signal-writer.ts'
 import { VERSION } from '../../../protocols/envelope/erlang-term/constants.ts'
 import { malformed, TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
+import type { Pid } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Flushable, FlushScheduler } from '../../links/flush-scheduler.ts'
@@ -19,10 +20,8 @@ import { FragmentAssembler } from './core/fragment-assembler.ts'
 export interface ErlangConnectionOptions {
   socket: Duplex
   peer: Identity
-  /** This node's capability flags. */
-  flags: bigint
   clock: Clock
-  turn: FlushScheduler
+  scheduler: FlushScheduler
   /** Silence in ms after which the peer counts as down (OTP's `net_ticktime`). */
   tickTime: number
   /** Size limit for one message, and for all incomplete fragmented messages together. */
@@ -43,8 +42,8 @@ const CONTROL_BYTES = 2 ** 16
 export class ErlangConnection implements Flushable {
   readonly peer: Identity
   /** Capabilities that both sides support. */
-  readonly flags: bigint
-  readonly out = new TermOutput(undefined, 0, writeMarked)
+  readonly #flags: bigint
+  readonly #out = new TermOutput(undefined, 0, writeMarked)
   readonly #signals: SignalWriter
   readonly #options: ErlangConnectionOptions
   readonly #frames: FrameSplitter
@@ -66,15 +65,15 @@ export class ErlangConnection implements Flushable {
   #closed = false
 
   constructor(options: ErlangConnectionOptions) {
-    const { socket, peer, flags, clock, messageBytes } = options
+    const { socket, peer, clock, messageBytes } = options
     this.#options = options
     this.peer = peer
-    this.flags = flags & peer.flags
-    this.#signals = new SignalWriter(this.out, this.flags)
+    this.#flags = LOCAL_FLAGS & peer.flags
+    this.#signals = new SignalWriter(this.#out, this.#flags)
     this.#frames = new FrameSplitter(4, messageBytes + CONTROL_BYTES)
     this.#fragments = new FragmentAssembler(messageBytes + CONTROL_BYTES)
     this.#lastReadAt = this.#lastProgressAt = clock.monotonic()
-    this.out.begin()
+    this.#out.begin()
     socket.on('drain', () => this.#drain())
     socket.on('error', (error) => this.close(error))
     socket.on('close', () => this.close())
@@ -93,38 +92,44 @@ export class ErlangConnection implements Flushable {
     return this.#signals
   }
 
-  /** Starts a message. `head` encodes sender and receiver. Pass the result to `end` or `cut`. */
-  begin(head: Uint8Array): number {
-    const start = this.out.written
-    this.out.word(0)
-    this.out.raw(head)
-    return start
-  }
-
-  end(start: number): void {
-    this.out.patch(start, this.out.written - start - 4)
-    if (this.out.written > MAX_BATCH_BYTES) this.flush()
+  /** Sends one message. `head` encodes sender and receiver, and `write` the rest. If that throws, nothing is sent. */
+  send<A, B>(head: Uint8Array, write: (out: TermOutput, first: A, second: B) => void, first: A, second?: B): void {
+    const out = this.#out
+    const start = out.written
+    out.word(0)
+    out.raw(head)
+    try {
+      write(out, first, second as B)
+    } catch (error) {
+      out.cut(start)
+      throw error
+    }
+    out.patch(start, out.written - start - 4)
+    if (out.written > MAX_BATCH_BYTES) this.flush()
     else this.#schedule()
   }
 
-  /** Discards a partly written message. */
-  cut(start: number): void {
-    this.out.cut(start)
+  /** Encodes the control message that precedes a send. */
+  headOf(from: Pid, to: Addressee): Uint8Array {
+    const out = new TermOutput()
+    out.begin()
+    writeSendHead(out, this.#flags, from, to)
+    return out.end()
   }
 
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#options.turn.schedule(this, this.#lastFlush)
+    this.#options.scheduler.schedule(this, this.#lastFlush)
   }
 
   flush(): void {
     this.#scheduled = false
-    if (this.#closed || this.out.written === 0) return
-    this.#lastFlush = this.#options.turn.number
+    if (this.#closed || this.#out.written === 0) return
+    this.#lastFlush = this.#options.scheduler.number
     this.#wroteSinceTick = true
-    const batch = this.out.end()
-    this.out.begin()
+    const batch = this.#out.end()
+    this.#out.begin()
     const { socket, messageBytes } = this.#options
     if (socket.write(batch)) return
     this.#drained ??= Promise.withResolvers()

@@ -1,18 +1,19 @@
 /** Registers with epmd, and accepts and dials connections to Erlang nodes. */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { LOCAL_FLAGS } from '../../../protocols/distributed-erlang/constants.ts'
 import type { Identity } from '../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Clock, Gatekeeper, RandomSource } from '../../base/ports.ts'
+import type { Clock, RandomSource } from '../../base/ports.ts'
 import { DialBackoff } from '../../links/dial-backoff.ts'
 import { gatedConnect } from '../../system/gated-connect.ts'
 import type { TlsCertificates } from '../../system/tls/certificates.ts'
+import { type ListenOptions, listen } from '../listen.ts'
 import { Handshake } from './core/handshake.ts'
-import { performHandshake } from './handshake.ts'
+import { performHandshake, SETUP_TIMEOUT_MS } from './handshake.ts'
 import type { PortMapper } from './port-mapper.ts'
 import { certificateCoversNode, secureServer, secureSocket } from './tls.ts'
 
@@ -20,20 +21,13 @@ import { certificateCoversNode, secureServer, secureSocket } from './tls.ts'
 const MAX_HANDSHAKES = 1_024
 /** Delay before registering again after losing epmd. */
 const REGISTER_RETRY_MS = 2_000
-/** OTP's `net_setuptime`. */
-const SETUP_TIMEOUT_MS = 7_000
 
-export interface DistributionOptions {
+export interface DistributionOptions extends ListenOptions {
   /** `name@host` */
   name: string
   cookie: string
-  /** The listen address. Undefined means all interfaces. */
-  listen: string | undefined
-  /** 0 picks a free port. */
-  port: number
   /** Must be started. Undefined means plain TCP, as is Erlang's default. */
   tls: TlsCertificates | undefined
-  gate: Gatekeeper | undefined
   mapper: PortMapper
   clock: Clock
   rng: RandomSource
@@ -45,13 +39,14 @@ export interface DistributionOptions {
 }
 
 export class Distribution {
+  /** The number that epmd assigns to this incarnation of the node, or 0 until then. */
+  creation = 0
   readonly #options: DistributionOptions
   readonly #backOff: DialBackoff
   readonly #dialling = new Map<string, Promise<void>>()
   readonly #handshaking = new Set<Socket>()
   #server: Server | undefined
   #registration: Socket | undefined
-  #creation = 0
   #stopped = false
 
   constructor(options: DistributionOptions) {
@@ -59,27 +54,18 @@ export class Distribution {
     this.#backOff = new DialBackoff(options.clock, options.rng)
   }
 
-  get identity(): Identity {
-    return { node: this.#options.name, flags: LOCAL_FLAGS, creation: this.#creation }
-  }
-
   /** Resolves once the node is registered with epmd. Rejects with `ERR_LISTEN`. */
   async start(): Promise<void> {
-    const { tls, gate, port, listen, refused } = this.#options
+    const { tls, port, refused } = this.#options
     const accept = (socket: Socket): void => void this.#accept(socket)
     const server =
       tls === undefined
         ? createServer(accept)
         : secureServer(tls, { handshakeTimeout: SETUP_TIMEOUT_MS }, accept, refused)
-    gate?.guardServer(server)
-    server.on('connection', (socket: Socket) => gate?.trackSocket(socket))
     this.#server = server
-    try {
-      await once(server.listen({ port, host: listen, exclusive: true }), 'listening')
-    } catch (cause) {
+    await listen(server, this.#options).catch((cause: unknown) => {
       throw new MeshError('ERR_LISTEN', `cannot listen for Erlang nodes on port ${port}`, { cause })
-    }
-    server.on('error', () => {})
+    })
     server.unref()
     await this.#register()
   }
@@ -89,7 +75,7 @@ export class Distribution {
     const { mapper, name, clock } = this.#options
     const { port } = this.#server!.address() as AddressInfo
     const { creation, socket } = await mapper.register({ name: name.split('@')[0]!, port })
-    this.#creation ||= creation
+    this.creation ||= creation
     this.#registration = socket
     const again = (): void => {
       if (!this.#stopped) clock.after(REGISTER_RETRY_MS, () => void this.#register().catch(again))
@@ -102,7 +88,7 @@ export class Distribution {
     const { refused } = this.#options
     const address = socket.remoteAddress ?? ''
     // The handshake needs the creation number that epmd assigns.
-    if (this.#stopped || this.#creation === 0 || this.#handshaking.size >= MAX_HANDSHAKES) {
+    if (this.#stopped || this.creation === 0 || this.#handshaking.size >= MAX_HANDSHAKES) {
       socket.destroy()
       return
     }
@@ -114,14 +100,14 @@ export class Distribution {
   }
 
   async #handshake(socket: Socket, dialled: string | undefined): Promise<void> {
-    const { rng, cookie, connected, adopt } = this.#options
+    const { name, rng, cookie, connected, adopt } = this.#options
     this.#handshaking.add(socket)
     try {
       const handshake = new Handshake({
-        self: this.identity,
+        self: { node: name, flags: LOCAL_FLAGS, creation: this.creation },
         dialled,
         challenge: Buffer.from(rng.bytes(4)).readUInt32BE(),
-        digest: (challenge) => createHash('md5').update(`${cookie}${challenge}`).digest(),
+        digest: (challenge) => hash('md5', `${cookie}${challenge}`, 'buffer'),
         connectionState: (node) => ({ connected: connected(node), dialling: this.#dialling.has(node) })
       })
       const { peer, rest } = await performHandshake(socket.setNoDelay(), handshake)

@@ -19,11 +19,10 @@ export interface ErlangPeerOptions {
   region: string | undefined
   zone: string | undefined
   clock: Clock
-  turn: FlushScheduler
+  scheduler: FlushScheduler
   tickTime: number
   messageBytes: number
   decoding: DecodeBudget
-  flags: bigint
   processes: PidTable
   agents: LocalAgents
   /** Resolves when the node is connected. */
@@ -89,9 +88,11 @@ export class ErlangPeer implements ForeignHost {
     } catch (error) {
       cause = error
     }
-    const broken = (): MeshError =>
-      new MeshError('ERR_LINK_CLOSED', `The connection to ${this.peer} was lost`, { cause })
-    this.#settle(cause instanceof MeshError ? cause : broken())
+    this.#settle(cause instanceof MeshError ? cause : this.#lost(cause))
+  }
+
+  #lost(cause: unknown): MeshError {
+    return new MeshError('ERR_LINK_CLOSED', `The connection to ${this.peer} was lost`, { cause })
   }
 
   #settle(contact: Contact | MeshError): void {
@@ -100,7 +101,7 @@ export class ErlangPeer implements ForeignHost {
 
   /** Takes ownership of an authenticated socket. */
   adopt(socket: Socket, peer: Identity, rest: Buffer): void {
-    const { clock, processes, agents: localAgents, measured, up } = this.#options
+    const { clock, processes, agents, decoding, measured, up } = this.#options
     this.#contact?.connection.close(new MeshError('ERR_LINK_CLOSED', `${this.peer} reconnected`))
     const connection: ErlangConnection = new ErlangConnection({
       ...this.#options,
@@ -109,18 +110,9 @@ export class ErlangPeer implements ForeignHost {
       signal: (signal, input) => contact.inbound.signal(signal, input),
       closed: (error) => this.#closed(contact, error)
     })
-    const correspondence = new OutboundSignals(connection, processes, clock, measured)
-    const contact: Contact = {
-      connection,
-      outbound: correspondence,
-      inbound: new InboundSignals({
-        decoding: this.#options.decoding,
-        connection,
-        correspondence,
-        localAgents,
-        processes
-      })
-    }
+    const outbound = new OutboundSignals(connection, processes, clock, measured)
+    const inbound = new InboundSignals({ decoding, connection, outbound, agents, processes })
+    const contact: Contact = { connection, outbound, inbound }
     this.#contact = contact
     up()
     this.#settle(contact)
@@ -128,11 +120,10 @@ export class ErlangPeer implements ForeignHost {
   }
 
   #closed(contact: Contact, cause: Error | undefined): void {
-    const error = new MeshError('ERR_LINK_CLOSED', `The connection to ${this.peer} was lost`, { cause })
     const current = this.#contact === contact
     // Cleared first, because the sends that fail below may be retried synchronously.
     if (current) this.#contact = undefined
-    contact.outbound.close(error)
+    contact.outbound.close(this.#lost(cause))
     contact.inbound.close()
     if (current) this.#options.down(cause)
   }

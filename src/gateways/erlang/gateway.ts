@@ -2,9 +2,9 @@
 
 import { EPMD_PORT } from '../../../protocols/distributed-erlang/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { RandomSource, Timer } from '../../base/ports.ts'
 import { FlushScheduler } from '../../links/flush-scheduler.ts'
-import { agentOf } from '../../messaging/source.ts'
 import { TlsCertificates } from '../../system/tls/certificates.ts'
 import { Coalescer } from '../../telemetry/coalesce.ts'
 import { CallsInFlight } from '../calls-in-flight.ts'
@@ -47,7 +47,7 @@ export class ErlangGateway implements Gateway {
   #processes!: PidTable
   #presence!: PresenceCache
   #components!: GatewayComponents
-  #turn!: FlushScheduler
+  #scheduler!: FlushScheduler
   #losses!: Coalescer
   #refusals!: RefusalReporter
   #certificates: TlsCertificates | undefined
@@ -62,7 +62,7 @@ export class ErlangGateway implements Gateway {
     const { config, rng } = this.#options
     const { clock } = components
     this.#components = components
-    this.#turn = new FlushScheduler(clock)
+    this.#scheduler = new FlushScheduler(clock)
     this.#losses = new Coalescer(clock)
     this.#refusals = new RefusalReporter(components, 'erlang')
     this.#presence = new PresenceCache(components, (agent) => this.#gone(agent))
@@ -70,12 +70,12 @@ export class ErlangGateway implements Gateway {
       this.#certificates = new TlsCertificates(config.tls, 'transports.erlang.tls', clock, components.emit)
       await this.#certificates.start()
     }
-    const listen = await listenAddressFor(config.name, config.tls)
+    const host = await listenAddressFor(config.name, config.tls)
     // Outbound connections have the same TLS requirement as inbound ones.
     for (const peer of Object.keys(config.peers)) await listenAddressFor(peer, config.tls)
     this.#distribution = new Distribution({
       name: config.name,
-      listen,
+      host,
       port: config.port ?? 0,
       mapper: this.#mapper,
       clock,
@@ -88,7 +88,7 @@ export class ErlangGateway implements Gateway {
       refused: (address, error) => this.#refusals.note(address, error)
     })
     await this.#distribution.start()
-    this.#processes = new PidTable(config.name, this.#distribution.identity.creation, agentOf)
+    this.#processes = new PidTable(config.name, this.#distribution.creation)
     void this.#presence.follow(this.#ended.signal)
     await this.#poll()
   }
@@ -124,10 +124,9 @@ export class ErlangGateway implements Gateway {
       clock,
       messageBytes,
       decoding: this.#components.decoding,
-      turn: this.#turn,
+      scheduler: this.#scheduler,
       tickTime: config.tickTime,
       processes: this.#processes,
-      flags: this.#distribution.identity.flags,
       agents: proxy,
       dial: () => this.#distribution.dial(peer),
       measured: (rtt) => hosts.measured(peer, rtt),
@@ -158,7 +157,7 @@ export class ErlangGateway implements Gateway {
   async drain(): Promise<void> {
     await this.#calls.drain()
     // The last reply is written after its call has ended.
-    await new Promise<void>((resolve) => this.#components.clock.after(0, resolve))
+    await sleep(this.#components.clock, 0)
   }
 
   async stop(): Promise<void> {

@@ -10,7 +10,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Handshake } from './core/handshake.ts'
 
 /** OTP's `net_setuptime`. */
-const HANDSHAKE_TIMEOUT_MS = 7_000
+export const SETUP_TIMEOUT_MS = 7_000
 
 /** `rest` holds bytes that arrived after the last handshake message. */
 export function performHandshake(socket: Socket, handshake: Handshake): Promise<{ peer: Identity; rest: Buffer }> {
@@ -18,7 +18,7 @@ export function performHandshake(socket: Socket, handshake: Handshake): Promise<
   const lengthBytes = socket instanceof TLSSocket ? 4 : 2
   const frames = new FrameSplitter(lengthBytes, MAX_HANDSHAKE)
   const send = (message: HandshakeMessage): unknown => socket.write(encodeHandshake(message, lengthBytes))
-  const timer = setTimeout(() => fail(new Error('The handshake timed out')), HANDSHAKE_TIMEOUT_MS)
+  const timer = setTimeout(() => fail(new Error('The handshake timed out')), SETUP_TIMEOUT_MS)
   const cleanUp = (): void => {
     clearTimeout(timer)
     socket.off('data', read).off('error', fail).off('close', closed)
@@ -28,15 +28,8 @@ export function performHandshake(socket: Socket, handshake: Handshake): Promise<
     const status = cause instanceof MeshError ? cause.details?.['status'] : undefined
     if (typeof status === 'string') send({ kind: 'status', status })
     socket.on('error', () => {}).end(() => socket.destroy())
-    reject(
-      cause instanceof MeshError
-        ? cause
-        : new MeshError(
-            'ERR_PEER_UNREACHABLE',
-            'The Erlang node did not complete the handshake. Check that both nodes use the same cookie.',
-            { cause }
-          )
-    )
+    const message = 'The Erlang node did not complete the handshake. Check that both nodes use the same cookie.'
+    reject(cause instanceof MeshError ? cause : new MeshError('ERR_PEER_UNREACHABLE', message, { cause }))
   }
   const closed = (): void => fail(new Error('the connection was closed'))
   const read = (chunk: Buffer): void => {

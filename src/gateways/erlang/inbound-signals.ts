@@ -9,10 +9,8 @@ import {
   writeReply
 } from '../../../protocols/distributed-erlang/mail.ts'
 import type { Addressee, Signal } from '../../../protocols/distributed-erlang/messages.ts'
-import { writeSendHead } from '../../../protocols/distributed-erlang/signal-writer.ts'
 import { MAX_ATOM } from '../../../protocols/envelope/erlang-term/constants.ts'
 import type { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
-import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
 import { ImproperList, Pid, Reference } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
@@ -37,9 +35,9 @@ const KERNEL = 'net_kernel'
 
 interface InboundSignalsComponents {
   connection: ErlangConnection
-  localAgents: LocalAgents
+  agents: LocalAgents
   processes: PidTable
-  correspondence: OutboundSignals
+  outbound: OutboundSignals
   decoding: DecodeBudget
 }
 
@@ -54,7 +52,7 @@ export class InboundSignals {
 
   /** For a 'send' signal, `input` is positioned at the message. Throws `ERR_MALFORMED`. */
   signal(signal: Signal, input: TermInput): void {
-    const { correspondence } = this.#components
+    const { outbound } = this.#components
     switch (signal.kind) {
       case 'send':
         this.#sent(signal.to, input)
@@ -66,7 +64,7 @@ export class InboundSignals {
         this.#monitors.demonitor(signal.reference)
         break
       case 'down':
-        correspondence.down(signal.reference, signal.reason)
+        outbound.down(signal.reference, signal.reason)
         break
       case 'link':
         this.#linked(signal)
@@ -83,7 +81,7 @@ export class InboundSignals {
 
   /** Replies arrive only at pids and aliases. A message to a registered name always goes to the agent. */
   #sent(to: Addressee, input: TermInput): void {
-    const { processes, correspondence, decoding } = this.#components
+    const { processes, outbound, decoding } = this.#components
     const reservation = new DecodeReservation(decoding)
     const mail = readMail(input, typeof to === 'string' ? undefined : processes.self.node, reservation)
     const name = to instanceof Pid ? processes.name(to) : to
@@ -92,7 +90,7 @@ export class InboundSignals {
       return
     }
     reservation.release()
-    if (mail.kind === 'reply') correspondence.replied(mail.reference, mail.data)
+    if (mail.kind === 'reply') outbound.replied(mail.reference, mail.data)
     else if (name === KERNEL) this.#kernel(mail)
     else if (typeof name === 'string')
       this.#onCast(name, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
@@ -105,7 +103,7 @@ export class InboundSignals {
 
   #onCast(agent: string, payload: TypedPayload): void {
     this.#enter()
-    void this.#components.localAgents.cast(agent, payload).finally(() => this.#leave())
+    void this.#components.agents.cast(agent, payload).finally(() => this.#leave())
   }
 
   async #called(agent: string, client: Client, payload: TypedPayload): Promise<void> {
@@ -114,7 +112,7 @@ export class InboundSignals {
     if (reference !== undefined) this.#monitors.called(reference, () => gone.abort())
     this.#enter()
     try {
-      this.#answer(client, await this.#components.localAgents.ask(agent, payload, gone.signal))
+      this.#answer(client, await this.#components.agents.ask(agent, payload, gone.signal))
     } catch (error) {
       if (gone.signal.aborted) return
       this.#answer(client, failure(error))
@@ -126,23 +124,13 @@ export class InboundSignals {
 
   #answer(client: Client, data: unknown): void {
     const { connection, processes } = this.#components
-    const out = new TermOutput()
-    out.begin()
-    writeSendHead(out, connection.flags, processes.self, replyTo(client))
-    const start = connection.begin(out.end())
-    try {
-      writeReply(connection.out, client, data)
-    } catch (error) {
-      connection.cut(start)
-      throw error
-    }
-    connection.end(start)
+    connection.send(connection.headOf(processes.self, replyTo(client)), writeReply, client, data)
   }
 
   /** Keeps reading while a reply is expected. A busy agent may be waiting for it, and pausing would deadlock. */
   #enter(): void {
-    const { connection, correspondence } = this.#components
-    if (++this.#inFlight >= MAX_IN_FLIGHT && !correspondence.waits) connection.pause()
+    const { connection, outbound } = this.#components
+    if (++this.#inFlight >= MAX_IN_FLIGHT && !outbound.waits) connection.pause()
   }
 
   #leave(): void {
@@ -163,7 +151,7 @@ export class InboundSignals {
 
   #agentName(process: Pid | string): string | undefined {
     const name = process instanceof Pid ? this.#components.processes.name(process) : process
-    return name !== undefined && (name === KERNEL || this.#components.localAgents.has(name)) ? name : undefined
+    return name !== undefined && (name === KERNEL || this.#components.agents.has(name)) ? name : undefined
   }
 
   /** Called when the last instance of an agent has left the mesh. */

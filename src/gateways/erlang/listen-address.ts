@@ -1,6 +1,6 @@
 import { lookup } from 'node:dns/promises'
-import { isIPv6 } from 'node:net'
 import { MeshError } from '../../../protocols/errors.ts'
+import { isLoopback } from '../listener-config.ts'
 
 /**
  * Returns the listen address for an Erlang node name, or undefined for all interfaces. A host other than loopback
@@ -8,16 +8,11 @@ import { MeshError } from '../../../protocols/errors.ts'
  */
 export async function listenAddressFor(name: string, tls: object | false | undefined): Promise<string | undefined> {
   const host = name.slice(name.indexOf('@') + 1)
-  const isLiteral = host === 'localhost' || isLoopback(host)
   // A host name often resolves to loopback locally and to a routable address elsewhere.
-  if (tls !== undefined && !isLiteral) return undefined
+  if (tls !== undefined && !isLoopback(host)) return undefined
   const { address } = await lookup(host, { order: 'ipv4first' }).catch(() => ({ address: '' }))
   if (isLoopback(address)) return address
   const key = 'transports.erlang.tls'
   const message = `${key} must be given to connect with nodes on other hosts. Without TLS, traffic can be read and modified in transit. Set it to false only on a trusted network.`
   throw new MeshError('ERR_CONFIG', message, { details: { key } })
-}
-
-function isLoopback(address: string): boolean {
-  return isIPv6(address) ? address === '::1' : /^127(?:\.\d{1,3}){3}$/.test(address)
 }

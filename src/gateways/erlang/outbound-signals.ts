@@ -3,19 +3,19 @@
 import { inspect } from 'node:util'
 import { type TypedPayload, writeCall, writeCast } from '../../../protocols/distributed-erlang/mail.ts'
 import { parsePid } from '../../../protocols/distributed-erlang/marks.ts'
-import { writeSendHead } from '../../../protocols/distributed-erlang/signal-writer.ts'
 import { DEFAULT_TYPE } from '../../../protocols/envelope/create.ts'
 import { MAX_ATOM } from '../../../protocols/envelope/erlang-term/constants.ts'
 import { writeData } from '../../../protocols/envelope/erlang-term/data-writer.ts'
-import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
 import { type Pid, Reference } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { Kind, refuse } from '../../../protocols/envelope/kinds.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { type HasId, IdTable } from '../../base/core/id-table.ts'
 import type { Clock } from '../../base/ports.ts'
+import { streamOf } from '../../delivery/requests/outgoing-request.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import type { ServedCall } from '../../messaging/served-call.ts'
+import { agentOf } from '../../messaging/source.ts'
 import type { ErlangConnection } from './connection.ts'
 import type { PidTable } from './processes.ts'
 
@@ -74,17 +74,13 @@ export class OutboundSignals {
       return
     }
     const payload = typedPayloadOf(inbound.message)
-    const { out } = this.#connection
-    const start = this.#connection.begin(process.head)
     try {
-      if (payload.type === undefined) writeData(out, payload.data)
-      else writeCast(out, payload)
+      if (payload.type === undefined) this.#connection.send(process.head, writeData, payload.data)
+      else this.#connection.send(process.head, writeCast, payload)
     } catch {
-      this.#connection.cut(start)
       inbound.refuse(unwritable(payload.data))
       return
     }
-    this.#connection.end(start)
     if (inbound.timeout === undefined) this.#handed(inbound)
     else this.#confirm(inbound, process)
   }
@@ -132,7 +128,7 @@ export class OutboundSignals {
     if (call.finished) return
     const { message, target } = call
     const payload = typedPayloadOf(message)
-    if (isStream(payload.data)) {
+    if (streamOf(payload.data) !== undefined) {
       call.fail(new MeshError('ERR_UNSUPPORTED', 'A stream cannot be sent to an Erlang process'))
       return
     }
@@ -144,7 +140,7 @@ export class OutboundSignals {
     const source = sourceOf(this.#connection.peer.node, target)
     const attributes = { source, type: `${message.type}.reply` }
     try {
-      const number = this.#call(process, this.#processes.sender(message.source), payload, {
+      const number = this.#call(process, this.#processes.pid(agentOf(message.source)), payload, {
         answered: (data) => {
           if (call.stream) {
             call.part(attributes, data)
@@ -161,14 +157,7 @@ export class OutboundSignals {
 
   #call(process: RemoteProcess, pid: Pid, payload: TypedPayload, end: Omit<PendingCall, 'number' | 'process'>): number {
     const number = ++this.#numbers
-    const start = this.#connection.begin(process.head)
-    try {
-      writeCall(this.#connection.out, { pid, tag: this.#reference(number) }, payload)
-    } catch (error) {
-      this.#connection.cut(start)
-      throw error
-    }
-    this.#connection.end(start)
+    this.#connection.send(process.head, writeCall, { pid, tag: this.#reference(number) }, payload)
     this.#awaited.add({ number, process, ...end })
     this.#connection.resume()
     return number
@@ -213,10 +202,7 @@ export class OutboundSignals {
     if (typeof to === 'string' ? !isAtom(to) : to.node !== this.#connection.peer.node) return undefined
     if (this.#addressed.size >= MAX_MONITORS) this.#unwatch()
     const { self } = this.#processes
-    const out = new TermOutput()
-    out.begin()
-    writeSendHead(out, this.#connection.flags, self, to)
-    const process = { name, to, head: out.end(), watch: ++this.#numbers, gone: undefined }
+    const process = { name, to, head: this.#connection.headOf(self, to), watch: ++this.#numbers, gone: undefined }
     this.#addressed.set(name, process)
     this.#watches.set(process.watch, process)
     this.#connection.signals.monitor(self, to, this.#reference(process.watch))
@@ -253,20 +239,14 @@ function typedPayloadOf({ type, data }: Message): TypedPayload {
   return { type: type === DEFAULT_TYPE ? undefined : type, data }
 }
 
-function isStream(data: unknown): boolean {
-  return typeof data === 'object' && data !== null && Symbol.asyncIterator in data
-}
-
 function absent(name: string): MeshError {
   return new MeshError('ERR_NO_RESPONDERS', `there is no process ${name}`)
 }
 
 /** Reported as a handler error, because the call may have caused the exit. */
 function ended(name: string, reason: unknown): MeshError {
-  return new MeshError(
-    'ERR_HANDLER',
-    `the process ${name} ended: ${typeof reason === 'string' ? reason : inspect(reason)}`
-  )
+  const text = typeof reason === 'string' ? reason : inspect(reason)
+  return new MeshError('ERR_HANDLER', `the process ${name} ended: ${text}`)
 }
 
 /** The CloudEvents source of an Erlang process's replies. */

@@ -14,6 +14,7 @@ import type { Registration } from '../../../protocols/distributed-erlang/message
 import { type ErrorCode, MeshError } from '../../../protocols/errors.ts'
 import type { Gatekeeper } from '../../base/ports.ts'
 import { gatedConnect } from '../../system/gated-connect.ts'
+import { readBody } from '../bounded-body.ts'
 
 const TIMEOUT_MS = 5_000
 /** Enough for several thousand nodes on one host. */
@@ -63,21 +64,11 @@ export class PortMapper {
   async #answer(host: string, request: Uint8Array, gate?: Gatekeeper): Promise<Buffer> {
     const socket = await this.#ask(host, request, 'ERR_PEER_UNREACHABLE', gate)
     const timer = setTimeout(() => socket.destroy(new Error('The request timed out')), TIMEOUT_MS)
-    const chunks: Buffer[] = []
-    let size = 0
     try {
-      for await (const chunk of socket) {
-        chunks.push(chunk)
-        size += chunk.length
-        if (size > MAX_RESPONSE_BYTES) throw new Error('The response is too large')
-      }
-      return Buffer.concat(chunks)
+      return Buffer.from(await readBody(socket, MAX_RESPONSE_BYTES))
     } catch (cause) {
-      throw new MeshError(
-        'ERR_PEER_UNREACHABLE',
-        `The port mapper (epmd) on ${host} did not send a complete response`,
-        { cause }
-      )
+      const message = `The port mapper (epmd) on ${host} did not send a complete response`
+      throw new MeshError('ERR_PEER_UNREACHABLE', message, { cause })
     } finally {
       clearTimeout(timer)
       socket.destroy()

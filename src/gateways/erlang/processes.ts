@@ -13,17 +13,10 @@ export class PidTable {
   readonly self: Pid
   readonly #pids = new Map<string, Pid>()
   readonly #names = new Map<number, string>()
-  readonly #agentOf: (source: string) => string
   #last = 1
 
-  /** `agentOf` extracts the agent name from a message source. */
-  constructor(node: string, creation: number, agentOf: (source: string) => string) {
+  constructor(node: string, creation: number) {
     this.self = new Pid(node, 1, 0, creation)
-    this.#agentOf = agentOf
-  }
-
-  sender(source: string): Pid {
-    return this.pid(this.#agentOf(source))
   }
 
   pid(agent: string): Pid {

@@ -1,6 +1,6 @@
 /** Authenticates HTTP clients by static bearer token or client certificate. */
 
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { isOAuthName } from '../../base/core/oauth-name.ts'
 import type { certifiedName } from '../../system/tls/names.ts'
@@ -42,5 +42,5 @@ export class Authenticator {
 }
 
 function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest()
+  return hash('sha256', token, 'buffer')
 }

@@ -1,4 +1,5 @@
 import * as v from 'valibot'
+import { flag, MAX_TIMER, nonEmpty, whole } from '../../base/config-schema.ts'
 import { isOAuthName, RESERVED_NAME } from '../../base/core/oauth-name.ts'
 import type { Duration } from '../../base/units.ts'
 import { hostAndPort, isLoopback, token } from '../listener-config.ts'
@@ -72,12 +73,8 @@ const PUBLIC_URL = 'must be an http or https URL without a query or credentials,
 const WEB_ORIGIN =
   'must be an origin as a browser sends it, such as https://app.example.com: in lower case, without a wildcard, a default port or a slash at the end'
 
-const pem = v.optional(v.pipe(v.string(PEM), v.minLength(1, PEM)))
+const pem = v.optional(nonEmpty(PEM))
 const label = v.optional(v.pipe(v.string('must be a string'), v.minLength(1, 'must not be empty')))
-const count = (of: string, fallback: number, most: number) => {
-  const rule = `must be a whole number of ${of} from 1 to ${most}`
-  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(1, rule), v.maxValue(most, rule)), fallback)
-}
 
 const peer = v.strictObject(
   {
@@ -95,94 +92,78 @@ const peer = v.strictObject(
   'must be an object'
 )
 
-export const http2 = v.pipe(
-  v.strictObject(
-    {
-      listen: v.optional(hostAndPort('127.0.0.1:8443')),
-      publicUrl: v.optional(v.pipe(v.string(PUBLIC_URL), v.check(isBaseUrl, PUBLIC_URL))),
-      origins: v.optional(v.array(v.pipe(v.string(WEB_ORIGIN), v.check(isWebOrigin, WEB_ORIGIN)), 'must be a list')),
-      cert: pem,
-      key: pem,
-      ca: pem,
-      crl: pem,
-      cleartext: v.optional(v.boolean('must be true or false')),
-      mutual: v.optional(v.boolean('must be true or false'), false),
-      tokens: v.optional(
-        v.record(
-          v.pipe(
-            v.string(),
-            v.minLength(1, 'must have a name'),
-            v.check((name) => !isOAuthName(name), RESERVED_NAME)
-          ),
-          token,
-          'must be an object'
-        ),
-        {}
-      ),
-      oauth: v.optional(oauth),
-      workers: v.optional(
-        v.record(
+const options = v.strictObject(
+  {
+    listen: v.optional(hostAndPort('127.0.0.1:8443')),
+    publicUrl: v.optional(v.pipe(v.string(PUBLIC_URL), v.check(isBaseUrl, PUBLIC_URL))),
+    origins: v.optional(v.array(v.pipe(v.string(WEB_ORIGIN), v.check(isWebOrigin, WEB_ORIGIN)), 'must be a list')),
+    cert: pem,
+    key: pem,
+    ca: pem,
+    crl: pem,
+    cleartext: v.optional(flag),
+    mutual: v.optional(flag, false),
+    tokens: v.optional(
+      v.record(
+        v.pipe(
           v.string(),
-          v.array(v.string('must be an agent name'), 'must be a list of agent names'),
-          'must be an object'
-        )
+          v.minLength(1, 'must have a name'),
+          v.check((name) => !isOAuthName(name), RESERVED_NAME)
+        ),
+        token,
+        'must be an object'
       ),
-      idempotency: v.optional(v.picklist(['local', 'replicated'], "must be 'local' or 'replicated'")),
-      connections: count('clients', 1_000, 1_000_000),
-      streams: count('requests', 100, 2 ** 31 - 1),
-      timeout: count('milliseconds', 30_000, 2 ** 31 - 1),
-      peers: v.optional(v.record(v.pipe(v.string(), v.check(isOrigin, PEER)), peer, 'must be an object'), {})
-    },
-    'must be an object'
-  ),
-  v.forward(
-    v.check(
-      ({ listen, cert, key, mutual }) => listen === undefined || cert !== undefined || (key === undefined && !mutual),
-      'must be given with key or mutual'
+      {}
     ),
-    ['cert']
-  ),
-  v.forward(
-    v.check(
-      ({ listen, cert, key }) => listen === undefined || cert === undefined || key !== undefined,
-      'must be given with cert'
+    oauth: v.optional(oauth),
+    workers: v.optional(
+      v.record(
+        v.string(),
+        v.array(v.string('must be an agent name'), 'must be a list of agent names'),
+        'must be an object'
+      )
     ),
-    ['key']
+    idempotency: v.optional(v.picklist(['local', 'replicated'], "must be 'local' or 'replicated'")),
+    connections: v.optional(whole('clients', 1, 1_000_000), 1_000),
+    streams: v.optional(whole('requests', 1, 2 ** 31 - 1), 100),
+    timeout: v.optional(whole('milliseconds', 1, MAX_TIMER), 30_000),
+    peers: v.optional(v.record(v.pipe(v.string(), v.check(isOrigin, PEER)), peer, 'must be an object'), {})
+  },
+  'must be an object'
+)
+
+export const http2 = v.pipe(
+  options,
+  rule(
+    'cert',
+    'must be given with key or mutual',
+    ({ listen, cert, key, mutual }) => listen === undefined || cert !== undefined || (key === undefined && !mutual)
   ),
-  v.forward(
-    v.check(
-      ({ listen, cert, cleartext }) =>
-        listen === undefined || isLoopback(listen.host) || cert !== undefined || cleartext === true,
-      'must be given to listen beyond loopback. Behind a proxy that terminates TLS, set cleartext and tokens instead'
-    ),
-    ['cert']
+  rule('key', 'must be given with cert', ({ listen, cert, key }) => !listen || cert === undefined || key !== undefined),
+  rule(
+    'cert',
+    'must be given to listen beyond loopback. Behind a proxy that terminates TLS, set cleartext and tokens instead',
+    (config) => isLocal(config) || config.cert !== undefined || config.cleartext === true
   ),
-  v.forward(
-    v.check(
-      (config) => !config.cleartext || (config.cert === undefined && acceptsTokens(config)),
-      'requires tokens or oauth, and cannot be combined with cert'
-    ),
-    ['cleartext']
+  rule(
+    'cleartext',
+    'requires tokens or oauth, and cannot be combined with cert',
+    (config) => !config.cleartext || (config.cert === undefined && acceptsTokens(config))
   ),
-  v.forward(
-    v.check(
-      ({ mutual, ca }) => !mutual || ca !== undefined,
-      'must be given with mutual, to verify client certificates'
-    ),
-    ['ca']
+  rule(
+    'ca',
+    'must be given with mutual, to verify client certificates',
+    ({ mutual, ca }) => !mutual || ca !== undefined
   ),
-  v.forward(
-    v.check(
-      (config) =>
-        config.listen === undefined || isLoopback(config.listen.host) || config.mutual || acceptsTokens(config),
-      'would let anyone on the network call any agent: set tokens or oauth, or mutual with ca, or listen on 127.0.0.1'
-    ),
-    ['listen']
+  rule(
+    'listen',
+    'would let anyone on the network call any agent: set tokens or oauth, or mutual with ca, or listen on 127.0.0.1',
+    (config) => isLocal(config) || hasCredentials(config)
   )
 )
 
 /** The validated options, with defaults. */
-export type Http2Config = v.InferOutput<typeof http2>
+export type Http2Config = v.InferOutput<typeof options>
 
 /** Whether the listener authenticates its callers. */
 export function hasCredentials(config: Http2Config): boolean {
@@ -192,6 +173,15 @@ export function hasCredentials(config: Http2Config): boolean {
 /** Whether the listener accepts bearer tokens of either kind. */
 export function acceptsTokens(config: { tokens: object; oauth?: object | undefined }): boolean {
   return config.oauth !== undefined || Object.keys(config.tokens).length > 0
+}
+
+/** A check of several options, which blames `key`. */
+function rule(key: keyof Http2Config, message: string, holds: (config: Http2Config) => boolean) {
+  return v.forward<Http2Config, v.CheckIssue<Http2Config>, [typeof key]>(v.check(holds, message), [key])
+}
+
+function isLocal({ listen }: Http2Config): boolean {
+  return listen === undefined || isLoopback(listen.host)
 }
 
 function isBaseUrl(text: string): boolean {

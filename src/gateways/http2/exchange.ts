@@ -121,19 +121,16 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     if (this.#inflow !== undefined) return this.#inflow.received(chunk)
     const chunks = this.#chunks
     if (chunks === undefined) return true
-    const whenWritable = this.#host.hold(chunk.length, this.#owner)
-    if (whenWritable) this.#held += chunk.length
-    if (whenWritable && this.#held <= this.#maxBytes) {
+    const fits = this.#host.hold(chunk.length, this.#owner)
+    if (fits) this.#held += chunk.length
+    if (fits && this.#held <= this.#maxBytes) {
       chunks.push(chunk)
       coalesceChunks(chunks)
       return true
     }
     this.#chunks = undefined
-    this.#reader!.reject(
-      whenWritable
-        ? tooLarge(this.#maxBytes)
-        : new MeshError('ERR_OVERLOADED', "The node's buffer for request bodies is full. Retry later.")
-    )
+    const full = "The node's buffer for request bodies is full. Retry later."
+    this.#reader!.reject(fits ? tooLarge(this.#maxBytes) : new MeshError('ERR_OVERLOADED', full))
     return true
   }
 

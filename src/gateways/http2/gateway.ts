@@ -5,6 +5,7 @@ import type { RandomSource } from '../../base/ports.ts'
 import { TlsCertificates } from '../../system/tls/certificates.ts'
 import type { Credentials } from '../../system/tls/credentials.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
+import type { ListenOptions } from '../listen.ts'
 import { RefusalReporter } from '../refusal-reporter.ts'
 import { Http2Peer } from './client/peer.ts'
 import { type Http2Config, hasCredentials } from './config.ts'
@@ -27,10 +28,8 @@ export interface Http2GatewayOptions {
   handshakeTimeout: number
   rng: RandomSource
   /** Handlers of other protocols that share the listener. */
-  mounts?: readonly HttpMount[] | undefined
+  mounts: readonly HttpMount[]
 }
-
-type Http2PeerConfig = Http2Config['peers'][string]
 
 export class Http2Gateway implements Gateway {
   readonly #options: Http2GatewayOptions
@@ -48,112 +47,66 @@ export class Http2Gateway implements Gateway {
     return this.#server?.url
   }
 
-  async start(nodeComponents: GatewayComponents): Promise<void> {
-    const { config } = this.#options
-    const own = await this.#watchCertificates(nodeComponents, 'transports.http2', config)
-    const outside: RemoteHostMonitor[] = []
+  async start(components: GatewayComponents): Promise<void> {
+    const { config, messageBytes: maxBytes, handshakeTimeout, rng } = this.#options
+    const { clock, emit, gate, hosts, decoding: limit } = components
+    const watch = async (at: string, { cert, key, ca, crl }: Credentials): Promise<TlsCertificates> => {
+      const certificates = new TlsCertificates({ cert, key, ca, crl }, at, clock, emit)
+      this.#certificates.push(certificates)
+      await certificates.start()
+      return certificates
+    }
+    const own = await watch('transports.http2', config)
+    const monitors: RemoteHostMonitor[] = []
     for (const [origin, options] of Object.entries(config.peers)) {
       // Peers inherit the server's credentials. The revocation list is not inherited if a peer has its own `ca`.
       const { cert, key, ca, crl } = { ...config, ...(options.ca !== undefined && { crl: undefined }), ...options }
       const isOwn = cert === config.cert && key === config.key && ca === config.ca && crl === config.crl
-      const at = `transports.http2.peers.${origin}`
-      const certificates = isOwn ? own : await this.#watchCertificates(nodeComponents, at, { cert, key, ca, crl })
-      outside.push(this.#follow(nodeComponents, origin, options, certificates))
+      const certificates = isOwn ? own : await watch(`transports.http2.peers.${origin}`, { cert, key, ca, crl })
+      const { token, agents, region, zone } = options
+      const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
+      const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, rng)
+      monitors.push(new RemoteHostMonitor({ peer, origin, agents, region, zone, clock, rng, hosts, maxBytes, limit }))
     }
-    if (config.listen !== undefined) await this.#serve(nodeComponents, config.listen, own)
-    this.#monitors = outside
-    for (const each of outside) each.start()
-  }
-
-  async #watchCertificates(
-    nodeComponents: GatewayComponents,
-    at: string,
-    { cert, key, ca, crl }: Credentials
-  ): Promise<TlsCertificates> {
-    const certificates = new TlsCertificates({ cert, key, ca, crl }, at, nodeComponents.clock, nodeComponents.emit)
-    this.#certificates.push(certificates)
-    await certificates.start()
-    return certificates
-  }
-
-  #follow(
-    nodeComponents: GatewayComponents,
-    origin: string,
-    { agents, region, zone, token }: Http2PeerConfig,
-    certificates: TlsCertificates
-  ): RemoteHostMonitor {
-    const { messageBytes: maxBytes, handshakeTimeout, rng } = this.#options
-    const { clock, gate } = nodeComponents
-    const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
-    const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, rng)
-    const random = (): number => rng.random()
-    return new RemoteHostMonitor({
-      peer,
-      origin,
-      region,
-      zone,
-      clock,
-      maxBytes,
-      limit: nodeComponents.decoding,
-      agents,
-      nodeComponents,
-      random
-    })
+    if (config.listen !== undefined) await this.#serve(components, config.listen, own)
+    this.#monitors = monitors
+    for (const monitor of monitors) monitor.start()
   }
 
   async #serve(
-    nodeComponents: GatewayComponents,
-    { host, port }: { host: string; port: number },
-    certificates: TlsCertificates
+    components: GatewayComponents,
+    address: Omit<ListenOptions, 'gate'>,
+    own: TlsCertificates
   ): Promise<void> {
-    const { config, messageBytes, handshakeTimeout, mounts = [] } = this.#options
-    const open = !hasCredentials(config)
-    const refusals = new RefusalReporter(nodeComponents, 'http2')
-    const plain = config.cert === undefined
-    const loopbackOnly = plain && !config.cleartext
-    const workers = config.workers ?? (open && plain ? { anonymous: ['*'] } : {})
-    const publicUrl = new PublicUrl(config)
+    const { config, messageBytes: maxBytes, handshakeTimeout, mounts } = this.#options
+    const { clock, gate, decoding } = components
+    const refusals = new RefusalReporter(components, 'http2')
+    const shared = { publicUrl: new PublicUrl(config), mounts, refusals }
     let oauth: ProtectedResource | undefined
     if (config.oauth !== undefined) {
       const { ProtectedResource } = await import('./oauth/protected-resource.ts')
-      oauth = new ProtectedResource(nodeComponents, { config: config.oauth, publicUrl, mounts, refusals })
+      oauth = new ProtectedResource(components, { ...shared, config: config.oauth })
     }
     const names = config.mutual || config.ca !== undefined ? await import('../../system/tls/names.ts') : undefined
-    const handler = new HttpHandler(nodeComponents, refusals, {
-      maxBytes: messageBytes,
-      loopbackOnly,
-      publicUrl,
-      origins: config.origins ?? [],
-      replicatesIds: config.idempotency === 'replicated',
-      oauth,
-      mounts,
-      authenticated: !open,
-      workers
-    })
-    this.#handler = handler
     this.#refusals = refusals
-    const server = new HttpServer(
+    this.#handler = new HttpHandler(components, { ...shared, config, maxBytes, oauth })
+    this.#server = new HttpServer(
       {
         ...config,
-        certificates: plain ? undefined : certificates,
-        gate: nodeComponents.gate,
-        host,
-        port,
+        ...address,
+        certificates: config.cert === undefined ? undefined : own,
+        gate,
         handshakeTimeout,
-        decoding: nodeComponents.decoding,
-        heldBytes: MAX_BUFFERED_BODIES * messageBytes,
+        decoding,
+        heldBytes: MAX_BUFFERED_BODIES * maxBytes,
         certifiedName: names?.certifiedName,
-        anonymous: open ? 'anonymous' : undefined
+        anonymous: hasCredentials(config) ? undefined : 'anonymous'
       },
-      {
-        asked: handler.asked,
-        refused: (address, error) => refusals.note(address, error)
-      },
-      nodeComponents.clock
+      { asked: this.#handler.asked, refused: (client, error) => refusals.note(client, error) },
+      clock
     )
-    this.#server = server
-    for (const mount of mounts) await mount.start?.(nodeComponents)
-    await server.start()
+    for (const mount of mounts) await mount.start?.(components)
+    await this.#server.start()
   }
 
   get busy(): boolean {
@@ -162,12 +115,12 @@ export class Http2Gateway implements Gateway {
 
   async drain(): Promise<void> {
     this.#server?.drain()
-    await Promise.all([this.#handler?.drain(), ...(this.#options.mounts ?? []).map((mount) => mount.drain?.())])
+    await Promise.all([this.#handler?.drain(), ...this.#options.mounts.map((mount) => mount.drain?.())])
   }
 
   async stop(): Promise<void> {
-    for (const outside of this.#monitors) outside.stop()
-    await Promise.allSettled((this.#options.mounts ?? []).map(async (mount) => mount.stop?.()))
+    for (const monitor of this.#monitors) monitor.stop()
+    await Promise.allSettled(this.#options.mounts.map(async (mount) => mount.stop?.()))
     this.#handler?.stop()
     await this.#server?.stop(STOP_GRACE_MS)
     for (const certificates of this.#certificates) certificates.stop()

@@ -16,6 +16,7 @@ import type { RefusalReporter } from '../refusal-reporter.ts'
 import { AgentListing } from './agent-listing.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { CallReader, type CallRoute, type HttpCall } from './call-reader.ts'
+import { type Http2Config, hasCredentials } from './config.ts'
 import { applyCors } from './cors.ts'
 import type { HttpExchange, ResponseHeaders } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
@@ -27,7 +28,7 @@ import { ProxyAgents } from './proxy-agents.ts'
 import type { PublicUrl } from './public-url.ts'
 import { refuse, usageProblem } from './refuse.ts'
 import { jobIdOf, requestAsJob } from './replicated/calls.ts'
-import { JobRoutes } from './replicated/job-routes.ts'
+import { JobRoutes, serveJobRoute } from './replicated/job-routes.ts'
 import { SseSubscription } from './sse-subscription.ts'
 import { acceptsEvents, StreamingRequests } from './streaming-requests.ts'
 import { WorkerRoutes } from './workers/worker-routes.ts'
@@ -67,20 +68,13 @@ const MAX_CACHED_PATHS = 4_096
 const MAX_CACHED_PATH_LENGTH = 256
 
 export interface HttpHandlerOptions {
+  config: Http2Config
   /** Limits one body or one stream element. */
   maxBytes: number
-  /** Requires a loopback name in the Host header. */
-  loopbackOnly: boolean
   publicUrl: PublicUrl
-  origins: readonly string[]
-  /** Whether every call with an id is replicated. */
-  replicatesIds: boolean
   mounts: readonly HttpMount[]
-  /** Whether callers need credentials. */
-  authenticated: boolean
+  refusals: RefusalReporter
   oauth: ProtectedResource | undefined
-  /** The agent names that each caller may host. */
-  workers: Readonly<Record<string, readonly string[]>>
 }
 
 type Serve = (caller: string) => Promise<void> | undefined
@@ -117,54 +111,33 @@ function adviseReplication(cause: unknown, { kind }: CallRoute): never {
 /** Each request runs through a proxy agent named after the authenticated caller. */
 export class HttpHandler {
   readonly #components: GatewayComponents
-  readonly #refusals: RefusalReporter
+  readonly #options: HttpHandlerOptions
   readonly #proxies: ProxyAgents
   readonly #streaming: StreamingRequests
   readonly #listing: AgentListing
-  readonly #maxBytes: number
   readonly #calls = new CallsInFlight()
   readonly #callEnded = (): void => this.#calls.end()
   readonly #paths = new Map<string, Route>()
   readonly #reader: CallReader
   readonly #workers: WorkerRoutes
   readonly #jobs: JobRoutes
-  readonly #authenticated: boolean
-  readonly #oauth: ProtectedResource | undefined
   readonly #guard: BrowserGuard
   readonly #origins: readonly string[]
-  readonly #publicUrl: PublicUrl
-  readonly #mounts: readonly HttpMount[]
 
-  constructor(
-    components: GatewayComponents,
-    refusals: RefusalReporter,
-    {
-      maxBytes,
-      loopbackOnly,
-      publicUrl,
-      origins,
-      replicatesIds,
-      mounts,
-      authenticated,
-      oauth,
-      workers
-    }: HttpHandlerOptions
-  ) {
-    this.#guard = new BrowserGuard(loopbackOnly, HOST_ADVICE, publicUrl)
-    this.#origins = origins
-    this.#publicUrl = publicUrl
-    this.#mounts = mounts
-    this.#authenticated = authenticated
-    this.#oauth = oauth
-    this.#reader = new CallReader(components.clock, replicatesIds)
-    this.#workers = new WorkerRoutes(components, this.#calls, workers)
-    this.#jobs = new JobRoutes(components, maxBytes, publicUrl)
+  constructor(components: GatewayComponents, options: HttpHandlerOptions) {
+    const { config, maxBytes, publicUrl } = options
+    const isPlain = config.cert === undefined
+    const workers = config.workers ?? (isPlain && !hasCredentials(config) ? { anonymous: ['*'] } : {})
     this.#components = components
-    this.#refusals = refusals
+    this.#options = options
+    this.#guard = new BrowserGuard(isPlain && !config.cleartext, HOST_ADVICE, publicUrl)
+    this.#origins = config.origins ?? []
+    this.#reader = new CallReader(components.clock, config.idempotency === 'replicated')
+    this.#workers = new WorkerRoutes(components, this.#calls, workers)
+    this.#jobs = new JobRoutes(components, publicUrl)
     this.#proxies = new ProxyAgents(components)
-    this.#maxBytes = maxBytes
     this.#listing = new AgentListing(components)
-    this.#streaming = new StreamingRequests(components.clock, this.#proxies, maxBytes, components.decoding)
+    this.#streaming = new StreamingRequests(components, this.#proxies, maxBytes)
   }
 
   readonly asked = (exchange: HttpExchange): void => {
@@ -189,7 +162,7 @@ export class HttpHandler {
   stop(): void {
     this.#workers.stop()
     this.#jobs.stop()
-    this.#oauth?.stop()
+    this.#options.oauth?.stop()
   }
 
   #answer(exchange: HttpExchange): Promise<void> | undefined {
@@ -247,11 +220,11 @@ export class HttpHandler {
         if (exchange.method === 'GET') return new SseSubscription(this.#components, exchange, route.topic).run(caller)
         return this.#each(exchange, route, (call) => this.#publish(caller, route.topic, call))
       case 'jobs':
-        return exchange.body(this.#maxBytes).then(() => this.#workers.pull(exchange, caller, route.agent))
+        return this.#bodyOf(exchange).then(() => this.#workers.pull(exchange, caller, route.agent))
       case 'job':
-        return exchange
-          .body(this.#maxBytes)
-          .then((body) => this.#workers.update(exchange, caller, route.id, route.action, body))
+        return this.#bodyOf(exchange).then((body) =>
+          this.#workers.update(exchange, caller, route.id, route.action, body)
+        )
       case 'openapi':
         this.#calls.assertAccepting()
         return this.#describe(exchange, caller)
@@ -262,7 +235,9 @@ export class HttpHandler {
         return this.#each(exchange, route, (call) => this.#submit(exchange, caller, route.agent, call), locationOf)
       default:
         if (exchange.method !== 'GET') this.#count(exchange)
-        return this.#jobs.answer(exchange, caller, route)
+        return this.#jobs.run(exchange, caller, async (call) =>
+          serveJobRoute(call, route, await this.#bodyOf(exchange))
+        )
     }
   }
 
@@ -279,12 +254,13 @@ export class HttpHandler {
 
   async #describe(exchange: HttpExchange, caller: string): Promise<void> {
     const agents = await this.#proxies.as(caller, '/openapi.json').discover()
-    const document = openApiDocument(this.#authenticated, agents, this.#publicUrl.baseOf(exchange), this.#oauth?.issuer)
+    const { config, publicUrl } = this.#options
+    const document = openApiDocument(hasCredentials(config), agents, publicUrl.baseOf(exchange), config.oauth?.issuer)
     exchange.answer(200, { ...JSON_BODY, 'cache-control': 'no-store' }, JSON.stringify(document))
   }
 
   #callerOf(name: string, exchange: HttpExchange): HttpCaller {
-    const baseUrl = this.#publicUrl.baseOf(exchange)
+    const baseUrl = this.#options.publicUrl.baseOf(exchange)
     const isLate = this.#calls.isDraining
     return {
       name,
@@ -300,14 +276,14 @@ export class HttpHandler {
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
-    if (this.#oauth?.serveMetadata(exchange)) return undefined
+    if (this.#options.oauth?.serveMetadata(exchange)) return undefined
     const { method, path } = exchange
-    const mount = this.#mounts.find((each) => isMountedAt(each, path))
+    const mount = this.#options.mounts.find((each) => isMountedAt(each, path))
     if (mount === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}. See /openapi.json.`))
     return this.#admit(exchange, (name) =>
       this.#whenJoined(exchange, mount.agentsAt?.(path) ?? 'peers', () => {
-        if (method === 'POST') this.#count(exchange, mount.continuesCalls)
-        return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#maxBytes)
+        if (method === 'POST') this.#count(exchange, true)
+        return serveMount(mount, exchange, this.#callerOf(name, exchange), this.#options.maxBytes)
       })
     )
   }
@@ -316,11 +292,11 @@ export class HttpHandler {
   #admit(exchange: HttpExchange, serve: Serve): Promise<void> | undefined {
     const { caller } = exchange
     if (caller !== undefined) return this.#serveAs(caller, exchange, serve)
-    if (this.#oauth === undefined) {
+    if (this.#options.oauth === undefined) {
       const error = new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token or client certificate')
       return this.#refuseClient(exchange, error)
     }
-    return this.#oauth
+    return this.#options.oauth
       .authenticate(exchange)
       .then((name) => (name === undefined || exchange.over ? undefined : this.#serveAs(name, exchange, serve)))
   }
@@ -340,8 +316,12 @@ export class HttpHandler {
     exchange.onClosed = this.#callEnded
   }
 
+  #bodyOf(exchange: HttpExchange): Promise<Uint8Array> {
+    return exchange.body(this.#options.maxBytes)
+  }
+
   #refuseClient(exchange: HttpExchange, error: MeshError): undefined {
-    this.#refusals.note(exchange.session.address, error)
+    this.#options.refusals.note(exchange.session.address, error)
     return refuse(exchange, problemOf(error))
   }
 
@@ -357,7 +337,7 @@ export class HttpHandler {
 
   async #request(exchange: HttpExchange, caller: string, route: Extract<Resource, { agent: string }>): Promise<void> {
     const { headers } = exchange
-    const call = this.#reader.one(route, exchange, await exchange.body(this.#maxBytes))
+    const call = this.#reader.one(route, exchange, await this.#bodyOf(exchange))
     const departure = new Cancellation()
     exchange.onGone = () => departure.abort(new Error('The client disconnected'))
     call.options.signal = departure as unknown as AbortSignal
@@ -394,7 +374,7 @@ export class HttpHandler {
     const options = { ...call.options, durable: 'replicated' } as const
     const proxy = this.#proxies.as(caller, call.source)
     const { id, status, state } = await proxy.send(targetOf(agent, call), call.data, options)
-    return { agent, id, status, state, location: this.#publicUrl.prefixOf(exchange) + jobPath(agent, id) }
+    return { agent, id, status, state, location: this.#options.publicUrl.prefixOf(exchange) + jobPath(agent, id) }
   }
 
   /** Responds 202 with a receipt per event, or 207 with each event's outcome if part of a batch failed. */
@@ -406,7 +386,7 @@ export class HttpHandler {
   ): Promise<void> {
     this.#count(exchange)
     const { headers } = exchange
-    const content = await exchange.body(this.#maxBytes)
+    const content = await this.#bodyOf(exchange)
     if (isGridValidation(headers) && isPlainCall(headers)) {
       exchange.answer(200, JSON_BODY, gridValidationResponse(content, exchange.limit))
       return

@@ -19,7 +19,7 @@ export interface HttpCaller {
   readonly limit: DecodeLimit
   /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
   agent(source: string): Agent
-  /** Throws if the request arrived during a drain. The listener checks POST requests, unless `continuesCalls`. */
+  /** Throws if the request arrived during a drain. */
   assertAccepting(): void
   /** Keeps a drain from waiting for this request's response, which may never end. */
   exemptFromDrain(): void
@@ -28,21 +28,18 @@ export interface HttpCaller {
 /**
  * A web-standard handler behind the listener's Host and Origin checks, authentication, size limit and timeouts.
  *
- * The request body is already buffered, and a response other than JSON is streamed with backpressure. If the client
- * disconnects, `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details.
- * A drain waits for the responses to POST requests and refuses new ones with 503. Other methods are served until the
- * node stops. The request has no `Authorization` header, so a handler cannot forward the client's token.
+ * The body comes as bytes, because passing it through a `Request` takes two copies and a stream. A response other than
+ * JSON is streamed with backpressure. If the client disconnects,
+ * `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details.
+ * A drain waits for the responses to POST requests, and the mount refuses those that start a new call.
+ * The request has no `Authorization` header, so a handler cannot forward the client's token.
  */
 export interface HttpMount {
   /** Paths such as `/mcp`, which also matches `/mcp/`, or prefixes such as `/a2a/`. Built-in routes take precedence. */
   readonly paths: readonly string[]
-  /** Set if a call may depend on later POST requests. During a drain, the mount itself must then refuse new calls. */
-  readonly continuesCalls?: boolean
-  /** Set to get the body only as the argument `body`. Passing it through a `Request` takes two copies and a stream. */
-  readonly takesBytes?: boolean
   /** The patterns of the agents that a request is about. The listener holds it until the node knows those agents. */
   agentsAt?(path: string): readonly string[]
-  handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Response | Promise<Response>
+  handle(request: Request, caller: HttpCaller, body: Uint8Array): Response | Promise<Response>
   /** Whether a POST request with a streamed response is a subscription, which ends when the caller's token expires. */
   isSubscription?(path: string, rpcMethod: unknown): boolean
   /** Called before the listener opens. */
@@ -69,8 +66,9 @@ export async function serveMount(
 ): Promise<void> {
   const gone = new AbortController()
   exchange.onGone = () => gone.abort()
-  const body = exchange.method === 'GET' || exchange.method === 'HEAD' ? null : await exchange.body(maxBytes)
-  const request = toRequest(exchange, caller.baseUrl, mount.takesBytes ? null : body)
+  const body =
+    exchange.method === 'GET' || exchange.method === 'HEAD' ? new Uint8Array() : await exchange.body(maxBytes)
+  const request = toRequest(exchange, caller.baseUrl)
   // A Request follows a given signal only until it is garbage collected, and a handler may keep just the signal.
   Object.defineProperty(request, 'signal', { value: gone.signal })
   const response = await mount.handle(request, caller, body)
@@ -96,9 +94,9 @@ export async function serveMount(
 }
 
 /** The mount has accepted the body by now, so it is within the decoding limits. */
-function rpcMethodOf(body: Uint8Array | null): unknown {
+function rpcMethodOf(body: Uint8Array): unknown {
   try {
-    return JSON.parse(new TextDecoder().decode(body ?? undefined)).method
+    return JSON.parse(new TextDecoder().decode(body)).method
   } catch {
     return undefined
   }
@@ -111,17 +109,13 @@ async function reasonOf(response: Response): Promise<string> {
   return body.error?.message ?? 'The request is too large'
 }
 
-function toRequest(
-  { method, path, authority, headers }: HttpExchange,
-  baseUrl: string,
-  body: Uint8Array | null
-): Request {
+function toRequest({ method, path, authority, headers }: HttpExchange, baseUrl: string): Request {
   const fields = Object.entries({ ...headers, host: authority })
     .filter(([name]) => !name.startsWith(':') && name !== 'authorization')
     .map(([name, value]): [string, string] => [name, String(value)])
   try {
     const { origin } = new URL(baseUrl)
-    return new Request(origin + path, { method, headers: fields, body: body as Uint8Array<ArrayBuffer> | null })
+    return new Request(origin + path, { method, headers: fields })
   } catch (cause) {
     throw new MeshError('ERR_MALFORMED', `The request is invalid: ${(cause as Error).message}`, { cause })
   }

@@ -10,6 +10,7 @@ export const BOOLEAN = { type: 'boolean' }
 
 export const ref = (name: string): object => ({ $ref: `#/components/schemas/${name}` })
 export const json = (schema: object): object => ({ [Media.json]: { schema } })
+export const ok = (description: string, schema: object): object => ({ description, content: json(schema) })
 export const inPath = (name: string): object => ({ name, in: 'path', required: true, schema: STRING })
 export const header = (name: string, description: string): object => ({
   name,

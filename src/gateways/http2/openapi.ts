@@ -17,6 +17,7 @@ import {
   inQuery,
   json,
   members,
+  ok,
   operation,
   PARTIAL,
   PROBLEM,
@@ -90,12 +91,8 @@ export function openApiDocument(
     const content = contentOf(input, components.add(input, `${agent}.${type}.input`))
     const reply = components.add(mapSchemas(output, toPlainForm), `${agent}.${type}.output`)
     const responses = route === 'requests' && tagOf(output) === '$bytes' ? BYTES_REPLY : responsesOf(route, reply)
-    const post = operation(
-      `${agent}.${route}.${type}`,
-      summary,
-      [...inQuery(parameters), ...(isTagged ? [TAGGED] : [])],
-      responses
-    )
+    const query = [...inQuery(parameters), ...(isTagged ? [TAGGED] : [])]
+    const post = operation(`${agent}.${route}.${type}`, summary, query, responses)
     const required = Object.keys(input).length > 0 && input[OPTIONAL] !== true
     paths[path] = { post: { ...post, requestBody: { content, required } } }
   }
@@ -128,9 +125,9 @@ function callerPaths(): Record<string, object> {
     const query = inQuery(PARAMETERS[route], route === 'messages' ? undefined : 'type')
     return { post: operation(id, summary, [inPath('name'), ...query, KEY, PREFER], responsesOf(route), body) }
   }
-  const published = { 202: { description: 'Published', content: json(ref('Publication')) }, ...PARTIAL }
+  const published = { 202: ok('Published', ref('Publication')), ...PARTIAL }
   const subscribed = { 200: { description: 'A CloudEvent per message', content: { [Media.events]: {} } } }
-  const listed = { 200: { description: 'The names', content: json(ref('Agents')) } }
+  const listed = { 200: ok('The names', ref('Agents')) }
   const resume = header('last-event-id', 'Resumes after this event')
   return {
     '/agents': { get: operation('listAgents', 'List the agents', [], listed) },
@@ -148,62 +145,39 @@ function callerPaths(): Record<string, object> {
 }
 
 function workerPaths(): Record<string, object> {
-  const pulled = { 200: { description: 'A job', content: json(ref('Job')) }, 204: { description: 'No job yet' } }
+  const pulled = { 200: ok('A job', ref('Job')), 204: { description: 'No job yet' } }
   const updated = {
     204: { description: 'Accepted' },
     410: { description: 'Stop working on the job', content: PROBLEM }
   }
-  const job = inPath('id')
   const stored = { 200: { description: 'The value', content: DATA }, ...updated }
-  const step = [job, ...inQuery(PARAMETERS.step, 'name')]
-  const child = [job, ...inQuery(PARAMETERS.child, 'name'), PREFER]
-  const postponement = { type: 'object', properties: { delay: { type: 'number' } }, required: ['delay'] }
+  const pull = [inPath('name'), ...inQuery(PARAMETERS.jobs), PREFER]
+  const index = inQuery(PARAMETERS.parts)
+  const step = inQuery(PARAMETERS.step, 'name')
+  const child = [...inQuery(PARAMETERS.child, 'name'), PREFER]
+  const delay = json({ type: 'object', properties: { delay: { type: 'number' } }, required: ['delay'] })
+  const action = (id: string, summary: string, parameters: object[], body?: object, responses = updated): object => ({
+    post: operation(id, summary, [inPath('id'), ...parameters], responses, body)
+  })
+  const stepSummary = 'Get the stored value of a step, or 204 if it has to run'
+  const childSummary = 'Submit a child and wait for its result, or get 204 and ask again'
   return {
-    '/agents/{name}/jobs': {
-      post: operation(
-        'pullJob',
-        'Host an agent and wait for a job',
-        [inPath('name'), ...inQuery(PARAMETERS.jobs), PREFER],
-        pulled
-      )
-    },
-    '/jobs/{id}/extend': { post: operation('extendJob', 'Extend the lease', [job, PREFER], updated) },
-    '/jobs/{id}/working': { post: operation('restartDuration', 'Restart maxDuration', [job], updated) },
-    '/jobs/{id}/parts': {
-      post: operation('sendPart', 'Send one part of a stream', [job, ...inQuery(PARAMETERS.parts)], updated, DATA)
-    },
-    '/jobs/{id}/postpone': {
-      post: operation('postponeJob', 'Run the job later, without using a retry', [job], updated, json(postponement))
-    },
-    '/jobs/{id}/step': {
-      post: operation('beginStep', 'Get the stored value of a step, or 204 if it has to run', step, stored)
-    },
-    '/jobs/{id}/store': { post: operation('storeStep', 'Store the value of a step', step, updated, DATA) },
-    '/jobs/{id}/child': {
-      post: operation(
-        'runChild',
-        'Submit a child and wait for its result, or get 204 and ask again',
-        child,
-        stored,
-        DATA
-      )
-    },
-    '/jobs/{id}/progress': {
-      post: operation(
-        'reportProgress',
-        'Store the progress of a replicated job',
-        [job, ...inQuery(PARAMETERS.parts)],
-        updated,
-        DATA
-      )
-    },
-    '/jobs/{id}/reply': { post: operation('replyToJob', 'Finish the job', [job], updated, DATA) },
-    '/jobs/{id}/fail': { post: operation('failJob', 'Fail the job', [job], updated, json(ref('Failure'))) }
+    '/agents/{name}/jobs': { post: operation('pullJob', 'Host an agent and wait for a job', pull, pulled) },
+    '/jobs/{id}/extend': action('extendJob', 'Extend the lease', [PREFER]),
+    '/jobs/{id}/working': action('restartDuration', 'Restart maxDuration', []),
+    '/jobs/{id}/parts': action('sendPart', 'Send one part of a stream', index, DATA),
+    '/jobs/{id}/postpone': action('postponeJob', 'Run the job later, without using a retry', [], delay),
+    '/jobs/{id}/step': action('beginStep', stepSummary, step, undefined, stored),
+    '/jobs/{id}/store': action('storeStep', 'Store the value of a step', step, DATA),
+    '/jobs/{id}/child': action('runChild', childSummary, child, DATA, stored),
+    '/jobs/{id}/progress': action('reportProgress', 'Store the progress of a replicated job', index, DATA),
+    '/jobs/{id}/reply': action('replyToJob', 'Finish the job', [], DATA),
+    '/jobs/{id}/fail': action('failJob', 'Fail the job', [], json(ref('Failure')))
   }
 }
 
 function responsesOf(route: CallRoute, schema: object = {}): object {
-  if (route === 'messages') return { 202: { description: 'The receipt', content: json(ref('Receipt')) }, ...PARTIAL }
+  if (route === 'messages') return { 202: ok('The receipt', ref('Receipt')), ...PARTIAL }
   const content = route === 'requests' ? json(schema) : { [Media.lines]: { schema }, [Media.events]: {} }
   return { 200: { description: 'The reply', content } }
 }

@@ -10,6 +10,10 @@ export interface StreamOwner {
   closed(): void
 }
 
+/** Flow-control windows in bytes. They match the credit windows of reply streams and links. */
+export const STREAM_WINDOW = 2 ** 20
+export const SESSION_WINDOW = 2 ** 22
+
 const OWNER = Symbol('owner')
 const NOTHING = new Uint8Array(0)
 type Owned = Http2Stream & { [OWNER]?: StreamOwner | undefined }

@@ -4,8 +4,8 @@ import { checkControl } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { backoff } from '../../base/core/retry.ts'
-import type { Timer } from '../../base/ports.ts'
-import type { GatewayComponents } from '../gateway.ts'
+import type { RandomSource, Timer } from '../../base/ports.ts'
+import type { ForeignHosts } from '../../routing/foreign-types.ts'
 import { RemoteHost, type RemoteHostComponents } from './remote-host.ts'
 
 /** How long the peer may hold a poll. An unresponsive peer is detected after this time plus the grace period. */
@@ -21,8 +21,8 @@ const MAX_LIST_BYTES = 2 ** 22
 export interface RemoteHostMonitorComponents extends RemoteHostComponents {
   /** If set, only these of the peer's agents are announced. */
   agents: readonly string[] | undefined
-  nodeComponents: GatewayComponents
-  random: () => number
+  hosts: ForeignHosts
+  rng: RandomSource
 }
 
 /**
@@ -42,7 +42,7 @@ export class RemoteHostMonitor {
   }
 
   start(): void {
-    this.#components.nodeComponents.hosts.up(new RemoteHost(this.#components))
+    this.#components.hosts.up(new RemoteHost(this.#components))
     void this.#follow()
   }
 
@@ -50,7 +50,7 @@ export class RemoteHostMonitor {
     this.#stopped = true
     this.#timer?.cancel()
     this.#cancel?.()
-    this.#components.nodeComponents.hosts.down(this.#components.origin)
+    this.#components.hosts.down(this.#components.origin)
     this.#components.peer.close()
   }
 
@@ -65,7 +65,7 @@ export class RemoteHostMonitor {
         // A saturated peer keeps its agents, so that callers see backpressure and not a missing agent.
         if (!(error instanceof MeshError && error.code === 'ERR_BACKPRESSURE')) this.#announce([])
         this.#etag = undefined
-        await this.#pause(backoff(BACKOFF_BASE_MS, this.#failures++, BACKOFF_MAX_MS) * this.#components.random())
+        await this.#pause(backoff(BACKOFF_BASE_MS, this.#failures++, BACKOFF_MAX_MS) * this.#components.rng.random())
       }
     }
   }
@@ -78,9 +78,9 @@ export class RemoteHostMonitor {
 
   /** Performs one long poll. */
   async #poll(): Promise<void> {
-    const { peer, nodeComponents, origin, agents } = this.#components
+    const { peer, hosts, origin, agents } = this.#components
     const rtt = await peer.ping()
-    if (rtt !== undefined) nodeComponents.hosts.measured(origin, rtt)
+    if (rtt !== undefined) hosts.measured(origin, rtt)
     const known =
       this.#etag === undefined ? {} : { 'if-none-match': this.#etag, prefer: `wait=${LONG_POLL_MS / 1_000}` }
     const response = await peer.ask({
@@ -100,10 +100,10 @@ export class RemoteHostMonitor {
   }
 
   #announce(names: readonly string[]): void {
-    const { nodeComponents, origin } = this.#components
+    const { hosts, origin } = this.#components
     const now = new Set(names)
-    for (const name of this.#announced) if (!now.has(name)) nodeComponents.hosts.withdraw(origin, name)
-    for (const name of now) nodeComponents.hosts.announce(origin, name)
+    for (const name of this.#announced) if (!now.has(name)) hosts.withdraw(origin, name)
+    for (const name of now) hosts.announce(origin, name)
     this.#announced = now
   }
 }

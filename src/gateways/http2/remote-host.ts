@@ -17,7 +17,7 @@ import type { Inbound } from '../../messaging/inbound.ts'
 import type { ServedCall } from '../../messaging/served-call.ts'
 import { FOREIGN_INSTANCE } from '../../routing/foreign-hosts.ts'
 import type { ForeignHost } from '../../routing/foreign-types.ts'
-import type { Http2Peer } from './client/peer.ts'
+import type { Http2Peer, HttpRequest } from './client/peer.ts'
 import type { HttpResponse } from './client/response.ts'
 import { requestedGuarantee } from './options.ts'
 
@@ -31,6 +31,8 @@ export interface RemoteHostComponents {
   maxBytes: number
   limit: DecodeLimit
 }
+
+type Content = Pick<HttpRequest, 'headers' | 'body'>
 
 /** Applies to messages that have no timeout of their own. */
 const DEFAULT_TIMEOUT_MS = 30_000
@@ -65,21 +67,16 @@ export class RemoteHost implements ForeignHost {
   async #send({ message, target, timeout = DEFAULT_TIMEOUT_MS }: Inbound): Promise<void> {
     refuseReturn(message, target)
     const { headers, body } = toHttp(triedOnce(message), 'binary')
-    const response = await this.#components.peer.ask({
-      headers: { ...this.#headersOf(message, pathOf('messages', target)), ...headers },
-      body,
-      // A lease lasts as long as the connection, which `RemoteHostMonitor` probes.
-      timeout: message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : timeout
-    })
-    await this.#checked(response)
+    // A lease lasts as long as the connection, which `RemoteHostMonitor` probes.
+    const request = { headers, body, timeout: message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : timeout }
+    const response = await this.#post(message, pathOf('messages', target), request)
     await response.body(this.#components.maxBytes)
   }
 
   async #request(call: ServedCall): Promise<void> {
     const { message, target } = call
     refuseReturn(message, target)
-    const { headers, body } = toHttp(addressed(message), 'binary')
-    const response = await this.#ask(call, 'requests', headers, body)
+    const response = await this.#ask(call, 'requests', toHttp(addressed(message), 'binary'))
     const { maxBytes, limit, clock } = this.#components
     const reply = replyIn(response, await response.body(maxBytes), clock.now(), limit)
     call.reply(replyAttributes(reply), reply.data)
@@ -93,7 +90,7 @@ export class RemoteHost implements ForeignHost {
       data === undefined
         ? toHttp(addressed(message), 'structured')
         : { headers: { ...toHttp(withoutData(message), 'binary').headers, ...FRAMED }, body: framed(data) }
-    const response = await this.#ask(call, 'streams', { ...headers, accept: Media.parts }, body)
+    const response = await this.#ask(call, 'streams', { headers: { ...headers, accept: Media.parts }, body })
     const reader = readerFor(response.headers['content-type'], this.#components.maxBytes, this.#components.limit)
     try {
       await copy(response, reader, call, `${this.peer}/agents/${encodeURIComponent(target)}`)
@@ -103,18 +100,13 @@ export class RemoteHost implements ForeignHost {
     }
   }
 
-  async #ask(
-    call: ServedCall,
-    kind: 'requests' | 'streams',
-    headers: Record<string, string>,
-    body: Parameters<Http2Peer['ask']>[0]['body']
-  ): Promise<HttpResponse> {
+  #ask(call: ServedCall, kind: 'requests' | 'streams', { headers, body }: Content): Promise<HttpResponse> {
     const left =
       call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#components.clock.monotonic())
     // Rounded up to whole seconds (RFC 7240 §4.3). The caller cancels at the exact deadline.
     const prefer = left === undefined ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
-    const response = await this.#components.peer.ask({
-      headers: { ...this.#headersOf(call.message, pathOf(kind, call.target)), ...prefer, ...headers },
+    return this.#post(call.message, pathOf(kind, call.target), {
+      headers: { ...prefer, ...headers },
       body,
       timeout: left ?? Number.POSITIVE_INFINITY,
       transfer: kind === 'streams',
@@ -122,16 +114,13 @@ export class RemoteHost implements ForeignHost {
         call.onCancel = cancel
       }
     })
-    await this.#checked(response)
-    return response
   }
 
-  #headersOf(message: Message, path: string): Record<string, string> {
-    return { ':method': 'POST', ':path': path, [Header.id]: message.id, [Header.type]: message.type }
-  }
-
-  async #checked(response: HttpResponse): Promise<void> {
-    if (response.status >= 200 && response.status < 300) return
+  /** Rejects unless the status is a success. */
+  async #post({ id, type }: Message, path: string, request: HttpRequest): Promise<HttpResponse> {
+    request.headers = { ':method': 'POST', ':path': path, [Header.id]: id, [Header.type]: type, ...request.headers }
+    const response = await this.#components.peer.ask(request)
+    if (response.status >= 200 && response.status < 300) return response
     throw errorOf(response.status, await response.body(this.#components.maxBytes))
   }
 }

@@ -8,7 +8,7 @@ import {
   type ServerResponse
 } from 'node:http'
 import { performServerHandshake, type ServerOptions } from 'node:http2'
-import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net'
+import { createServer as createTcpServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_HEADER_BYTES, PROTOCOLS } from '../../../protocols/http2/constants.ts'
@@ -16,22 +16,20 @@ import { RESERVE, Shares } from '../../base/core/fair-share.ts'
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
 import type { DecodeBudget } from '../../base/decode-budget.ts'
 import { PeriodicCheck } from '../../base/periodic-check.ts'
-import type { Clock, Gatekeeper } from '../../base/ports.ts'
+import type { Clock } from '../../base/ports.ts'
 import type { TlsCertificates } from '../../system/tls/certificates.ts'
 import { refusalOf } from '../../system/tls/refusal.ts'
+import { type ListenOptions, listen, urlOf } from '../listen.ts'
 import { Authenticator, type AuthenticatorOptions } from './authenticator.ts'
 import type { HttpExchange, HttpExchangeHost } from './exchange.ts'
 import { Http1Exchange, Http1Session } from './http1-exchange.ts'
 import { Http2Exchange, Http2Session } from './http2-exchange.ts'
 import type { InboundSession } from './inbound-session.ts'
+import { SESSION_WINDOW, STREAM_WINDOW } from './owned-stream.ts'
 
-export interface HttpServerOptions extends AuthenticatorOptions {
+export interface HttpServerOptions extends AuthenticatorOptions, ListenOptions {
   /** The server certificate and trusted authorities. Must be started. Undefined serves plain HTTP. */
   certificates: TlsCertificates | undefined
-  gate: Gatekeeper | undefined
-  host: string
-  /** 0 picks a free port. */
-  port: number
   /** Requires a trusted client certificate in the handshake. */
   mutual: boolean
   connections: number
@@ -53,9 +51,6 @@ export interface HttpServerEvents {
   refused(address: string, error: MeshError): void
 }
 
-/** Flow-control windows in bytes. They match the credit windows of reply streams and links. */
-const STREAM_WINDOW = 2 ** 20
-const SESSION_WINDOW = 2 ** 22
 /** Rate limit against the HTTP/2 rapid reset attack (CVE-2023-44487). */
 const RESETS = { streamResetBurst: 200, streamResetRate: 50 }
 const SWEEP_MS = 1_000
@@ -95,33 +90,24 @@ export class HttpServer implements HttpExchangeHost {
 
   /** The server's origin, once it listens. */
   get url(): string | undefined {
-    const address = this.#server?.address() as AddressInfo | null | undefined
-    if (!address) return undefined
-    const scheme = this.#options.certificates === undefined ? 'http' : 'https'
-    return `${scheme}://${address.family === 'IPv6' ? `[${address.address}]` : address.address}:${address.port}`
+    return urlOf(this.#server, this.#options.certificates === undefined ? 'http' : 'https')
   }
 
   /** Listens. Rejects with `ERR_LISTEN`. */
   async start(): Promise<void> {
     const server = this.#create()
     this.#server = server
-    this.#options.gate?.guardServer(server)
     // A connection's caller is unknown until its first request, so the reserve is enforced by `claim`.
     const reserve = this.#options.anonymous === undefined ? RESERVE : 0
     server.maxConnections = Math.floor(this.#options.connections * (1 + reserve))
     server.on('connection', (socket: Socket) => {
-      this.#options.gate?.trackSocket(socket)
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
     })
     const { host, port } = this.#options
-    server.listen({ port, host, exclusive: true })
-    try {
-      await once(server, 'listening')
-    } catch (cause) {
-      throw new MeshError('ERR_LISTEN', `cannot listen on ${host}:${port}: ${(cause as Error).message}`, { cause })
-    }
-    // Accept errors, such as running out of file descriptors, would otherwise be unhandled.
+    await listen(server, this.#options).catch((cause: Error) => {
+      throw new MeshError('ERR_LISTEN', `cannot listen on ${host}:${port}: ${cause.message}`, { cause })
+    })
     server.on('error', (error) => this.#refuse('', error))
     this.#rounds.start()
   }

@@ -1,4 +1,3 @@
-import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { isWhole } from '../../../protocols/http2/content.ts'
@@ -16,6 +15,8 @@ import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Resource } from '../../../protocols/http2/resources.ts'
 import type { Clock } from '../../base/ports.ts'
 import { UNSHARED } from '../../delivery/requests/outgoing-request.ts'
+import type { GatewayComponents } from '../gateway.ts'
+import { every } from '../timers.ts'
 import { CallReader } from './call-reader.ts'
 import type { HttpExchange } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
@@ -29,17 +30,15 @@ const NOT_REPLICATED = 'A streamed reply cannot be replicated. Post to /replicat
  * event. Backpressure applies in both directions.
  */
 export class StreamingRequests {
-  readonly #clock: Clock
+  readonly #components: GatewayComponents
   readonly #reader: CallReader
   readonly #proxies: ProxyAgents
   readonly #maxBytes: number
-  readonly #limit: DecodeLimit
 
-  /** Both limits apply to one stream element. */
-  constructor(clock: Clock, proxies: ProxyAgents, maxBytes: number, limit: DecodeLimit) {
-    this.#limit = limit
-    this.#clock = clock
-    this.#reader = new CallReader(clock)
+  /** `maxBytes` applies to one stream element. */
+  constructor(components: GatewayComponents, proxies: ProxyAgents, maxBytes: number) {
+    this.#components = components
+    this.#reader = new CallReader(components.clock)
     this.#proxies = proxies
     this.#maxBytes = maxBytes
   }
@@ -55,11 +54,11 @@ export class StreamingRequests {
     const data = whole === undefined ? this.#valuesOf(exchange, type) : call.data
     const proxy = this.#proxies.as(caller, call.source)
     const parts = inTrace(call, () => proxy.stream(targetOf(route.agent, call), data, options))
-    await copy(exchange, parts, this.#clock)
+    await copy(exchange, parts, this.#components.clock)
   }
 
   #valuesOf(exchange: HttpExchange, type: string | undefined): AsyncIterable<unknown> {
-    const reader = readerFor(type, this.#maxBytes, this.#limit)
+    const reader = readerFor(type, this.#maxBytes, this.#components.decoding)
     // Raw bytes need no parsing.
     return reader === BYTES
       ? Object.assign(exchange.chunks(), { [UNSHARED]: true })
@@ -82,9 +81,8 @@ async function copy(exchange: HttpExchange, parts: AsyncIterable<{ data: unknown
   const beat = (): void => {
     writer ??= begin(exchange, undefined)
     if (exchange.whenWritable() === undefined) exchange.write(HEARTBEAT)
-    timer = clock.after(HEARTBEAT_MS, beat)
   }
-  let timer = acceptsEvents(exchange) ? clock.after(HEARTBEAT_MS, beat) : undefined
+  const timer = acceptsEvents(exchange) ? every(clock, HEARTBEAT_MS, beat) : undefined
   try {
     for await (const { data } of parts) {
       writer ??= begin(exchange, data)

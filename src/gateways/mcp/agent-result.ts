@@ -2,6 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { CallToolResult, ContentBlock } from '@modelcontextprotocol/server'
+import { toRemoteShape } from '../../../protocols/errors.ts'
 import { isFile } from '../files.ts'
 import { isJsonObject } from '../json-values.ts'
 
@@ -44,6 +45,13 @@ export function agentResultOf(json: unknown): CallToolResult {
   // The SDK would add a list as text, with its bytes, to a result that has no text.
   if (Array.isArray(json) && !content.some(({ type }) => type === 'text')) content.push(textBlockOf(summary))
   return { content, structuredContent: json }
+}
+
+/** A failure in the mesh is a result, which the model can read. */
+export function errorResultOf(error: unknown): CallToolResult {
+  const { code, message, retryable } = toRemoteShape(error)
+  const content = [textBlockOf(`${code}: ${message}`)]
+  return { isError: true, content, _meta: { 'phoenix-mesh/error': { code, retryable } } }
 }
 
 /** The text of a reply or of one part of a stream, without the bytes of its files. */
@@ -102,6 +110,6 @@ function textBlockOf(json: unknown): ContentBlock {
   return { type: 'text', text: textOf(json) }
 }
 
-function textOf(json: unknown): string {
+export function textOf(json: unknown): string {
   return typeof json === 'string' ? json : JSON.stringify(json)
 }

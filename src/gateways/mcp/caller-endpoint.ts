@@ -66,12 +66,12 @@ export class CallerEndpoint {
     return this.#listens + this.#notifiers.size + this.#inFlight.size > 0
   }
 
-  async handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Promise<Response> {
+  async handle(request: Request, caller: HttpCaller, body: Uint8Array): Promise<Response> {
     const id = request.headers.get(SESSION_HEADER)
     const session = id === null ? undefined : this.#sessions.get(id)
     this.#wasUsed = true
     if (id !== null && session === undefined) return Response.json(NO_SESSION, { status: 404 })
-    if (request.method === 'POST') return this.#post(request, body!, caller, session)
+    if (request.method === 'POST') return this.#post(request, body, caller, session)
     if (request.method === 'GET' && session !== undefined) return this.#openNotifications(request, session)
     if (request.method === 'DELETE' && session !== undefined) return this.#delete(session)
     return this.#handler.fetch(request)

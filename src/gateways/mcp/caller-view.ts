@@ -1,28 +1,40 @@
 /** The mesh as one authenticated caller sees it, shared by all of that caller's clients on this gateway. */
 
+import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
+import type { Clock } from '../../base/ports.ts'
 import { Catalog } from './catalog.ts'
 import type { ClientSession } from './client-session.ts'
 import { HostedCalls } from './hosted-calls.ts'
 import { HostedContent } from './hosted-content.ts'
-import type { Outcome } from './relay/frames.ts'
-import type { ToolCallSettings } from './tool-call.ts'
+import { CallerTasks } from './tasks/caller-tasks.ts'
+import type { GatewayTasks } from './tasks/gateway-tasks.ts'
 
 const LISTENER = { modern: true, capabilities: {} }
+
+export interface ViewSettings {
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>
+  /** For the messages of hosted servers. */
+  readonly limit: DecodeLimit
+  /** Limits the collected parts of a stream. Also limits a call's progress, which the SDK buffers without bound. */
+  readonly maxBytes: number
+  readonly tasks: GatewayTasks
+}
 
 export class CallerView {
   readonly catalog: Catalog
   readonly hosted: HostedCalls
   readonly content: HostedContent
-  readonly settings: ToolCallSettings
+  readonly tasks: CallerTasks
+  readonly settings: ViewSettings
 
-  constructor(agent: () => Agent, expose: readonly string[], settings: ToolCallSettings) {
+  constructor(agent: () => Agent, expose: readonly string[], settings: ViewSettings) {
     this.catalog = new Catalog(agent, expose, settings.clock)
     this.hosted = new HostedCalls(this.catalog, settings.clock, settings.limit)
     this.content = new HostedContent(this.catalog, this.hosted, settings.clock)
     this.settings = settings
-    settings.tasks?.presentWith((server, outcome) => this.content.present(server, outcome as Outcome))
+    this.tasks = new CallerTasks(settings.tasks.storeOf(agent), agent, this.content)
   }
 
   /** A single server's instructions are passed on unchanged. Several get a heading each. */
@@ -38,7 +50,7 @@ export class CallerView {
 
   /** Passes on a 2025 client's response to a question. Returns undefined for any other message. */
   takeAnswer(message: unknown): Promise<void> | undefined {
-    return this.settings.tasks?.takeAnswer(message) ?? this.hosted.answer(message)
+    return this.tasks.takeAnswer(message) ?? this.hosted.answer(message)
   }
 
   /** Subscribes to the resources that a `subscriptions/listen` request names, until `signal` aborts. */

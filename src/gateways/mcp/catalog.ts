@@ -1,6 +1,6 @@
 /** Lists the agents that an MCP client may call. */
 
-import { ProtocolError, ProtocolErrorCode, type Tool } from '@modelcontextprotocol/server'
+import type { Tool } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
 import type { Agent } from '../../agent/agent.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
@@ -21,6 +21,7 @@ import {
   REVISION_METADATA
 } from './conventions.ts'
 import { decodeCursor, encodeCursor, PAGE_BYTES } from './cursors.ts'
+import { invalidParams } from './mesh-requests.ts'
 import type { ServerResources } from './resource-owners.ts'
 import { type MeshTool, toolsOf, withDetails } from './tool-definitions.ts'
 
@@ -99,7 +100,7 @@ export class Catalog {
     const rivals = tool === undefined || tool.isAlias ? this.#contested.get(name) : undefined
     if (rivals !== undefined && rivals.until > performance.now()) {
       const message = `The tool name "${name}" is ambiguous: the servers ${rivals.servers.join(', ')} have it. Use its listed name, or expose only one of them to this client.`
-      throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
+      throw invalidParams(message)
     }
     if (tool?.digest !== undefined) this.#called.set(tool, (await this.#detailed([this.#called.get(tool) ?? tool]))[0]!)
     const whole = tool && (this.#called.get(tool) ?? tool)
@@ -117,11 +118,6 @@ export class Catalog {
 
   exposes(agent: string): boolean {
     return isExposed(this.#expose, agent)
-  }
-
-  /** The names of the hosted servers that support a method, sorted. */
-  async serversWith(method: ForwardedMethod): Promise<string[]> {
-    return serversWith(await this.agents(), method).map(({ name }) => name)
   }
 
   /** The current snapshot, or the previous one if a host is slow to describe its agents. */

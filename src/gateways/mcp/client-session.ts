@@ -92,12 +92,9 @@ export class ClientSession {
     }
     const ended = new AbortController()
     const deliver = (update: RpcMessage): void => {
-      const isQualified = owner.uri !== uri && typeof update.params?.uri === 'string'
-      this.sink?.(
-        isQualified
-          ? { ...update, params: { ...update.params, uri: qualify(owner.agent, update.params!.uri as string) } }
-          : update
-      )
+      const own = update.params?.uri
+      if (owner.uri === uri || typeof own !== 'string') this.sink?.(update)
+      else this.sink?.({ ...update, params: { ...update.params, uri: qualify(owner.agent, own) } })
     }
     const outcome = this.#hosted.subscribe(owner.agent, { ...params, uri: owner.uri }, profile, ended.signal, deliver)
     const subscription = { ended, outcome, holders: 0 }

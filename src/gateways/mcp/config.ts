@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
+import { flag, MAX_TIMER, whole } from '../../base/config-schema.ts'
 import type { Duration } from '../../base/units.ts'
 import { exposeSchema } from '../expose.ts'
 
@@ -63,7 +64,7 @@ const HTTP_URL = 'must be an http or https URL without a user name or password'
 
 const text = v.pipe(v.string('must be a string'), v.excludes('\0', 'must not contain a NUL character'))
 const nonEmpty = v.pipe(text, v.nonEmpty('must not be empty'))
-const disabled = v.optional(v.boolean('must be true or false'))
+const disabled = v.optional(flag)
 
 /** Keys that only concern the MCP client whose file was copied. A key that restricts tools is never ignored. */
 const CLIENT_KEYS = ['alwaysAllow', 'autoApprove', 'description', 'timeout', 'transport', 'transportType', 'trust']
@@ -71,9 +72,9 @@ const ignored = Object.fromEntries(CLIENT_KEYS.map((key) => [key, v.optional(v.u
 
 const sessionEntries = {
   sessions: v.optional(v.picklist(SESSION_MODES, "must be 'shared', 'per-caller' or 'per-client'")),
-  maxSessions: count('sessions', 1, 100_000),
-  sessionIdleTimeout: count('milliseconds', 1, 2 ** 31 - 1),
-  trustRoots: v.optional(v.boolean('must be true or false')),
+  maxSessions: v.optional(whole('sessions', 1, 100_000)),
+  sessionIdleTimeout: v.optional(whole('milliseconds', 1, MAX_TIMER)),
+  trustRoots: v.optional(flag),
   clientCapabilities: v.optional(
     v.array(v.picklist(['elicitation', 'sampling', 'roots', 'apps'], CAPABILITIES), CAPABILITIES)
   )
@@ -138,11 +139,6 @@ export const mcp = v.strictObject(
   },
   'must be an object'
 )
-
-function count(unit: string, min: number, max: number): v.OptionalSchema<v.GenericSchema<number>, undefined> {
-  const rule = `must be a whole number of ${unit} from ${min} to ${max}`
-  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(min, rule), v.maxValue(max, rule)))
-}
 
 function hasValidSessions(given: v.InferOutput<typeof server>): boolean {
   return (given.sessions ?? 'shared') !== 'shared' || !(given.maxSessions || given.sessionIdleTimeout)

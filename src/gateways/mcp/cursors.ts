@@ -1,7 +1,7 @@
 /** The cursors of the mesh's own lists. They hold the whole position, so any gateway can continue a list. */
 
-import { ProtocolError, ProtocolErrorCode } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
+import { invalidParams } from './mesh-requests.ts'
 
 /** Large, because some clients read only the first page. The official stdio client reads lines of up to 10 MB. */
 export const PAGE_BYTES = 8 * 2 ** 20
@@ -14,6 +14,6 @@ export function decodeCursor<T>(schema: v.GenericSchema<unknown, T>, cursor: str
   try {
     return v.parse(schema, JSON.parse(Buffer.from(cursor, 'base64url').toString()))
   } catch {
-    throw new ProtocolError(ProtocolErrorCode.InvalidParams, 'The cursor is not valid. List again without a cursor.')
+    throw invalidParams('The cursor is not valid. List again without a cursor.')
   }
 }

@@ -12,7 +12,7 @@ import { authorOf } from '../../messaging/source.ts'
 import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
 import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
-import { isJsonRpcError, withFailover } from './mesh-requests.ts'
+import { isJsonRpcError, toProtocolError, withFailover } from './mesh-requests.ts'
 import {
   type ClientProfile,
   decodePart,
@@ -125,12 +125,13 @@ export class HostedCalls {
     signal: AbortSignal,
     deliver: (notification: RpcMessage) => void
   ): Promise<Outcome> {
+    const request = { op: 'call', params, client } as const
     const first = Promise.withResolvers<Outcome>()
     const follow = async (): Promise<void> => {
       let isActive = false
       for (let failures = 0; !signal.aborted; failures++) {
         try {
-          for await (const part of this.#listen(agent, 'resources/subscribe', params, client, signal)) {
+          for await (const { part } of this.#open(agent, undefined, request, { type: 'resources/subscribe', signal })) {
             if ('notification' in part) deliver(part.notification)
             else if (!isActive) first.resolve(part as Outcome)
             else if ('result' in part)
@@ -159,23 +160,12 @@ export class HostedCalls {
     const type = 'logging/setLevel'
     try {
       if (!(await this.#catalog.describe(agent))?.operations.some((each) => each.type === type)) return
-      for await (const part of this.#listen(agent, type, {}, client, signal)) {
+      for await (const { part } of this.#open(agent, undefined, { op: 'call', params: {}, client }, { type, signal })) {
         if ('notification' in part) deliver(part.notification)
       }
     } catch {
       // The host writes undeliverable messages to its own log.
     }
-  }
-
-  async *#listen(
-    agent: string,
-    type: string,
-    params: JsonObject,
-    client: ClientProfile,
-    signal: AbortSignal
-  ): AsyncGenerator<RelayPart> {
-    const parts = this.#open(agent, undefined, { op: 'call', params, client }, { type, signal })
-    for await (const { part } of parts) yield part
   }
 
   async #attempt(request: HostedRequest, channel: ClientChannel): Promise<Outcome> {
@@ -257,8 +247,8 @@ export class HostedCalls {
       throw new MeshError('ERR_LINK_CLOSED', `"${agent}" ended the call without a result.`)
     } catch (error) {
       if (!isJsonRpcError(error)) throw error
-      const { code, message } = toRemoteShape(error)
-      return { error: { code: Number(code), message, data: propertyOf(propertyOf(error, 'details'), 'data') } }
+      const { code, message, data } = toProtocolError(error)
+      return { error: { code, message, data } }
     }
   }
 

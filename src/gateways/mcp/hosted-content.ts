@@ -1,18 +1,18 @@
 /** Routes the requests for a resource or a prompt to its hosted server. */
 
-import { ProtocolError, ProtocolErrorCode, ResourceNotFoundError } from '@modelcontextprotocol/server'
+import { ProtocolErrorCode, ResourceNotFoundError } from '@modelcontextprotocol/server'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
-import { isJsonObject } from '../json-values.ts'
+import { isJsonObject, mapValues } from '../json-values.ts'
 import { type Catalog, CONTESTED_MS, type Snapshot, serversWith } from './catalog.ts'
 import type { ClientSession } from './client-session.ts'
 import { type ForwardedMethod, RESOURCE_LISTS } from './conventions.ts'
 import type { ClientChannel, HostedCalls } from './hosted-calls.ts'
 import { HostedLists } from './hosted-lists.ts'
 import { ListCache, NO_KEYS } from './list-cache.ts'
-import { stringIn } from './mesh-requests.ts'
+import { invalidParams, stringIn } from './mesh-requests.ts'
 import { type ClientProfile, type JsonObject, type Outcome, parseHandle } from './relay/frames.ts'
 import {
   candidatesFor,
@@ -92,17 +92,15 @@ export class HostedContent {
     const uri = stringIn(params, 'uri')
     const owners = await this.#ownersOf('resources/subscribe', uri)
     const ask = (owner: Owner): Promise<Outcome> => session.subscribe(owner, params, profile, profile.modern)
-    // A session has one subscription per URI, so the servers are asked strictly in turn.
+    // A session has one subscription per URI, so the servers are asked one after another.
     if (owners.length > 0) return this.#firstResult(uri, owners, undefined, ask)
     return { error: { code: ProtocolErrorCode.MethodNotFound, message: `No server offers subscriptions to "${uri}".` } }
   }
 
   async getPrompt(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
     const { agent, name } = await this.#findPrompt(stringIn(params, 'name'))
-    return this.present(
-      agent,
-      await this.#call({ agent }, 'prompts/get', { ...withOwnUris(agent, params), name }, channel)
-    )
+    const outcome = await this.#call({ agent }, 'prompts/get', { ...withOwnUris(agent, params), name }, channel)
+    return this.present(agent, outcome)
   }
 
   async complete(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
@@ -126,7 +124,7 @@ export class HostedContent {
     const servers = serversWith((await this.#catalog.recent()).agents, 'prompts/get').filter(({ name }) =>
       full.startsWith(`${name}_`)
     )
-    if (servers.length === 0) throw new ProtocolError(ProtocolErrorCode.InvalidParams, `Unknown prompt "${full}".`)
+    if (servers.length === 0) throw invalidParams(`Unknown prompt "${full}".`)
     const prompts = servers.map(({ name: agent }) => ({ agent, name: full.slice(agent.length + 1) }))
     if (prompts.length === 1) return prompts[0]!
     const lists = await Promise.all(servers.map((server) => this.#lists.keys(server, 'prompts/list', waitMs)))
@@ -211,8 +209,5 @@ export class HostedContent {
 export function withOwnUris(server: string, params: JsonObject): JsonObject {
   if (!isJsonObject(params.arguments)) return params
   const own = (value: unknown): unknown => (typeof value === 'string' ? (unqualify(server, value) ?? value) : value)
-  return {
-    ...params,
-    arguments: Object.fromEntries(Object.entries(params.arguments).map(([key, value]) => [key, own(value)]))
-  }
+  return { ...params, arguments: mapValues(params.arguments, own) }
 }

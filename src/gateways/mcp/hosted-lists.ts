@@ -4,6 +4,7 @@ import { type Prompt, ProtocolErrorCode } from '@modelcontextprotocol/server'
 import * as v from 'valibot'
 import type { RequestOptions } from '../../messaging/types.ts'
 import type { Catalog } from './catalog.ts'
+import { serversWith } from './catalog.ts'
 import {
   clientExtension,
   type ForwardedMethod,
@@ -43,23 +44,18 @@ interface Listed<T> {
   readonly item: T
 }
 
+type ListRequest = Pick<RequestOptions, 'signal' | 'trace'> & { readonly client?: string | undefined }
+
 /** Merges the lists of the exposed hosted servers, for one MCP request. */
 export class HostedLists {
   readonly #catalog: Catalog
   readonly #hosted: HostedCalls
-  readonly #request: Pick<RequestOptions, 'signal' | 'trace'>
-  readonly #client: string | undefined
+  readonly #request: ListRequest
 
-  constructor(
-    catalog: Catalog,
-    hosted: HostedCalls,
-    { signal, trace }: Pick<RequestOptions, 'signal' | 'trace'>,
-    client?: string
-  ) {
-    this.#client = client
+  constructor(catalog: Catalog, hosted: HostedCalls, request: ListRequest) {
     this.#catalog = catalog
     this.#hosted = hosted
-    this.#request = { signal, trace }
+    this.#request = request
   }
 
   /** The page may be newer than the cached lists, so a URI that two servers have in it is qualified in any case. */
@@ -98,7 +94,7 @@ export class HostedLists {
    * hide the others, so this fails only if all do. A server that fails after its first part stays in the cursor.
    */
   async #page<T>(method: ContentList, cursor: string | undefined): Promise<MergedPage<T>> {
-    const servers = await this.#catalog.serversWith(method)
+    const servers = serversWith(await this.#catalog.agents(), method).map(({ name }) => name)
     const open = new Map<string, ListPosition | undefined>(
       cursor === undefined
         ? servers.map((server) => [server, undefined])
@@ -124,11 +120,8 @@ export class HostedLists {
         if (from === undefined) open.delete(server)
       }
     }
-    for (
-      let asked = [...open.keys()];
-      asked.length > 0;
-      asked = [...open.keys()].filter((each) => !failures.has(each))
-    ) {
+    const unfinished = (): string[] => [...open.keys()].filter((server) => !failures.has(server))
+    for (let asked = unfinished(); asked.length > 0; asked = unfinished()) {
       const bytes = Math.min(MAX_PART_BYTES, Math.floor(room / asked.length))
       await Promise.all(asked.map((server) => read(server, bytes)))
       if (room < MAX_PART_BYTES || performance.now() > end) break
@@ -144,19 +137,15 @@ export class HostedLists {
     part: { from: ListPosition | undefined; bytes: number },
     timeout: number
   ): Promise<{ items: T[]; next?: ListPosition }> {
-    const extensions = { [PAGE_EXTENSION]: part.bytes, ...clientExtension(this.#client) }
-    const options = { ...this.#request, type: method, idempotent: true, timeout, extensions }
+    const { client, ...request } = this.#request
+    const extensions = { [PAGE_EXTENSION]: part.bytes, ...clientExtension(client) }
+    const options = { ...request, type: method, idempotent: true, timeout, extensions }
     const params = part.from === undefined ? {} : { from: part.from }
     try {
-      const { data } = await withFailover(async () =>
-        this.#catalog
-          .agent()
-          .request(
-            { name: server, peer: await this.#hosted.pins.peerOf(server, method, this.#client) },
-            params,
-            options
-          )
-      )
+      const { data } = await withFailover(async () => {
+        const peer = await this.#hosted.pins.peerOf(server, method, client)
+        return this.#catalog.agent().request({ name: server, peer }, params, options)
+      })
       return { items: withDigits([...data[LIST_FIELDS[method].field]]), next: data.next }
     } catch (cause) {
       const error = toProtocolError(cause)

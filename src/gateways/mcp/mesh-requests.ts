@@ -1,10 +1,9 @@
-/** Options, retries and error mapping for the mesh requests that serve an MCP request. */
+/** Traces, retries and error mapping for the mesh requests that serve an MCP request. */
 
 import { ProtocolError, ProtocolErrorCode, type ServerContext } from '@modelcontextprotocol/server'
 import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { receivedTrace } from '../../../protocols/envelope/trace.ts'
 import { propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
-import type { RequestOptions } from '../../messaging/types.ts'
 
 const MAX_ATTEMPTS = 3
 
@@ -16,16 +15,15 @@ export function traceOf({ mcpReq, http }: ServerContext): TraceContext | undefin
   )
 }
 
-/** There is no timeout, because an MCP client has its own and cancels the request when it expires. */
-export function requestOptionsOf(context: ServerContext, type: string): RequestOptions {
-  return { type, trace: traceOf(context), signal: context.mcpReq.signal, timeout: Infinity }
+export function invalidParams(message: string): ProtocolError {
+  return new ProtocolError(ProtocolErrorCode.InvalidParams, message)
 }
 
 /** Throws the JSON-RPC error for invalid parameters. */
 export function stringIn(params: Readonly<Record<string, unknown>>, key: string): string {
   const value = params[key]
   if (typeof value === 'string') return value
-  throw new ProtocolError(ProtocolErrorCode.InvalidParams, `The parameter "${key}" must be a string.`)
+  throw invalidParams(`The parameter "${key}" must be a string.`)
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   type ServerContext
 } from '@modelcontextprotocol/server'
 import { isJsonObject } from '../json-values.ts'
+import { errorResultOf } from './agent-result.ts'
 import { APPS, declaresApps, mapPages, pagesOf } from './apps.ts'
 import type { CallerView } from './caller-view.ts'
 import { channelOf } from './client-channel.ts'
@@ -16,11 +17,11 @@ import { IMPLEMENTATION, RESOURCE_LISTS } from './conventions.ts'
 import type { ClientChannel } from './hosted-calls.ts'
 import { withOwnUris } from './hosted-content.ts'
 import { HostedLists } from './hosted-lists.ts'
-import { isJsonRpcError, stringIn, toProtocolError, traceOf } from './mesh-requests.ts'
+import { invalidParams, isJsonRpcError, stringIn, toProtocolError, traceOf } from './mesh-requests.ts'
 import type { JsonObject, Outcome } from './relay/frames.ts'
 import { RelayServer } from './relay-server.ts'
 import { TASK_CAPABILITIES } from './tasks/caller-tasks.ts'
-import { errorResultOf, ToolCall } from './tool-call.ts'
+import { callAgentTool } from './tool-call.ts'
 import type { MeshTool } from './tool-definitions.ts'
 import { forRevision } from './tool-schemas.ts'
 
@@ -46,16 +47,14 @@ export const RELAYED_METHODS: ReadonlySet<string> = new Set([
 ])
 
 export function createMeshServer(view: CallerView, session: ClientSession, instructions?: string): RelayServer {
-  const { catalog, hosted, content, settings } = view
+  const { catalog, hosted, content } = view
   const server = new RelayServer(IMPLEMENTATION, { capabilities, ...(instructions !== undefined && { instructions }) })
   const lists = (context: ServerContext): HostedLists =>
-    new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context) }, session.id)
+    new HostedLists(catalog, hosted, { signal: context.mcpReq.signal, trace: traceOf(context), client: session.id })
   server.setRequestHandler('tools/list', async ({ params }, context) => {
     const { modern, id, capabilities } = channelOf(server, context, session, 0).profile
-    const page = await catalog.listTools(
-      params?.cursor,
-      modern || id !== undefined ? declaresApps(capabilities) : undefined
-    )
+    const hasApps = modern || id !== undefined ? declaresApps(capabilities) : undefined
+    const page = await catalog.listTools(params?.cursor, hasApps)
     const tools = page.tools.map((tool) => forRevision(tool, context.mcpReq.envelope !== undefined))
     if (!tools.some((tool) => pagesOf(tool).length > 0)) return { ...page, tools }
     const [uriOf, { tools: known }] = await Promise.all([content.publicUris(), catalog.recent()])
@@ -76,7 +75,7 @@ export function createMeshServer(view: CallerView, session: ClientSession, instr
     return {}
   })
   server.relay((request, context) => new RelayedRequest(view, session, server, context).serve(request))
-  settings.tasks?.install(server)
+  view.tasks.install(server)
   return server
 }
 
@@ -84,13 +83,13 @@ export function createMeshServer(view: CallerView, session: ClientSession, instr
 export function createNotifyingServer(view: CallerView, session: ClientSession, instructions?: string): RelayServer {
   const server = createMeshServer(view, session, instructions)
   const sink: ClientSession['sink'] = (notification) => server.sendRaw(notification)
-  const stopTaskReports = view.settings.tasks?.listen(server, session.id)
+  const stopTaskReports = view.tasks.listen(server, session.id)
   const stopListReports = view.catalog.onChange((list) => sink({ method: `notifications/${list}/list_changed` }))
   session.sink = sink
   server.onclose = () => {
     if (session.sink === sink) session.sink = undefined
     stopListReports()
-    stopTaskReports?.()
+    stopTaskReports()
   }
   return server
 }
@@ -138,21 +137,18 @@ class RelayedRequest {
     const { catalog, hosted, settings } = this.#view
     const name = stringIn(params, 'name')
     const tool = await catalog.tool(name)
-    if (tool === undefined) {
-      const message = `Unknown tool "${name}". Its agent may be down, not exposed, or closed to this caller.`
-      throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
-    }
-    const args = params.arguments ?? {}
-    if (!isJsonObject(args)) throw new ProtocolError(ProtocolErrorCode.InvalidParams, '"arguments" must be an object.')
+    if (tool === undefined)
+      throw invalidParams(`Unknown tool "${name}". Its agent may be down, not exposed, or closed to this caller.`)
+    if (!isJsonObject(params.arguments ?? {})) throw invalidParams('"arguments" must be an object.')
     const peer = async (): Promise<string | undefined> => {
       const isPool = tool.kind === 'hosted' && (await catalog.describe(tool.agent))?.instances !== 1
       return isPool ? hosted.pins.peerOf(tool.agent, tool.type, this.#session.id) : undefined
     }
     const own = tool.kind === 'hosted' ? withOwnUris(tool.agent, params) : params
-    const task = settings.tasks?.call(tool, own, this.#context, { session: this.#session.id, peer })
+    const task = this.#view.tasks.call(tool, own, this.#context, { session: this.#session.id, peer })
     if (task !== undefined) return { result: await task }
     if (tool.kind === 'hosted') return this.#view.content.present(tool.agent, await this.#callHosted(tool, own))
-    const result = await new ToolCall(catalog.agent(), tool, this.#context, settings).run(args)
+    const result = await callAgentTool(catalog.agent(), tool, params, this.#channel(), settings)
     const { outputSchema } = forRevision(tool.definition, this.#context.mcpReq.envelope !== undefined)
     return { result: this.#server.projectCallToolResult(result, outputSchema) }
   }

@@ -1,16 +1,14 @@
 /** Serves MCP's Streamable HTTP transport at `/mcp`. */
 
-import { MeshError } from '../../../protocols/errors.ts'
-import type { Agent } from '../../agent/agent.ts'
 import type { Timer } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { localTaskWarning } from '../tasks/deployment.ts'
 import { CallerEndpoint } from './caller-endpoint.ts'
-import { CallerView } from './caller-view.ts'
+import { CallerView, type ViewSettings } from './caller-view.ts'
 import type { McpOptions } from './config.ts'
 import { GatewayTasks } from './tasks/gateway-tasks.ts'
-import type { ToolCallSettings } from './tool-call.ts'
 
 const PATH = '/mcp'
 /** A caller or session without a stream is forgotten after one to two intervals without a request. */
@@ -20,8 +18,6 @@ const MAX_ENDPOINTS = 1_024
 
 export class McpMount implements HttpMount {
   readonly paths = [PATH]
-  readonly takesBytes = true
-  readonly continuesCalls = true
   readonly agentsAt = (): readonly string[] => this.#expose
   readonly isSubscription = (_: string, method: unknown): boolean => method === 'subscriptions/listen'
   readonly #expose: readonly string[]
@@ -29,8 +25,7 @@ export class McpMount implements HttpMount {
   /** By caller name, least recently used first. */
   readonly #endpoints = new Map<string, CallerEndpoint>()
   readonly #taskStorage: McpOptions['tasks']
-  #settings: ToolCallSettings | undefined
-  #tasks: GatewayTasks | undefined
+  #settings: ViewSettings | undefined
   #sweeper: Timer | undefined
 
   constructor(expose: readonly string[], maxBytes: number, taskStorage?: McpOptions['tasks']) {
@@ -42,12 +37,12 @@ export class McpMount implements HttpMount {
   start(components: GatewayComponents): void {
     const { clock, jobs, decoding } = components
     const onLocalTask = localTaskWarning(components, 'mcp', this.#taskStorage)
-    this.#tasks = new GatewayTasks({ storage: this.#taskStorage, clock, jobs, maxBytes: this.#maxBytes, onLocalTask })
-    this.#settings = { clock, maxBytes: this.#maxBytes, limit: decoding }
+    const tasks = new GatewayTasks({ storage: this.#taskStorage, clock, jobs, maxBytes: this.#maxBytes, onLocalTask })
+    this.#settings = { clock, maxBytes: this.#maxBytes, limit: decoding, tasks }
   }
 
-  handle(request: Request, caller: HttpCaller, body: Uint8Array | null): Promise<Response> {
-    if (this.#settings === undefined) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+  handle(request: Request, caller: HttpCaller, body: Uint8Array): Promise<Response> {
+    if (this.#settings === undefined) throw stoppedError()
     const endpoint = this.#endpoints.get(caller.name) ?? this.#createEndpoint(caller, this.#settings)
     this.#endpoints.delete(caller.name)
     this.#endpoints.set(caller.name, endpoint)
@@ -56,24 +51,22 @@ export class McpMount implements HttpMount {
   }
 
   async drain(): Promise<void> {
-    await this.#tasks?.drain()
+    await this.#settings?.tasks.drain()
   }
 
   async stop(): Promise<void> {
-    this.#tasks?.stop()
+    this.#settings?.tasks.stop()
     this.#sweeper?.cancel()
     this.#settings = undefined
     await Promise.all(Array.from(this.#endpoints.values(), (endpoint) => endpoint.close()))
   }
 
-  #createEndpoint(caller: HttpCaller, settings: ToolCallSettings): CallerEndpoint {
+  #createEndpoint(caller: HttpCaller, settings: ViewSettings): CallerEndpoint {
     if (this.#endpoints.size >= MAX_ENDPOINTS) {
       const idle = this.#endpoints.entries().find(([, { hasStreams }]) => !hasStreams)
       if (idle !== undefined) this.#forget(...idle)
     }
-    const agent = (): Agent => caller.agent(PATH)
-    const tasks = this.#tasks!.of(caller.name, agent)
-    return new CallerEndpoint(new CallerView(agent, this.#expose, { ...settings, tasks }))
+    return new CallerEndpoint(new CallerView(() => caller.agent(PATH), this.#expose, settings))
   }
 
   #sweep(): void {

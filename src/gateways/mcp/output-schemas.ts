@@ -1,7 +1,7 @@
 /** Decides whether the official MCP clients can use a schema. The v1 client compiles all output schemas of a list. */
 
 import { Ajv, AjvJsonSchemaValidator, addFormats } from '@modelcontextprotocol/client/validators/ajv'
-import { isJsonObject } from '../json-values.ts'
+import { isJsonObject, mapValues } from '../json-values.ts'
 
 type Schema = Readonly<Record<string, unknown>>
 
@@ -15,11 +15,9 @@ const NUMBERS = /^((min|max)(imum|Length|Items|Properties)|exclusiveM(in|ax)imum
 export function withObjectProperties(given: Schema): Schema {
   const schema = { ...given }
   const { properties, required } = given
-  if (!isJsonObject(properties)) delete schema.properties
-  else {
-    const asObject = (each: unknown): unknown => (isJsonObject(each) ? each : each === false ? { not: {} } : {})
-    schema.properties = Object.fromEntries(Object.entries(properties).map(([key, each]) => [key, asObject(each)]))
-  }
+  const asObject = (each: unknown): unknown => (isJsonObject(each) ? each : each === false ? { not: {} } : {})
+  if (isJsonObject(properties)) schema.properties = mapValues(properties, asObject)
+  else delete schema.properties
   if (Array.isArray(required)) schema.required = required.filter((key) => typeof key === 'string')
   else delete schema.required
   if (typeof schema.$schema !== 'string') delete schema.$schema

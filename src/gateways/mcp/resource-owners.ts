@@ -80,10 +80,8 @@ export function mapUris(result: JsonObject, map: (uri: string) => string): JsonO
   const visit = (node: unknown): unknown => {
     if (Array.isArray(node)) return node.map(visit)
     if (!isJsonObject(node)) return node
-    const copy = { ...node, ...(node !== result && typeof node.uri === 'string' && { uri: map(node.uri) }) } as Record<
-      string,
-      unknown
-    >
+    const copy = { ...node }
+    if (node !== result && typeof node.uri === 'string') copy.uri = map(node.uri)
     for (const key of ['content', 'contents', 'messages', 'resource']) if (key in node) copy[key] = visit(node[key])
     return copy
   }

@@ -1,7 +1,7 @@
 /** Keeps clients' roots from a server without `trustRoots`, because a root chooses a folder on the host. */
 
 import type { JSONRPCMessage } from '@modelcontextprotocol/client'
-import { isJsonObject } from '../json-values.ts'
+import { mapValues } from '../json-values.ts'
 
 /** Some servers' JSON decoders also accept these spellings of a field. */
 const RESPONSES = /^input_?responses$/iu
@@ -25,10 +25,4 @@ export function withoutRoots(message: JSONRPCMessage, onWithheld: () => void): J
     ...(result !== undefined && { result: filter(result) }),
     ...(params !== undefined && { params: mapValues(params, filterParam) })
   } as JSONRPCMessage
-}
-
-/** Returns an empty object if `object` is not a JSON object. */
-function mapValues(object: unknown, map: (value: unknown, key: string) => unknown): object {
-  const entries = Object.entries(isJsonObject(object) ? object : {})
-  return Object.fromEntries(entries.map(([key, value]) => [key, map(value, key)]))
 }

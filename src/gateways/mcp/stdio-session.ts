@@ -10,10 +10,9 @@ import { type StdioServerHandle, serveStdio } from '@modelcontextprotocol/server
 import { parsePlain } from '../../../protocols/envelope/json.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
-import { CallerView } from './caller-view.ts'
+import { CallerView, type ViewSettings } from './caller-view.ts'
 import { ClientSession } from './client-session.ts'
 import { createNotifyingServer, parseErrorOf } from './mesh-server.ts'
-import type { ToolCallSettings } from './tool-call.ts'
 
 /** Holds a request until the node has joined the mesh, like `JoinGate.hold`. */
 type Hold = () => Promise<void> | undefined
@@ -36,7 +35,7 @@ export class StdioSession implements AsyncDisposable {
     }
   }
 
-  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings, hold?: Hold) {
+  constructor(caller: Agent, expose: readonly string[], settings: ViewSettings, hold?: Hold) {
     this.#hold = hold
     const view = new CallerView(() => caller, expose, settings)
     this.#view = view

@@ -2,9 +2,10 @@
 
 import { MeshError, propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
+import { BoundedSet } from '../../base/core/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { withDeadline } from '../../base/deadline.ts'
-import type { RandomSource, Timer } from '../../base/ports.ts'
+import type { RandomSource } from '../../base/ports.ts'
 import { gatedFetch } from '../../system/gated-fetch.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { APPS } from './apps.ts'
@@ -34,9 +35,6 @@ const RELIST_FACTOR = 20
 const WITHDRAW_TIMEOUT_MS = 1_000
 const MAX_REPORTED = 20_000
 const OUTPUT_TAIL_LENGTH = 1_000
-const MAX_PROCESSES = 32
-const MAX_URL_SESSIONS = 1_024
-const SESSION_IDLE_MS = 1_800_000
 const SHARED =
   "Several callers use one session, so each can read the state that the others leave. Set sessions: 'per-caller' or 'per-client' to separate them, or 'shared' to accept this."
 const NO_ID =
@@ -63,7 +61,7 @@ export class Supervisor {
   readonly #revisions = new ListRevisions()
   /** Lost connections that are finishing their calls or closing. */
   readonly #retiring = new Set<Upstream>()
-  readonly #reported = new Set<string>()
+  readonly #reported = new BoundedSet<string>(MAX_REPORTED)
   readonly #server: HostedServer
   #upstream: Upstream | undefined
   #agent: Agent | undefined
@@ -182,17 +180,13 @@ export class Supervisor {
   #createCallerSessions(): CallerSessions {
     const { name, server } = this.#options
     const { clock, emit } = this.#components
-    const isPerClient = server.sessions === 'per-client'
     return new CallerSessions({
-      isPerClient,
       name,
       clock,
-      maxSessions: server.maxSessions ?? ('url' in server ? MAX_URL_SESSIONS : MAX_PROCESSES),
-      idleTimeout: (server.sessionIdleTimeout as number | undefined) ?? SESSION_IDLE_MS,
-      trustRoots: server.trustRoots === true,
-      hasProcesses: !('url' in server),
+      server,
       create: ({ caller, profile }) => {
-        if (isPerClient && !profile.id && caller.startsWith('client:')) this.#reportOnce('mcp-relay-problem', NO_ID)
+        if (server.sessions === 'per-client' && !profile.id && caller.startsWith('client:'))
+          this.#reportOnce('mcp-relay-problem', NO_ID)
         // The tools are those of the supervisor's own session.
         return this.#createSession((list) => list !== 'tools' && this.#listChanged(list))
       },
@@ -300,7 +294,6 @@ export class Supervisor {
   /** These problems recur with every list or call. */
   #reportOnce(kind: 'mcp-list-problem' | 'mcp-relay-problem', message: string): void {
     if (this.#reported.has(message)) return
-    if (this.#reported.size === MAX_REPORTED) this.#reported.clear()
     this.#reported.add(message)
     this.#components.emit({ kind, agent: this.#options.name, message })
   }
@@ -331,7 +324,7 @@ export class Supervisor {
   /** Waits for `ms`, or until `#wake` is called. */
   async #sleep(ms: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const timer: Timer = this.#components.clock.after(ms, resolve)
+    const timer = this.#components.clock.after(ms, resolve)
     this.#wake = resolve
     await promise
     timer.cancel()

@@ -1,6 +1,6 @@
 /** Turns agent descriptions into MCP tool definitions. */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { isSpecType, type Tool } from '@modelcontextprotocol/server'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import { DEFAULT_TYPE } from '../../messaging/templates.ts'
@@ -106,6 +106,6 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
 }
 
 function uniqueName({ definition, agent, type, kind }: MeshTool): string {
-  const hash = createHash('sha256').update(`${agent}\n${type}\n${kind}`).digest('hex').slice(0, 8)
-  return `${definition.name.slice(0, MAX_NAME_LENGTH - hash.length - 1)}_${hash}`
+  const suffix = hash('sha256', `${agent}\n${type}\n${kind}`).slice(0, 8)
+  return `${definition.name.slice(0, MAX_NAME_LENGTH - suffix.length - 1)}_${suffix}`
 }

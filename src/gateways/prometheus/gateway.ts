@@ -1,6 +1,7 @@
 /** Serves the node's metrics to Prometheus at /metrics, and its health at /healthz and /readyz. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { optionError } from '../../base/core/option-errors.ts'
 import { readSecret } from '../../system/secret-file.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
 import { isToken, TOKEN } from '../listener-config.ts'
@@ -51,10 +52,7 @@ export class MetricsGateway implements Gateway {
       {
         page: (accept) => {
           const type = typeFor(accept)
-          return this.#answer(components, type, async () => ({
-            type,
-            body: await expose(components.metrics(), ofProcess, type)
-          }))
+          return this.#answer(components, type, () => expose(components.metrics(), ofProcess, type))
         },
         probe: (path) => probe(path, components),
         refused: (address, error) => refusals.note(address, error)
@@ -77,15 +75,15 @@ export class MetricsGateway implements Gateway {
     if (tokenFile === undefined) return token
     const secret = await readSecret(tokenFile, TOKEN_FILE)
     if (isToken(secret)) return secret
-    throw new MeshError('ERR_CONFIG', `${TOKEN_FILE}: ${tokenFile} ${TOKEN}`, { details: { key: TOKEN_FILE } })
+    throw optionError(TOKEN_FILE, `${tokenFile} ${TOKEN}`)
   }
 
   /** Returns the cached response for a content type, or renders a new one. */
-  #answer({ clock }: GatewayComponents, type: string, make: () => Promise<Page>): Promise<Page> {
+  #answer({ clock }: GatewayComponents, type: string, render: () => Promise<string>): Promise<Page> {
     const began = clock.monotonic()
     const last = this.#answers.get(type)
     if (last !== undefined && began < last.until) return last.page
-    const answer: Answer = { page: make(), until: Number.POSITIVE_INFINITY }
+    const answer: Answer = { page: render().then((body) => ({ type, body })), until: Number.POSITIVE_INFINITY }
     this.#answers.set(type, answer)
     const made = (): void => {
       const now = clock.monotonic()

@@ -2,16 +2,11 @@
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Gatekeeper } from '../../base/ports.ts'
 import { Authenticator } from '../http2/authenticator.ts'
+import { type ListenOptions, listen, urlOf } from '../listen.ts'
 
-export interface PageServerOptions {
-  gate: Gatekeeper | undefined
-  host: string
-  /** 0 picks a free port. */
-  port: number
+export interface PageServerOptions extends ListenOptions {
   path: string
   /** The required bearer token, if any. */
   token: string | undefined
@@ -64,28 +59,19 @@ export class PageServer {
 
   /** The page's URL, once the server is listening. */
   get url(): string | undefined {
-    const address = this.#server?.address() as AddressInfo | null | undefined
-    if (!address) return undefined
-    const host = address.family === 'IPv6' ? `[${address.address}]` : address.address
-    return `http://${host}:${address.port}${this.#options.path}`
+    return urlOf(this.#server, 'http', this.#options.path)
   }
 
   /** Rejects with the system error if it cannot listen. */
   async start(): Promise<void> {
-    const { gate, host, port } = this.#options
     const limits = { maxHeaderSize: MAX_HEADERS, headersTimeout: this.#timeout, requestTimeout: this.#timeout }
     const server = createServer({ ...limits, connectionsCheckingInterval: 1_000 }, (request, response) => {
       void this.#answer(request, response)
     })
     server.maxConnections = MAX_CONNECTIONS
     server.timeout = this.#timeout
-    gate?.guardServer(server)
-    server.on('connection', (socket) => gate?.trackSocket(socket))
     this.#server = server
-    server.listen({ port, host, exclusive: true })
-    await once(server, 'listening')
-    // Accept errors, such as running out of file descriptors, would otherwise be unhandled.
-    server.on('error', () => {})
+    await listen(server, this.#options)
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -99,10 +85,8 @@ export class PageServer {
     if (method !== 'GET' && method !== 'HEAD') return end(response, 405, { allow: 'GET, HEAD' })
     if (probe !== undefined) return end(response, probe.ok ? 200 : 503, PROBE_HEADERS, `${probe.text}\n`)
     if (!this.#admits(headers.authorization)) {
-      this.#events.refused(
-        socket.remoteAddress ?? '',
-        new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token')
-      )
+      const error = new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token')
+      this.#events.refused(socket.remoteAddress ?? '', error)
       return end(response, 401, { 'www-authenticate': 'Bearer' })
     }
     try {

@@ -1,12 +1,12 @@
 /** Keeps the tasks of MCP and A2A as replicated jobs, one job for each turn. */
 
-import { createHash } from 'node:crypto'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
-import { abortable } from '../../base/deadline.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import type { Clock } from '../../base/ports.ts'
+import { digestOf } from '../../contracts/summaries.ts'
 import type { TurnJobs } from '../../jobs/turns.ts'
 import { TURN_NOTE, type TurnOptions } from '../../messaging/replicated-options.ts'
+import { pause } from '../timers.ts'
 import { type Note, summaryOf, TurnReader } from './turn-reader.ts'
 import type { NewTurn, TaskName, TaskUpdate, Turn, TurnSummary } from './types.ts'
 
@@ -17,6 +17,8 @@ const MAX_TURNS = 1_000
 const NEXT_TURN_POLL_MS = 500
 /** A cancellation is a job that is never due. */
 const NEVER_MS = 2 ** 40
+
+type Submission = 'stored' | 'duplicate' | 'conflict'
 
 export interface ReplicatedTasksOptions {
   readonly protocol: 'a2a' | 'a2a-context' | 'mcp'
@@ -43,27 +45,21 @@ export class ReplicatedTasks {
 
   constructor(options: ReplicatedTasksOptions) {
     this.#options = options
-    const owner = createHash('sha256').update(options.owner).digest('base64url').slice(0, 22)
-    this.#prefix = `task/${options.protocol}/${owner}/`
+    this.#prefix = `task/${options.protocol}/${digestOf(options.owner)}/`
   }
 
   /**
    * Stores a turn, and cancels the one before it if that is still working. The turn is a `'duplicate'` if its number
    * already has the same type, data and record, and a `'conflict'` if it has anything else.
    */
-  async submit(task: TaskName, number: number, turn: NewTurn): Promise<'stored' | 'duplicate' | 'conflict'> {
+  async submit(task: TaskName, number: number, turn: NewTurn): Promise<Submission> {
     if (!isValid(task.id)) throw new MeshError('ERR_LIMIT', `A task id must be text of 1 to ${MAX_NAME_BYTES} bytes.`)
     if (number > MAX_TURNS) throw new MeshError('ERR_LIMIT', `A task may have ${MAX_TURNS} turns. Start a new task.`)
     const { data, record, idempotent, ...options } = turn
     await this.#requireControlPlane()
     const { jobs, ttl } = this.#options
-    const status = await this.#store(
-      task,
-      number,
-      data,
-      { record },
-      { ...options, maxRetries: idempotent ? 1 : 0, ttl }
-    )
+    const limits = { maxRetries: idempotent ? 1 : 0, ttl }
+    const status = await this.#store(task, number, data, { record }, { ...options, ...limits })
     if (status !== 'conflict' && number > 1) await jobs.cancel(task.agent, this.#jobId(task, number - 1))
     return status
   }
@@ -107,7 +103,7 @@ export class ReplicatedTasks {
         turn = { ...next, state: 'working', error: undefined }
         yield { kind: 'turn', turn }
       } else if (!this.#isOpen(turn)) return
-      else if (next === undefined) await this.#pause(signal)
+      else if (next === undefined) await pause(this.#options.clock, NEXT_TURN_POLL_MS, signal)
       else return yield { kind: 'turn', turn: { ...turn, state: 'cancelled', updatedAt: this.#options.clock.now() } }
     }
   }
@@ -181,13 +177,7 @@ export class ReplicatedTasks {
     return this.#options.continues?.(turn) ?? turn.state === 'input-required'
   }
 
-  async #store(
-    task: TaskName,
-    number: number,
-    data: unknown,
-    note: Note,
-    options: TurnOptions
-  ): Promise<'stored' | 'duplicate' | 'conflict'> {
+  async #store(task: TaskName, number: number, data: unknown, note: Note, options: TurnOptions): Promise<Submission> {
     const turn: TurnOptions = {
       ...options,
       id: this.#jobId(task, number),
@@ -225,14 +215,6 @@ export class ReplicatedTasks {
   #isExpired({ state, updatedAt }: TurnSummary): boolean {
     const { clock, ttl } = this.#options
     return state !== 'working' && updatedAt + ttl <= clock.now()
-  }
-
-  #pause(signal: AbortSignal): Promise<void> {
-    let timer: Timer | undefined
-    const elapsed = new Promise<void>((resolve) => {
-      timer = this.#options.clock.after(NEXT_TURN_POLL_MS, resolve)
-    })
-    return abortable(elapsed, signal).finally(() => timer?.cancel())
   }
 }
 

@@ -10,27 +10,23 @@ import type { TaskUpdate, Turn, TurnState, TurnSummary } from './types.ts'
 export type Note = { readonly record: unknown } | { readonly cancellation: true }
 
 export class TurnReader {
-  readonly #jobs: TurnJobs
-  readonly #agent: string
-  readonly #id: string
+  readonly #page: (options: Parameters<TurnJobs['readTurn']>[2]) => Promise<TurnPage | undefined>
   readonly #number: number
 
   constructor(jobs: TurnJobs, agent: string, jobId: string, number: number) {
-    this.#jobs = jobs
-    this.#agent = agent
-    this.#id = jobId
+    this.#page = (options) => jobs.readTurn(agent, jobId, options)
     this.#number = number
   }
 
   /** The turn without its parts. */
   async head(signal?: AbortSignal): Promise<Turn | 'cancellation' | undefined> {
-    const page = await this.#jobs.readTurn(this.#agent, this.#id, { after: SKIP_PROGRESS, note: true, signal })
+    const page = await this.#page({ after: SKIP_PROGRESS, note: true, signal })
     return page && this.#turnOf(page.record)
   }
 
   /** The turn with all the parts that it has now. */
   async whole(signal?: AbortSignal): Promise<Turn | 'cancellation' | undefined> {
-    let page = await this.#jobs.readTurn(this.#agent, this.#id, { after: 0, note: true, signal })
+    let page = await this.#page({ after: 0, note: true, signal })
     const head = page && this.#turnOf(page.record)
     if (page === undefined || typeof head !== 'object') return head
     const { last } = page
@@ -38,7 +34,7 @@ export class TurnReader {
     while (page !== undefined) {
       for (const part of page.parts) parts.add(part)
       if (parts.sequence >= last) return parts.turn(head)
-      page = await this.#jobs.readTurn(this.#agent, this.#id, { after: parts.sequence, note: false, signal })
+      page = await this.#page({ after: parts.sequence, note: false, signal })
     }
     return undefined
   }
@@ -47,7 +43,7 @@ export class TurnReader {
   async latest(signal?: AbortSignal): Promise<Turn | undefined> {
     const head = await this.head(signal)
     if (typeof head !== 'object') return undefined
-    const page = await this.#jobs.readTurn(this.#agent, this.#id, { after: SKIP_PROGRESS, note: false, signal })
+    const page = await this.#page({ after: SKIP_PROGRESS, note: false, signal })
     if (page === undefined) return undefined
     const { record, last } = page
     const position = { sequence: last, attempt: record.attempts }
@@ -58,12 +54,7 @@ export class TurnReader {
   async *follow(turn: Turn, signal: AbortSignal): AsyncGenerator<TaskUpdate, Turn | undefined> {
     const parts = new PartList(turn)
     for (let seen: JobState = 'running'; ; ) {
-      const page = await this.#jobs.readTurn(this.#agent, this.#id, {
-        after: parts.sequence,
-        seen,
-        note: false,
-        signal
-      })
+      const page = await this.#page({ after: parts.sequence, seen, note: false, signal })
       if (page === undefined) return undefined
       for (const part of page.parts) {
         if (parts.add(part) === 'restarted') yield { kind: 'turn', turn: { ...turn, parts: [] } }

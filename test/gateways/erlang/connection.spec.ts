@@ -22,9 +22,8 @@ function connected(clock: Clock = systemClock) {
   const connection = new ErlangConnection({
     socket,
     peer,
-    flags: LOCAL_FLAGS,
     clock,
-    turn: new FlushScheduler(clock),
+    scheduler: new FlushScheduler(clock),
     tickTime: 60_000,
     messageBytes: 1_000,
     signal: (signal, input) => void mail.push(signal.kind === 'send' ? readMail(input) : signal),
@@ -122,9 +121,7 @@ describe('a connection to an Erlang node', () => {
     }
     const { connection, far, mail, ends } = connected({ ...systemClock, monotonic: () => time, after })
     const answer = (bytes: number): void => {
-      const start = connection.begin(new Uint8Array(0))
-      connection.out.raw(new Uint8Array(bytes))
-      connection.end(start)
+      connection.send(new Uint8Array(0), (out, body) => out.raw(body), new Uint8Array(bytes))
       connection.flush()
     }
     const ask = () =>
@@ -153,9 +150,7 @@ describe('a connection to an Erlang node', () => {
     const { connection, far, socket } = connected()
     far.pause()
     for (let i = 0; i < 8; i++) {
-      const start = connection.begin(new Uint8Array(0))
-      connection.out.raw(new Uint8Array(2 ** 15))
-      connection.end(start)
+      connection.send(new Uint8Array(0), (out, body) => out.raw(body), new Uint8Array(2 ** 15))
       connection.flush()
     }
     connection.close()

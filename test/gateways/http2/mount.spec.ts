@@ -35,8 +35,8 @@ describe('a handler mounted on the HTTP listener', () => {
   }
 
   it('gets the request and its caller over both HTTP versions', async () => {
-    const url = await mount(async (request, { name }) =>
-      Response.json([request.url, name, await request.text()], { headers: { connection: 'keep-alive' } })
+    const url = await mount((request, { name }, body) =>
+      Response.json([request.url, name, Buffer.from(body).toString()], { headers: { connection: 'keep-alive' } })
     )
     const expected = [`${url}/many/a?b`, 'shop', 'é']
     assert.deepEqual(await (await fetch(`${url}/many/a?b`, { method: 'POST', headers, body: 'é' })).json(), expected)
@@ -51,7 +51,10 @@ describe('a handler mounted on the HTTP listener', () => {
   })
 
   it('is behind the checks, limits and drain of the listener', async () => {
-    const url = await mount(() => new Response(null, { status: 204 }))
+    const url = await mount((_, caller) => {
+      caller.assertAccepting()
+      return new Response(null, { status: 204 })
+    })
     const status = async (init: RequestInit, path = '/one') =>
       (await fetch(url + path, { method: 'POST', headers, ...init })).status
     assert.equal(await status({}), 204)

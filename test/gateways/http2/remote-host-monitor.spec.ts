@@ -27,8 +27,8 @@ describe('agents behind an HTTP/2 peer', () => {
       peer,
       origin: 'https://there',
       clock: clockwork.clock,
-      random: () => 0.5,
-      nodeComponents: { hosts }
+      rng: { random: () => 0.5 },
+      hosts
     }
     const outside = new RemoteHostMonitor(parts as unknown as RemoteHostMonitorComponents)
     const pass = async (ms: number): Promise<void> => {

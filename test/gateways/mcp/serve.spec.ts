@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { Client as ClientV1 } from '@modelcontextprotocol/sdk/client/index.js'
 import { StreamableHTTPClientTransport as TransportV1 } from '@modelcontextprotocol/sdk/client/streamableHttp.js'
 import { z } from 'zod'
-import { ToolCall } from '../../../src/gateways/mcp/tool-call.ts'
+import { callAgentTool } from '../../../src/gateways/mcp/tool-call.ts'
 import { toolsOf } from '../../../src/gateways/mcp/tool-definitions.ts'
 import { createNode, defineAgent, type Node } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
@@ -245,12 +245,12 @@ describe('the mesh as an MCP server', () => {
       return { cancel: () => (cancelled = true) }
     }
     let notifications = 0
-    const context = { mcpReq: { _meta: { progressToken: 1 }, notify: async () => notifications++ } }
+    const channel = { notify: async () => notifications++ }
     const tool = toolsOf(await mesh.run(caller.discover())).get('slow_run')!
-    const call = new ToolCall(caller, tool, context as never, { clock: { after }, maxBytes: 1e6 })
-    assert.deepEqual(
-      [(await mesh.run(call.run({}), { limit: 700_000 })).structuredContent, notifications],
-      ['done', 40]
-    )
+    const call = callAgentTool(caller, tool, { _meta: { progressToken: 1 } }, channel as never, {
+      clock: { after },
+      maxBytes: 1e6
+    })
+    assert.deepEqual([(await mesh.run(call, { limit: 700_000 })).structuredContent, notifications], ['done', 40])
   })
 })

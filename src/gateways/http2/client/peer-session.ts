@@ -7,10 +7,17 @@ import { MAX_FRAME_BYTES, MAX_STREAMS, PROTOCOLS } from '../../../../protocols/h
 import type { Gatekeeper } from '../../../base/ports.ts'
 import { gatedConnect } from '../../../system/gated-connect.ts'
 import type { TlsCertificates } from '../../../system/tls/certificates.ts'
+import { SESSION_WINDOW, STREAM_WINDOW } from '../owned-stream.ts'
 
-/** Flow-control windows in bytes, the same as the server's. */
-const STREAM_WINDOW = 2 ** 20
-const SESSION_WINDOW = 2 ** 22
+export interface PeerSessionOptions {
+  /** `https://host:port` */
+  origin: string
+  /** The client certificate and trusted authorities. Must be started. */
+  certificates: TlsCertificates
+  /** Timeout in ms for connecting and for pings. */
+  handshakeTimeout: number
+  gate?: Gatekeeper | undefined
+}
 
 export class PeerSession {
   /** Requests in flight. */
@@ -27,13 +34,8 @@ export class PeerSession {
   }
 
   /** Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. Calls `gone` when the connection becomes unusable. */
-  static async open(
-    origin: string,
-    certificates: TlsCertificates,
-    timeout: number,
-    gate: Gatekeeper | undefined,
-    gone: (session: PeerSession) => void
-  ): Promise<PeerSession> {
+  static async open(options: PeerSessionOptions, gone: (session: PeerSession) => void): Promise<PeerSession> {
+    const { origin, certificates, handshakeTimeout, gate } = options
     const { hostname, port } = new URL(origin)
     const host = hostname.replace(/^\[|\]$/g, '')
     const socket: TLSSocket = gatedConnect(gate, { host, port: Number(port || 443) }, (target) =>
@@ -48,7 +50,7 @@ export class PeerSession {
     session.once('remoteSettings', () => resolve())
     session.on('error', reject)
     session.once('close', () => reject(new Error('the connection was closed')))
-    session.setTimeout(timeout, () => session.destroy(new Error('the handshake timed out')))
+    session.setTimeout(handshakeTimeout, () => session.destroy(new Error('the handshake timed out')))
     try {
       await promise
       if (!certificates.admit(socket)) throw new Error('its certificate is revoked')

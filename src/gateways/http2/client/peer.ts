@@ -3,22 +3,14 @@
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { backoff } from '../../../base/core/retry.ts'
-import type { Clock, Gatekeeper, RandomSource } from '../../../base/ports.ts'
-import type { TlsCertificates } from '../../../system/tls/certificates.ts'
-import { PeerSession } from './peer-session.ts'
+import type { Clock, RandomSource } from '../../../base/ports.ts'
+import { PeerSession, type PeerSessionOptions } from './peer-session.ts'
 import { HttpResponse, interruptedError } from './response.ts'
 import { SessionPool } from './session-pool.ts'
 
-export interface Http2PeerOptions {
-  /** `https://host:port` */
-  origin: string
-  /** The client certificate and trusted authorities. Must be started. */
-  certificates: TlsCertificates
+export interface Http2PeerOptions extends PeerSessionOptions {
   /** Added to every request. */
   headers: OutgoingHttpHeaders
-  /** Timeout in ms for connecting and for pings. */
-  handshakeTimeout: number
-  gate?: Gatekeeper | undefined
 }
 
 export interface HttpRequest {
@@ -57,9 +49,8 @@ export class Http2Peer {
   /** Fails fast with the last error during backoff, so that callers can try another peer. */
   async #open(gone: (session: PeerSession) => void): Promise<PeerSession> {
     if (this.#clock.monotonic() < this.#until) throw this.#failure
-    const { origin, certificates, handshakeTimeout, gate } = this.#options
     try {
-      const session = await PeerSession.open(origin, certificates, handshakeTimeout, gate, gone)
+      const session = await PeerSession.open(this.#options, gone)
       this.#failures = 0
       return session
     } catch (error) {

@@ -1,5 +1,6 @@
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
+import { readBody } from '../../bounded-body.ts'
 import { BodyReader } from '../body-reader.ts'
 import { own, receive, resume } from '../owned-stream.ts'
 
@@ -17,16 +18,12 @@ export class HttpResponse {
 
   /** Buffers the body. Rejects with `ERR_MESSAGE_TOO_LARGE`, or `ERR_LINK_CLOSED` if it is truncated. */
   async body(maxBytes: number): Promise<Uint8Array> {
-    const chunks: Uint8Array[] = []
-    let bytes = 0
-    for await (const chunk of this.chunks()) {
-      bytes += chunk.length
-      chunks.push(chunk)
-      if (bytes <= maxBytes) continue
+    try {
+      return await readBody(this.chunks(), maxBytes)
+    } catch (error) {
       this.cancel()
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response exceeds the limit of ${maxBytes} bytes`)
+      throw error
     }
-    return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes)
   }
 
   /** Streams the body. Throws `ERR_LINK_CLOSED` if it is truncated. */

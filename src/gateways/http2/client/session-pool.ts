@@ -1,6 +1,7 @@
 /** Pool of HTTP/2 connections to one peer. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
+import { stoppedError } from '../../../base/stopped-error.ts'
 import type { PeerSession } from './peer-session.ts'
 
 /** `size` connections are kept, and `overflow` more are closed when idle. `checkout` is the wait limit in ms. */
@@ -54,7 +55,7 @@ export class SessionPool {
   checkout(bulk: boolean): Promise<PeerSession> | PeerSession {
     const best = this.#best(bulk)
     if (best !== undefined) return this.#use(best, bulk)
-    if (this.#closed) return Promise.reject(new MeshError('ERR_STOPPED', 'the node is stopped'))
+    if (this.#closed) return Promise.reject(stoppedError())
     if (this.#waiting.size >= MAX_WAITING) return Promise.reject(full())
     const { promise, resolve, reject } = Promise.withResolvers<PeerSession>()
     const timer = this.#host.after(this.#limits.checkout, () => waiter.refuse(full()))
@@ -91,7 +92,7 @@ export class SessionPool {
   close(): void {
     this.#closed = true
     for (const session of this.#sessions) session.destroy()
-    for (const waiter of this.#waiting) waiter.refuse(new MeshError('ERR_STOPPED', 'the node is stopped'))
+    for (const waiter of this.#waiting) waiter.refuse(stoppedError())
   }
 
   /** Picks the least loaded session. While the pool can grow, each bulk transfer gets a session of its own. */

@@ -1,4 +1,5 @@
 import * as v from 'valibot'
+import { flag, nonEmpty } from '../../../base/config-schema.ts'
 import { isLoopback } from '../../listener-config.ts'
 
 /** Options under `transports.http2.oauth`. A caller is named `@oauth.` followed by the value of `claim`. */
@@ -21,22 +22,21 @@ export interface OAuthOptions {
 
 const SECURE_URL = 'must be an https URL, or an http URL on loopback, without credentials'
 const AUDIENCE = 'must be the "aud" claim of the tokens, or a list of such values'
-const CLAIM = 'must be the name of a claim, such as sub'
 const SCOPE = 'must be one scope, without spaces or quotes'
 const REALM = 'must be 1 to 32 letters, digits, hyphens or underscores'
 
 const secureUrl = v.pipe(v.string(SECURE_URL), v.check(isSecureUrl, SECURE_URL))
-const audience = v.pipe(v.string(AUDIENCE), v.minLength(1, AUDIENCE))
+const audience = nonEmpty(AUDIENCE)
 
 export const oauth = v.strictObject(
   {
     issuer: v.pipe(secureUrl, v.regex(/^[^?#\s]*$/, 'must have no query, fragment or spaces')),
     audience: v.union([audience, v.pipe(v.array(audience), v.minLength(1, AUDIENCE))], AUDIENCE),
     jwksUrl: v.optional(secureUrl),
-    claim: v.optional(v.pipe(v.string(CLAIM), v.minLength(1, CLAIM)), 'sub'),
+    claim: v.optional(nonEmpty('must be the name of a claim, such as sub'), 'sub'),
     scopes: v.optional(v.array(v.pipe(v.string(SCOPE), v.regex(/^[!#-[\]-~]+$/, SCOPE)), 'must be a list'), []),
     realm: v.optional(v.pipe(v.string(REALM), v.regex(/^[\w-]{1,32}$/, REALM))),
-    idTokenClaims: v.optional(v.boolean('must be true or false'), false)
+    idTokenClaims: v.optional(flag, false)
   },
   'must be an object with issuer and audience'
 )

@@ -1,6 +1,7 @@
 /** Downloads an issuer's JSON Web Key Set, which it finds through RFC 8414 or OpenID Connect metadata. */
 
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose'
+import { readBody } from '../../bounded-body.ts'
 import { isSecureUrl, type OAuthConfig } from './config.ts'
 
 const MAX_DOCUMENT_BYTES = 2 ** 20
@@ -45,14 +46,7 @@ async function readJson(url: string, get: Get): Promise<unknown> {
       await response.body?.cancel()
       throw new Error(`status ${response.status}`)
     }
-    const chunks: Uint8Array[] = []
-    let bytes = 0
-    for await (const chunk of response.body ?? []) {
-      bytes += chunk.length
-      if (bytes > MAX_DOCUMENT_BYTES) throw new Error(`more than ${MAX_DOCUMENT_BYTES} bytes`)
-      chunks.push(chunk)
-    }
-    return JSON.parse(Buffer.concat(chunks).toString('utf8'))
+    return JSON.parse(new TextDecoder().decode(await readBody(response.body!, MAX_DOCUMENT_BYTES)))
   } catch (error) {
     const { message, cause } = error as Error
     throw new Error(`${url}: ${(cause instanceof Error && cause.message) || message}`, { cause: error })

@@ -1,5 +1,6 @@
 import type { JWTVerifyGetKey } from 'jose'
 import { MeshError } from '../../../../protocols/errors.ts'
+import { sleep } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import type { OAuthConfig } from './config.ts'
 import { downloadKeys } from './discovery.ts'
@@ -62,7 +63,7 @@ export class IssuerKeys {
   async #load(): Promise<JWTVerifyGetKey> {
     const { clock, fetch, onError } = this.#components
     const delay = this.#attemptedAt + MIN_INTERVAL_MS - clock.monotonic()
-    if (delay > 0) await new Promise<void>((resolve) => clock.after(delay, resolve))
+    if (delay > 0) await sleep(clock, delay)
     const download = new AbortController()
     this.#download = download
     if (this.#stopped) download.abort()

@@ -1,6 +1,7 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
+import { MAX_TIMER } from '../../../base/config-schema.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { gatedFetch } from '../../../system/gated-fetch.ts'
 import type { GatewayComponents } from '../../gateway.ts'
@@ -14,7 +15,6 @@ import { IssuerKeys } from './issuer-keys.ts'
 import { TokenVerifier } from './token-verifier.ts'
 
 const METADATA_PATH = '/.well-known/oauth-protected-resource'
-const MAX_TIMER_MS = 2 ** 31 - 1
 
 export interface ProtectedResourceOptions {
   config: OAuthConfig
@@ -25,28 +25,21 @@ export interface ProtectedResourceOptions {
 
 /** The listener as an OAuth resource server: bearer tokens and challenges (RFC 6750), and metadata (RFC 9728). */
 export class ProtectedResource {
-  readonly #config: OAuthConfig
-  readonly #publicUrl: PublicUrl
-  readonly #refusals: RefusalReporter
+  readonly #options: ProtectedResourceOptions
   /** Paths such as `/mcp`, which are resources of their own. All other paths belong to the listener's URL. */
   readonly #endpoints: ReadonlySet<string>
   readonly #clock: Clock
   readonly #keys: IssuerKeys
   readonly #verifier: TokenVerifier
 
-  constructor({ clock, gate }: GatewayComponents, { config, publicUrl, mounts, refusals }: ProtectedResourceOptions) {
-    this.#config = config
-    this.#publicUrl = publicUrl
-    this.#refusals = refusals
+  constructor({ clock, gate }: GatewayComponents, options: ProtectedResourceOptions) {
+    const { config, mounts, refusals } = options
+    this.#options = options
     this.#endpoints = new Set(mounts.flatMap(({ paths }) => paths).filter((path) => /^\/\w+$/.test(path)))
     this.#clock = clock
     const onError = (error: MeshError): void => refusals.note(config.issuer, error)
     this.#keys = new IssuerKeys(config, { clock, fetch: gatedFetch(gate), onError })
     this.#verifier = new TokenVerifier(config, this.#keys, clock)
-  }
-
-  get issuer(): string {
-    return this.#config.issuer
   }
 
   /** Returns the caller's name, or refuses the request. The result holds for this request only. */
@@ -58,7 +51,7 @@ export class ProtectedResource {
     try {
       const { name, expiresAt } = await this.#verifier.verify(token, exchange.session.socket)
       exchange.scheduleExpiry = (expire) =>
-        this.#clock.after(Math.max(0, Math.min(expiresAt - this.#clock.now(), MAX_TIMER_MS)), expire)
+        this.#clock.after(Math.max(0, Math.min(expiresAt - this.#clock.now(), MAX_TIMER)), expire)
       return name
     } catch (error) {
       const { code } = error as MeshError
@@ -79,7 +72,7 @@ export class ProtectedResource {
       refuse(exchange, usageProblem(405, `${path} accepts only GET, HEAD`), { allow: 'GET, HEAD' })
       return true
     }
-    const { issuer, scopes } = this.#config
+    const { issuer, scopes } = this.#options.config
     const metadata = {
       resource: this.#resourceOf(exchange, suffix),
       authorization_servers: [issuer],
@@ -96,16 +89,17 @@ export class ProtectedResource {
 
   /** RFC 9728 puts the whole public path after the well-known one, so the suffix may include the proxy's prefix. */
   #resourceOf(exchange: HttpExchange, suffix: string): string {
-    const prefix = this.#publicUrl.prefixOf(exchange)
+    const prefix = this.#options.publicUrl.prefixOf(exchange)
     const hasPrefix = !this.#endpoints.has(suffix) && `${suffix}/`.startsWith(`${prefix}/`)
-    return this.#publicUrl.originOf(exchange) + (hasPrefix ? '' : prefix) + suffix
+    return this.#options.publicUrl.originOf(exchange) + (hasPrefix ? '' : prefix) + suffix
   }
 
   #challenge(exchange: HttpExchange, error: MeshError, reason?: string): undefined {
-    this.#refusals.note(exchange.session.address, error)
+    const { config, publicUrl, refusals } = this.#options
+    refusals.note(exchange.session.address, error)
     const path = pathOf(exchange)
-    const url = this.#publicUrl.baseOf(exchange) + METADATA_PATH + (this.#endpoints.has(path) ? path : '')
-    const parameters = Object.entries({ resource_metadata: url, error: reason, scope: this.#config.scopes.join(' ') })
+    const url = publicUrl.baseOf(exchange) + METADATA_PATH + (this.#endpoints.has(path) ? path : '')
+    const parameters = Object.entries({ resource_metadata: url, error: reason, scope: config.scopes.join(' ') })
       .filter(([, value]) => value)
       .map(([name, value]) => `${name}="${value}"`)
     return refuse(exchange, problemOf(error), { 'www-authenticate': `Bearer ${parameters.join(', ')}` })

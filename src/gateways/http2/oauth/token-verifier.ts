@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { errors, type JWTVerifyGetKey, type JWTVerifyOptions, type JWTVerifyResult, jwtVerify } from 'jose'
@@ -57,7 +57,7 @@ export class TokenVerifier {
       if (method !== 'x5t#S256') throw invalidToken('its "cnf" claim binds it to a key, and DPoP is not supported')
       // The handshake proves possession of the key, so the certificate's issuer does not matter (RFC 8705 §6.2).
       const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
-      if (certificate === undefined || createHash('sha256').update(certificate.raw).digest('base64url') !== value)
+      if (certificate === undefined || hash('sha256', certificate.raw, 'base64url') !== value)
         throw invalidToken('its "cnf" claim binds it to a certificate that the client has not presented')
     }
     const name = toOAuthName(claims[claim], realm)

@@ -14,6 +14,7 @@ import { formatJobEventId } from '../../../../protocols/http2/replicated-jobs.ts
 import type { Clock } from '../../../base/ports.ts'
 import { isFinished } from '../../../jobs/records.ts'
 import type { JobUpdate } from '../../../jobs/types.ts'
+import { every } from '../../timers.ts'
 import type { HttpExchange } from '../exchange.ts'
 
 /** Progress is stored by the control plane, so a slow client only delays its own next read. */
@@ -22,11 +23,7 @@ export async function streamJobEvents(
   updates: AsyncIterable<JobUpdate>,
   clock: Clock
 ): Promise<void> {
-  const beat = (): void => {
-    if (exchange.whenWritable() === undefined) exchange.write(HEARTBEAT)
-    timer = clock.after(HEARTBEAT_MS, beat)
-  }
-  let timer = clock.after(HEARTBEAT_MS, beat)
+  const timer = every(clock, HEARTBEAT_MS, () => exchange.whenWritable() === undefined && exchange.write(HEARTBEAT))
   exchange.open(200, EVENT_STREAM_HEADERS)
   try {
     for await (const update of updates) {

@@ -36,7 +36,7 @@ import { refuse } from '../refuse.ts'
 import { streamJobEvents } from './job-events.ts'
 
 /** A submission is a send, and is served with the other sends. */
-export type JobRoute = Exclude<ReplicatedRoute, { kind: 'submit' }>
+type JobRoute = Exclude<ReplicatedRoute, { kind: 'submit' }>
 type JobName = Pick<JobRecord, 'agent' | 'id'>
 
 export interface JobCall {
@@ -59,18 +59,12 @@ const JSON_BODY = { 'content-type': Media.json, ...UNCACHED }
 /** The gateway stores nothing about a job, so a client may send each call to a different node. */
 export class JobRoutes {
   readonly #components: GatewayComponents
-  readonly #maxBytes: number
   readonly #publicUrl: PublicUrl
   readonly #inFlight = new Set<AbortController>()
 
-  constructor(components: GatewayComponents, maxBytes: number, publicUrl: PublicUrl) {
+  constructor(components: GatewayComponents, publicUrl: PublicUrl) {
     this.#publicUrl = publicUrl
     this.#components = components
-    this.#maxBytes = maxBytes
-  }
-
-  answer(exchange: HttpExchange, caller: string, route: JobRoute): Promise<void> {
-    return this.run(exchange, caller, async (call) => dispatch(call, route, await exchange.body(this.#maxBytes)))
   }
 
   async run<T>(exchange: HttpExchange, caller: string, serve: (call: JobCall) => Promise<T>): Promise<T> {
@@ -95,7 +89,7 @@ export class JobRoutes {
   }
 }
 
-async function dispatch(call: JobCall, route: JobRoute, body: Uint8Array): Promise<void> {
+export async function serveJobRoute(call: JobCall, route: JobRoute, body: Uint8Array): Promise<void> {
   const { exchange, jobs, clock, prefix, signal } = call
   const options = (parameters: QueryParameters, isBulk = false): object => {
     // Ignoring a filter or `dryRun` in the body would change more jobs than the client meant.

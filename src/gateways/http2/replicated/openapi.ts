@@ -13,6 +13,7 @@ import {
   inQuery,
   json,
   members,
+  ok,
   operation,
   PARTIAL,
   PROBLEM,
@@ -148,8 +149,4 @@ function schedulePaths(): Record<string, object> {
       delete: operation('deleteSchedule', 'Delete a schedule', name, { 204: { description: 'Deleted' } })
     }
   }
-}
-
-function ok(description: string, schema: object): object {
-  return { description, content: json(schema) }
 }

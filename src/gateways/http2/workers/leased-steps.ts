@@ -1,4 +1,4 @@
-/** Runs the steps and children of an HTTP worker's job, each of which spans several requests. */
+/** Runs the steps and children of an HTTP worker's assignment, each of which spans several requests. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Steps } from '../../../agent/steps.ts'

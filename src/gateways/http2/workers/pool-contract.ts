@@ -63,7 +63,7 @@ export class PoolContract {
     refresh()
   }
 
-  /** Whether a job may start. It notices a new instance at once, before discovery reports the change. */
+  /** Whether an assignment may start. It notices a new instance at once, before discovery reports the change. */
   isReady(): boolean {
     this.#checkInstances()
     return this.#ready
@@ -147,7 +147,7 @@ export class PoolContract {
     return inputs
   }
 
-  /** The schema is compiled when the first job of its type arrives. */
+  /** The schema is compiled when the first assignment of its type arrives. */
   async #advertised(type: string, schema: JsonSchema | undefined): Promise<Input> {
     const json = JSON.stringify(schema ?? null)
     const known = this.#inputs?.get(type)

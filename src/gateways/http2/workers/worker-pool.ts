@@ -1,4 +1,4 @@
-/** Assigns an agent's jobs to the HTTP workers that poll for them. */
+/** Assigns an agent's work to the HTTP workers that poll for them. */
 
 import { randomUUID } from 'node:crypto'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
@@ -19,10 +19,10 @@ import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { refuse } from '../refuse.ts'
-import { deliveryOf, LeasedJob, type LeasedJobHost, leaseKeyOf, PENDING } from './leased-job.ts'
+import { Assignment, type AssignmentHost, deliveryOf, leaseKeyOf, PENDING } from './assignment.ts'
 import { type KnownContracts, PoolContract } from './pool-contract.ts'
 
-/** The most jobs of each kind that one pool runs at once. */
+/** The most assignments of each kind that one pool runs at once. */
 const MAX_RUNNING = 4_096
 /** The least time for which a pool outlives its last worker. It covers the delay before a retry. */
 const MIN_IDLE_MS = 5_000
@@ -35,8 +35,8 @@ export interface WorkerPoolOptions {
   caller: string
   spec: PoolSpec
   contracts: KnownContracts
-  /** The pool keeps its leased jobs in here, by key, until the voters have their outcomes. */
-  jobs: Map<string, LeasedJob>
+  /** The pool keeps its leased assignments in here, by key, until the voters have their outcomes. */
+  assignments: Map<string, Assignment>
   closed(): void
 }
 
@@ -54,10 +54,10 @@ interface Offer {
 }
 
 /**
- * The HTTP workers of one agent, as a single instance whose free slots are the waiting pulls. Jobs therefore wait in
- * the ordinary handler queues or at their senders, and never behind a busy worker.
+ * The HTTP workers of one agent, as a single instance whose free slots are the waiting pulls. Work therefore waits in
+ * the ordinary handler queues or at its senders, and never behind a busy worker.
  */
-export class WorkerPool implements ExternalSlots, LeasedJobHost {
+export class WorkerPool implements ExternalSlots, AssignmentHost {
   readonly clock: Clock
   readonly #components: GatewayComponents
   readonly #options: WorkerPoolOptions
@@ -65,11 +65,11 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   readonly #contract: PoolContract
   /** Oldest first. */
   readonly #pulls = new Set<Pull>()
-  /** Started jobs without a worker. A pull can end while the start of a message is being reported to its sender. */
-  readonly #unassigned = new Map<LeasedJob, Offer>()
-  readonly #leased = new Set<LeasedJob>()
+  /** Assignments without a worker. A pull can end while the start of a message is being reported to its sender. */
+  readonly #unassigned = new Map<Assignment, Offer>()
+  readonly #leased = new Set<Assignment>()
   readonly #queues: (() => void)[] = []
-  /** Started jobs whose validator has not finished. Each holds a slot. */
+  /** Started assignments whose validator has not finished. Each holds a slot. */
   readonly #validating = new Set<Context>()
   /** The lease of the latest pull. */
   #leaseMs = 0
@@ -105,17 +105,15 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
   }
 
   /** Children have the rights of the worker, and not those of this node. */
-  readonly send: StepHost['send'] = (agent, data, options) =>
-    (this.#sender ??= this.#components.proxyAgent(this.#options.caller, { source: '/http', hops: 1 })).send(
-      agent,
-      data,
-      options
-    )
+  readonly send: StepHost['send'] = (agent, data, options) => {
+    this.#sender ??= this.#components.proxyAgent(this.#options.caller, { source: '/http', hops: 1 })
+    return this.#sender.send(agent, data, options)
+  }
 
   readonly jobResult: StepHost['jobResult'] = (agent, id, options) =>
     this.#components.jobs(this.#options.caller).result(agent, id, options)
 
-  /** Resolves with the id of the pool's instance, once that starts its jobs at once. */
+  /** Resolves with the id of the pool's instance, once that starts its assignments at once. */
   async instance(): Promise<string> {
     this.watchIdle()
     const { instance } = await this.#agent
@@ -123,7 +121,7 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     return instance
   }
 
-  /** Answers with a job, or with 204 after `waitMs`. */
+  /** Answers with an assignment, or with 204 after `waitMs`. */
   pull(exchange: HttpExchange, leaseMs: number, waitMs: number, confirms: boolean): void {
     const end = (): void => this.#end(pull)
     const pull: Pull = { exchange, leaseMs, confirms, timer: this.clock.after(waitMs, end) }
@@ -141,13 +139,13 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     for (const pull of this.#pulls.values().drop(this.#unassigned.size)) this.#end(pull)
   }
 
-  ended(job: LeasedJob): void {
-    this.#unassigned.delete(job)
-    if (!this.#leased.delete(job)) return
-    const { jobs } = this.#options
-    const forget = (): boolean => jobs.get(job.key) === job && jobs.delete(job.key)
-    if (job.run === undefined) forget()
-    else void job.run.ended.then(forget)
+  ended(assignment: Assignment): void {
+    this.#unassigned.delete(assignment)
+    if (!this.#leased.delete(assignment)) return
+    const { assignments } = this.#options
+    const forget = (): boolean => assignments.get(assignment.key) === assignment && assignments.delete(assignment.key)
+    if (assignment.run === undefined) forget()
+    else void assignment.run.ended.then(forget)
     this.watchIdle()
   }
 
@@ -162,27 +160,22 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
       this.#remove(pull)
       refuse(pull.exchange, problemOf(reason))
     }
-    for (const job of this.#unassigned.keys()) job.withdraw(reason)
-    for (const job of this.#leased) job.interrupt(reason as MeshError)
+    for (const assignment of this.#unassigned.keys()) assignment.withdraw(reason)
+    for (const assignment of this.#leased) assignment.interrupt(reason as MeshError)
     this.#agent.then((agent) => agent.close({ drain: false })).catch(() => {})
   }
 
   readonly #handle = (message: Message, context: Context): unknown => {
-    if (context instanceof CallContext && context.call.streamed) {
+    const call = context instanceof CallContext ? context.call : undefined
+    if (call?.streamed)
       throw new MeshError('ERR_UNSUPPORTED', 'An HTTP worker cannot take a request whose data is a stream.')
-    }
-    if (
-      context instanceof CallContext &&
-      !context.call.stream &&
-      !context.call.job &&
-      this.describe(message.type).kind
-    ) {
+    if (call !== undefined && !call.stream && !call.job && this.describe(message.type).kind) {
       const advice = 'Use stream(), --stream or the route /streams.'
       throw new MeshError('ERR_UNSUPPORTED', `The handler for "${message.type}" answers with a stream. ${advice}`)
     }
     const resumed = deliveryOf(context as CallContext).job?.portable
     if (resumed !== undefined)
-      return this.#lease(new LeasedJob(context as CallContext, resumed, this), resumed[1]).result
+      return this.#lease(new Assignment(context as CallContext, resumed, this), resumed[1]).result
     const validator = this.#contract.validatorOf(message.type)
     return validator === undefined ? this.#start(message, context) : this.#validate(validator, message, context)
   }
@@ -209,60 +202,56 @@ export class WorkerPool implements ExternalSlots, LeasedJobHost {
     context.signal.throwIfAborted()
     const { spec, caller } = this.#options
     const own = context as ReceiveContext | CallContext
-    const id = encodeTicket({
-      peer: this.#components.peer,
-      nonce: randomUUID(),
-      ...spec,
-      job: deliveryOf(own).job && message.id
-    })
-    const job = new LeasedJob(own, [leaseKeyOf(id, caller), this.#leaseMs], this)
-    const offer = { id, message, isReady: job.run === undefined }
-    this.#unassigned.set(job, offer)
-    if (job.run === undefined) this.#assign()
-    else void this.#record(job, job.run.stored(), offer)
-    return job.result
+    const job = deliveryOf(own).job && message.id
+    const id = encodeTicket({ peer: this.#components.peer, nonce: randomUUID(), ...spec, job })
+    const assignment = new Assignment(own, [leaseKeyOf(id, caller), this.#leaseMs], this)
+    const offer = { id, message, isReady: assignment.run === undefined }
+    this.#unassigned.set(assignment, offer)
+    if (assignment.run === undefined) this.#assign()
+    else void this.#record(assignment, assignment.run.stored(), offer)
+    return assignment.result
   }
 
-  /** Until the voters have the job's key, no other gateway could take the job over. */
-  async #record(job: LeasedJob, stored: Promise<void>, offer: Offer): Promise<void> {
-    offer.isReady = (await job.hold(stored, RECORD_MS)) !== PENDING
+  /** Until the voters have the assignment's key, no other gateway could take it over. */
+  async #record(assignment: Assignment, stored: Promise<void>, offer: Offer): Promise<void> {
+    offer.isReady = (await assignment.hold(stored, RECORD_MS)) !== PENDING
     if (offer.isReady) this.#assign()
-    else job.withdraw(RETURNED)
+    else assignment.withdraw(RETURNED)
   }
 
   #advance(): void {
-    // Messages and requests take turns, so that neither starves the other.
+    // Messages and requests alternate, so that neither starves the other.
     for (const advance of this.#queues.reverse()) advance()
   }
 
   #assign(): void {
-    for (const [job, { id, message, isReady }] of this.#unassigned) {
+    for (const [assignment, { id, message, isReady }] of this.#unassigned) {
       if (!isReady) continue
       const pull = this.#pulls.values().find(({ exchange }) => !exchange.over)
       if (pull === undefined) return
       try {
-        pull.exchange.answer(200, { 'content-type': Media.json }, job.describe(id, message, pull.leaseMs))
+        pull.exchange.answer(200, { 'content-type': Media.json }, assignment.describe(id, message, pull.leaseMs))
       } catch (error) {
-        job.abandon(error)
+        assignment.abandon(error)
         continue
       }
-      this.#unassigned.delete(job)
-      this.#lease(job, pull.leaseMs)
-      if (pull.confirms) job.awaitConfirmation()
+      this.#unassigned.delete(assignment)
+      this.#lease(assignment, pull.leaseMs)
+      if (pull.confirms) assignment.awaitConfirmation()
       this.#remove(pull)
     }
   }
 
-  #lease(job: LeasedJob, ms: number): LeasedJob {
-    job.extend(ms)
-    job.run?.setLease(ms)
-    this.#leased.add(job)
-    this.#options.jobs.set(job.key, job)
+  #lease(assignment: Assignment, ms: number): Assignment {
+    assignment.extend(ms)
+    assignment.run?.setLease(ms)
+    this.#leased.add(assignment)
+    this.#options.assignments.set(assignment.key, assignment)
     this.watchIdle()
-    return job
+    return assignment
   }
 
-  /** A job with a key waits at the gateway that owns the key, even if all pulls are at another one. */
+  /** Work with a key waits at the gateway that owns the key, even if all pulls are at another one. */
   readonly #rotate = (): void => {
     const { peer, agents } = this.#components
     const [oldest] = this.#pulls

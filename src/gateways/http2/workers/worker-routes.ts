@@ -1,4 +1,4 @@
-/** The HTTP routes that workers use to fetch and complete jobs. */
+/** The HTTP routes that workers use to fetch and complete assignments. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { PoolSpec } from '../../../../protocols/http2/jobs.ts'
@@ -10,26 +10,26 @@ import type { CallsInFlight } from '../../calls-in-flight.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../exchange.ts'
 import { pollTimeOf, preferencesOf } from '../options.ts'
-import { JobRouter, type JobRouterHost } from './job-router.ts'
-import type { LeasedJob } from './leased-job.ts'
+import type { Assignment } from './assignment.ts'
+import { AssignmentRouter, type AssignmentRouterHost } from './assignment-router.ts'
 import type { KnownContracts } from './pool-contract.ts'
 import { WorkerPool } from './worker-pool.ts'
 
 const DEFAULT_LEASE_MS = 30_000
-/** Even a pull that does not want to wait needs time to fetch a job that waits at its sender. */
+/** Even a pull that does not want to wait needs time to fetch work that waits at its sender. */
 const MIN_WAIT_MS = 100
 /** The most agents whose contracts are remembered while they have no workers. */
 const MAX_KNOWN_CONTRACTS = 1_024
-/** The types are part of each job's id, which must fit in a URL. */
+/** The types are part of each assignment's id, which must fit in a URL. */
 const MAX_TYPES_BYTES = 2_048
 
-/** Serves the routes by which a program hosts an agent: pull a job, extend its lease, reply or fail. */
-export class WorkerRoutes implements JobRouterHost {
-  readonly jobs: Map<string, LeasedJob> = new Map()
+/** Serves the routes by which a program hosts an agent: pull an assignment, extend its lease, reply or fail. */
+export class WorkerRoutes implements AssignmentRouterHost {
+  readonly assignments: Map<string, Assignment> = new Map()
   readonly #components: GatewayComponents
   readonly #calls: CallsInFlight
   readonly #allowed: ReadonlyMap<string, readonly string[]>
-  readonly #router: JobRouter
+  readonly #router: AssignmentRouter
   readonly #pools = new Map<string, WorkerPool>()
   readonly #contracts: KnownContracts = new BoundedMap(MAX_KNOWN_CONTRACTS)
   #stopped = false
@@ -43,7 +43,7 @@ export class WorkerRoutes implements JobRouterHost {
     this.#components = components
     this.#calls = calls
     this.#allowed = new Map(Object.entries(allowed))
-    this.#router = new JobRouter(components, this)
+    this.#router = new AssignmentRouter(components, this)
   }
 
   get isLeaving(): boolean {
@@ -52,20 +52,14 @@ export class WorkerRoutes implements JobRouterHost {
 
   pull(exchange: HttpExchange, caller: string, agent: string): void {
     this.checkHost(caller, agent)
-    const {
-      lease = DEFAULT_LEASE_MS,
-      maxDuration,
-      idempotent,
-      confirm = false,
-      type = [],
-      stream = []
-    } = parseQuery(exchange.path, PARAMETERS.jobs)
+    const query = parseQuery(exchange.path, PARAMETERS.jobs)
+    const { lease = DEFAULT_LEASE_MS, maxDuration, idempotent, confirm = false, type = [], stream = [] } = query
     const [types, streams] = [[...type, ...stream], stream].map((list) =>
       list.length === 0 || type.includes('*') ? undefined : [...new Set(list)].sort()
     )
     if (Buffer.byteLength(String([types, streams])) > MAX_TYPES_BYTES)
       throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
-    // A draining gateway gets no new jobs, so it must not keep a worker from the others.
+    // A draining gateway gets no new assignments, so it must not keep a worker from the others.
     const wait = Math.max(this.isLeaving ? 0 : pollTimeOf(exchange.headers), MIN_WAIT_MS)
     this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration }).pull(exchange, lease, wait, confirm)
   }
@@ -85,10 +79,8 @@ export class WorkerRoutes implements JobRouterHost {
 
   checkHost(caller: string, agent: string): void {
     if (!this.#allowed.get(caller)?.some((allowed) => allowed === agent || allowed === '*')) {
-      throw new MeshError(
-        'ERR_FORBIDDEN',
-        `"${caller}" may not host agent "${agent}". List it in transports.http2.workers.`
-      )
+      const message = `"${caller}" may not host agent "${agent}". List it in transports.http2.workers.`
+      throw new MeshError('ERR_FORBIDDEN', message)
     }
     const refusal = this.#components.hostRefusal(caller, agent)
     if (refusal !== undefined) throw refusal
@@ -117,13 +109,13 @@ export class WorkerRoutes implements JobRouterHost {
     const key = JSON.stringify([caller, spec])
     const known = this.#pools.get(key)
     if (known !== undefined) return known
-    // A draining node keeps its pools for the jobs that cannot move, but announces no new agent.
+    // A draining node keeps its pools for the assignments that cannot move, but announces no new agent.
     this.#calls.assertAccepting()
     const pool = new WorkerPool(this.#components, {
       caller,
       spec,
       contracts: this.#contracts,
-      jobs: this.jobs,
+      assignments: this.assignments,
       closed: () => this.#pools.delete(key)
     })
     this.#pools.set(key, pool)

@@ -5,6 +5,8 @@ import { BoundedSet } from '../../../base/core/bounded-map.ts'
 import { fitsShare, RESERVE, Shares } from '../../../base/core/fair-share.ts'
 import { abortable } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
+import { stoppedError } from '../../../base/stopped-error.ts'
+import type { McpCommandServer, McpUrlServer } from '../config.ts'
 import type { Location } from './frames.ts'
 import type { HostedSession } from './hosted-session.ts'
 import type { RelayedCall } from './relayed-call.ts'
@@ -12,6 +14,9 @@ import type { RelayedCall } from './relayed-call.ts'
 /** A session that was used more recently is not ended to make room. */
 const MIN_IDLE_MS = 60_000
 const MAX_CLOSED = 4_096
+const MAX_PROCESSES = 32
+const MAX_URL_SESSIONS = 1_024
+const IDLE_TIMEOUT_MS = 1_800_000
 
 type SessionEnd = 'idle' | 'evicted' | 'lost' | 'closed'
 type User = Pick<RelayedCall, 'caller' | 'client' | 'profile'>
@@ -19,11 +24,7 @@ type User = Pick<RelayedCall, 'caller' | 'client' | 'profile'>
 export interface CallerSessionsOptions {
   readonly name: string
   readonly clock: Clock
-  readonly maxSessions: number
-  readonly idleTimeout: number
-  readonly trustRoots: boolean
-  readonly hasProcesses: boolean
-  readonly isPerClient: boolean
+  readonly server: McpCommandServer | McpUrlServer
   create(opener: User): HostedSession
   onEnded(caller: string, reason: SessionEnd): void
 }
@@ -45,6 +46,8 @@ interface Entry {
 
 /** Bounded pool with one session per caller or client. Callers pay for their clients. A session in use is never evicted. */
 export class CallerSessions {
+  readonly isPerClient: boolean
+  readonly #maxSessions: number
   readonly #options: CallerSessionsOptions
   readonly #entries = new Map<string, Entry>()
   readonly #closing = new Set<Promise<void>>()
@@ -54,11 +57,10 @@ export class CallerSessions {
   #stopped = false
 
   constructor(options: CallerSessionsOptions) {
+    const { server } = options
     this.#options = options
-  }
-
-  get isPerClient(): boolean {
-    return this.#options.isPerClient
+    this.isPerClient = server.sessions === 'per-client'
+    this.#maxSessions = server.maxSessions ?? ('url' in server ? MAX_URL_SESSIONS : MAX_PROCESSES)
   }
 
   locate(user: User): Location {
@@ -95,25 +97,25 @@ export class CallerSessions {
   }
 
   #open(call: RelayedCall): Entry {
-    const { name, maxSessions, trustRoots, hasProcesses, clock } = this.#options
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+    const { name, server, clock } = this.#options
+    if (this.#stopped) throw stoppedError()
     const [key, caller] = [this.#keyOf(call), call.caller]
     if (this.#closed.has(key)) throw new MeshError('ERR_SESSION_EXPIRED', 'The client has ended its session.')
     if (!this.#fits(caller)) {
       const idle = this.#evictable(caller)
-      const message = `All ${maxSessions} sessions of "${name}" are in use. Try again later, add a host, or raise "maxSessions".`
+      const message = `All ${this.#maxSessions} sessions of "${name}" are in use. Try again later, add a host, or raise "maxSessions".`
       if (idle === undefined) throw new MeshError('ERR_OVERLOADED', message)
       this.#end(idle, 'evicted')
     }
     const session = this.#options.create(call)
-    const ready = session.connect(trustRoots ? call : undefined).catch((cause: unknown) => {
+    const ready = session.connect(server.trustRoots ? call : undefined).catch((cause: unknown) => {
       this.#end(entry)
       const message = `A session of "${name}" could not be opened, so the call did not run. ${toRemoteShape(cause).message}`
       throw new MeshError('ERR_LINK_CLOSED', message, { cause })
     })
     const entry: Entry = { key, caller, session, ready, leases: 0, usedAt: clock.monotonic() }
     // The supervisor's own session probes a URL.
-    ready.then(() => hasProcesses && session.upstream.monitor()).catch(() => {})
+    ready.then(() => !('url' in server) && session.upstream.monitor()).catch(() => {})
     session.upstream.lost.catch(() => this.#end(entry, 'lost'))
     this.#entries.set(key, entry)
     this.#shares.add(caller, 1)
@@ -121,10 +123,10 @@ export class CallerSessions {
   }
 
   #release(entry: Entry): void {
-    const { clock, idleTimeout } = this.#options
+    const { clock, server } = this.#options
     entry.usedAt = clock.monotonic()
     if (--entry.leases > 0 || this.#entries.get(entry.key) !== entry) return
-    entry.timer = clock.after(idleTimeout, () => this.#end(entry, 'idle'))
+    entry.timer = clock.after(Number(server.sessionIdleTimeout ?? IDLE_TIMEOUT_MS), () => this.#end(entry, 'idle'))
   }
 
   #keyOf({ caller, client }: User): string {
@@ -133,9 +135,8 @@ export class CallerSessions {
 
   /** The last place of a reserve is never given out, so even the smallest limit leaves one for another caller. */
   #fits(caller: string): boolean {
-    const { maxSessions } = this.#options
-    const reserve = this.isPerClient ? Math.ceil(RESERVE * maxSessions) + 1 : 0
-    return fitsShare(maxSessions, this.#shares.total, this.#shares.of(caller), 1, reserve)
+    const reserve = this.isPerClient ? Math.ceil(RESERVE * this.#maxSessions) + 1 : 0
+    return fitsShare(this.#maxSessions, this.#shares.total, this.#shares.of(caller), 1, reserve)
   }
 
   /** The longest idle session of the caller that has the most. A caller evicts only its own, or a larger caller's. */

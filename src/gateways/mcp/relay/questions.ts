@@ -29,7 +29,7 @@ interface ServerRequest extends RpcMessage {
 }
 
 /**
- * Driver of `Attribution`. If the last call of a tool asked a question, different clients take turns with that tool,
+ * Driver of `Attribution`. If the last call of a tool asked a question, different clients use that tool one after another,
  * because their simultaneous questions could not be told apart.
  */
 export class Questions {

@@ -9,9 +9,10 @@ import {
   ProtocolErrorCode,
   SERVER_INFO_META_KEY
 } from '@modelcontextprotocol/client'
-import { abortable, withDeadline } from '../../../base/deadline.ts'
+import { abortable } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { isJsonObject } from '../../json-values.ts'
+import { pause } from '../../timers.ts'
 import { IMPLEMENTATION } from '../conventions.ts'
 import { TASKS_EXTENSION } from '../tasks/frames.ts'
 import { relayedPart } from './client-profile.ts'
@@ -55,7 +56,7 @@ export async function runRounds(
       return { result }
     }
     const requests = Object.entries(isJsonObject(inputRequests) ? inputRequests : {})
-    if (requests.length === 0) await pause(clock, call.signal)
+    if (requests.length === 0) await pause(clock, ROUND_PAUSE_MS, call.signal)
     const inputResponses: [string, JsonObject][] = []
     const answers = requests.map(([key, request]) => [key, ask(call, request as RpcMessage)] as const)
     for (const [key, pending] of answers) {
@@ -102,8 +103,4 @@ function ask(call: RelayedCall, { method, params }: RpcMessage): Promise<Outcome
   // Revision 2025-11-25 requires this id, and later ones have dropped it.
   const full = params?.mode === 'url' ? { elicitationId: randomUUID(), ...params } : params
   return new Promise((resolve) => call.ask({ method, params: full }, resolve))
-}
-
-async function pause(clock: Clock, signal: AbortSignal): Promise<void> {
-  await withDeadline(new Promise(() => {}), clock, { signal, timeout: ROUND_PAUSE_MS }).catch(() => {})
 }

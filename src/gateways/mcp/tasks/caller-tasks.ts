@@ -14,8 +14,9 @@ import { describeThrown, propertyOf } from '../../../../protocols/errors.ts'
 import { type Agent, targetForContinuing } from '../../../agent/agent.ts'
 import { fromJsonValue } from '../../json-values.ts'
 import { clientExtension } from '../conventions.ts'
+import type { HostedContent } from '../hosted-content.ts'
 import { withDigits } from '../large-integers.ts'
-import { traceOf } from '../mesh-requests.ts'
+import { invalidParams, traceOf } from '../mesh-requests.ts'
 import type { JsonObject, Outcome } from '../relay/frames.ts'
 import type { MeshTool } from '../tool-definitions.ts'
 import { dataOf, forRevision } from '../tool-schemas.ts'
@@ -51,16 +52,13 @@ export class CallerTasks {
   readonly #sender: () => Agent
   /** The open notification streams of 2025 clients, by session id. */
   readonly #streams = new Map<string | undefined, { server: Server; closed: AbortSignal }>()
-  #present = async (_server: string, outcome: Outcome): Promise<Outcome> => outcome
+  /** Adapts the outcome of a hosted tool for the client. */
+  readonly #content: HostedContent
 
-  constructor(store: TaskStore, sender: () => Agent) {
+  constructor(store: TaskStore, sender: () => Agent, content: HostedContent) {
     this.#store = store
     this.#sender = sender
-  }
-
-  /** Sets the function that adapts the outcome of a hosted tool for the client. */
-  presentWith(present: (server: string, outcome: Outcome) => Promise<Outcome>): void {
-    this.#present = present
+    this.#content = content
   }
 
   install(server: Server): void {
@@ -177,10 +175,7 @@ export class CallerTasks {
     if (modern) return {}
     const view = await this.#get(taskId)
     if (!wasFinal && view.status === 'cancelled') return legacyTask(view)
-    throw new ProtocolError(
-      ProtocolErrorCode.InvalidParams,
-      `The task has already ended as "${legacyTask(view).status}".`
-    )
+    throw invalidParams(`The task has already ended as "${legacyTask(view).status}".`)
   }
 
   /** A 2025 client receives a task's questions while it waits for the result. */
@@ -215,20 +210,17 @@ export class CallerTasks {
       hasStarted ||= id === cursor
     }
     if (hasStarted) return { tasks }
-    throw new ProtocolError(
-      ProtocolErrorCode.InvalidParams,
-      'The cursor is invalid or has expired. List from the start.'
-    )
+    throw invalidParams('The cursor is invalid or has expired. List from the start.')
   }
 
   async #get(taskId: string): Promise<TaskView> {
     const stored = await this.#store.get(taskId).catch(rethrow)
     const view = stored && viewOf(stored)
     if (view?.outcome && view.stored.record.kind === 'hosted')
-      return { ...view, outcome: await this.#present(view.stored.agent, view.outcome) }
+      return { ...view, outcome: await this.#content.present(view.stored.agent, view.outcome) }
     if (view !== undefined) return view
     const message = 'Task not found. It has expired, belongs to another caller, or was kept by another gateway.'
-    throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
+    throw invalidParams(message)
   }
 
   async #next({ stored }: TaskView, signal: AbortSignal): Promise<TaskView> {

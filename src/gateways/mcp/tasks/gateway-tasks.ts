@@ -4,7 +4,7 @@ import type { Agent } from '../../../agent/agent.ts'
 import type { Clock } from '../../../base/ports.ts'
 import type { TurnJobs } from '../../../jobs/turns.ts'
 import type { McpOptions } from '../config.ts'
-import { CallerTasks, TASK_TTL_MS } from './caller-tasks.ts'
+import { TASK_TTL_MS } from './caller-tasks.ts'
 import { MemoryTasks } from './memory-store.ts'
 import { ReplicatedStore } from './replicated-store.ts'
 import type { TaskStore } from './store.ts'
@@ -26,12 +26,14 @@ export class GatewayTasks {
     this.#memory = new MemoryTasks(options.clock, options.maxBytes, options.onLocalTask)
   }
 
-  of(owner: string, sender: () => Agent): CallerTasks {
+  /** The tasks of the caller that `sender` acts for. */
+  storeOf(sender: () => Agent): TaskStore {
+    const owner = sender().name
     const { storage, clock, jobs } = this.#options
     const local = this.#memory.storeOf(owner, sender)
-    if (storage !== 'replicated') return new CallerTasks(local, sender)
+    if (storage !== 'replicated') return local
     const replicated = new ReplicatedStore({ owner, sender, clock, jobs: jobs(owner), ttl: TASK_TTL_MS })
-    return new CallerTasks(withPinnedTasks(replicated, local), sender)
+    return withPinnedTasks(replicated, local)
   }
 
   /** Resolves when the tasks that would be lost with this process have ended. */

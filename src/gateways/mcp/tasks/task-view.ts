@@ -1,8 +1,7 @@
 /** Presents a stored task in the terms of MCP. */
 
-import { toRemoteShape } from '../../../../protocols/errors.ts'
 import { isJsonObject, toJsonValue } from '../../json-values.ts'
-import { agentResultOf, summaryOf } from '../agent-result.ts'
+import { agentResultOf, errorResultOf, summaryOf } from '../agent-result.ts'
 import { keepDigits } from '../large-integers.ts'
 import type { JsonObject, Outcome } from '../relay/frames.ts'
 import { RELATED_TASK, type TaskFrame } from './frames.ts'
@@ -22,11 +21,11 @@ export function viewOf(stored: StoredTask): TaskView {
   const frame: TaskFrame =
     record.kind === 'hosted' && latest !== undefined ? JSON.parse(latest as string, keepDigits) : {}
   if (state === 'cancelled') return { stored, status: state }
-  if (state === 'failed') return { stored, status: 'completed', outcome: { result: failureOf(error) } }
+  if (state === 'failed') return { stored, status: 'completed', outcome: { result: errorResultOf(error) } }
   if (record.kind !== 'hosted') return agentView(stored)
   if (state === 'working')
     return { ...frame, stored, outcome: undefined, status: frame.inputRequests ? 'input_required' : state }
-  const { outcome = { result: failureOf(new Error('The host ended the task without a result.')) } } = frame
+  const { outcome = { result: errorResultOf(new Error('The host ended the task without a result.')) } } = frame
   return { ...frame, stored, outcome, status: frame.status ?? ('error' in outcome ? 'failed' : state) }
 }
 
@@ -43,7 +42,7 @@ function agentView(stored: StoredTask): TaskView {
       record.kind === 'stream' || parts.length > 1 ? parts.map((part) => toJsonValue(part)) : toJsonValue(parts[0])
     return { stored, status: 'completed', outcome: { result: agentResultOf(json) } }
   } catch (error) {
-    return { stored, status: 'completed', outcome: { result: failureOf(error) } }
+    return { stored, status: 'completed', outcome: { result: errorResultOf(error) } }
   }
 }
 
@@ -91,11 +90,4 @@ function commonFields({ stored, status, statusMessage, outcome }: TaskView): Jso
 
 function errorMessageOf(outcome: Outcome | undefined): string | undefined {
   return outcome !== undefined && 'error' in outcome ? outcome.error?.message : undefined
-}
-
-/** A failure in the mesh is a result that the model can read, as for a call without a task. */
-function failureOf(error: unknown): JsonObject {
-  const { code, message, retryable } = toRemoteShape(error)
-  const content = [{ type: 'text', text: `${code}: ${message}` }]
-  return { isError: true, content, _meta: { 'phoenix-mesh/error': { code, retryable } } }
 }

@@ -13,11 +13,7 @@ describe('the MCP sessions of clients on a full host', () => {
     const sessions = new CallerSessions({
       name: 's',
       clock: { monotonic: () => now, after: () => ({ cancel() {} }) } as unknown as Clock,
-      maxSessions: 4,
-      idleTimeout: Infinity,
-      trustRoots: false,
-      hasProcesses: false,
-      isPerClient: true,
+      server: { url: 'http://127.0.0.1/mcp', sessions: 'per-client', maxSessions: 4 },
       create: () => session as unknown as HostedSession,
       onEnded: (caller) => evicted.push(caller)
     })

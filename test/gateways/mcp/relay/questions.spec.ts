@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { releaseRoot, SECOND_RELEASE } from '../../../../scripts/release.ts'
 import { StdioSession } from '../../../../src/gateways/mcp/stdio-session.ts'
+import { GatewayTasks } from '../../../../src/gateways/mcp/tasks/gateway-tasks.ts'
 import type { Node } from '../../../../src/index.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
 import { needs } from '../../../kit/programs.ts'
@@ -117,7 +118,8 @@ describe('a shared session of a hosted MCP server [slow]', () => {
     const node = await scope.node({ bootstrap: gateway.multiaddrs })
     await until('the host', () => node.agents('s').length === 1)
     const settings = { clock: systemClock, maxBytes: 2 ** 20, limit: node.config.limits }
-    await using session = new StdioSession(await node.agent('cli'), ['s'], settings)
+    const tasks = new GatewayTasks({ ...settings, storage: 'local', jobs: () => node.jobs as never })
+    await using session = new StdioSession(await node.agent('cli'), ['s'], { ...settings, tasks })
     const params = { name: 's_wait', arguments: { name: 'drain' } }
     await session.receive(JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params }))
     await waiting(1)

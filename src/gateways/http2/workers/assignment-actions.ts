@@ -1,4 +1,4 @@
-/** Applies a worker's request to a job that this gateway holds. */
+/** Applies a worker's request to an assignment that this gateway holds. */
 
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
@@ -14,12 +14,12 @@ import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
-import { type LeasedJob, PENDING, STORE_MS } from './leased-job.ts'
+import { type Assignment, PENDING, STORE_MS } from './assignment.ts'
 
 export const GONE = 410
 const ACCEPTED: WorkerAnswer = { status: 204 }
 
-export interface JobRequest extends WorkerCall {
+export interface WorkerRequest extends WorkerCall {
   readonly action: JobAction
   readonly body: Uint8Array
   readonly limit: DecodeLimit
@@ -33,64 +33,66 @@ export function gone(reason = 'The job has ended, was cancelled or has lost its 
   return refusal(new MeshError('ERR_SETTLED', reason), GONE)
 }
 
-/** Invariant: the status is 410 only once this gateway has nothing more to report, so another may then take the job. */
-export async function applyRequest(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer> {
-  if (job.takeInterruption() === undefined) {
-    const answer = await act(job, request).catch((error: unknown) => (isFenced(error) ? gone() : refusal(error)))
-    if (answer !== undefined && (FINAL.has(request.action) || job.takeInterruption() === undefined)) return answer
+/** Invariant: the status is 410 only once this gateway has nothing more to report, so another may take over. */
+export async function applyRequest(assignment: Assignment, request: WorkerRequest): Promise<WorkerAnswer> {
+  if (assignment.takeInterruption() === undefined) {
+    const answer = await act(assignment, request).catch((error: unknown) => (isFenced(error) ? gone() : refusal(error)))
+    if (answer !== undefined && (FINAL.has(request.action) || assignment.takeInterruption() === undefined))
+      return answer
   }
-  return (await job.ended()) === PENDING ? refusal(unstored()) : gone(job.takeInterruption())
+  return (await assignment.ended()) === PENDING ? refusal(unstored()) : gone(assignment.takeInterruption())
 }
 
 const FINAL: ReadonlySet<JobAction> = new Set(['reply', 'fail', 'postpone'])
 
-/** Resolves with undefined if the job has moved or was cancelled before its reply was stored. */
-async function act(job: LeasedJob, request: JobRequest): Promise<WorkerAnswer | undefined> {
+/** Resolves with undefined if the assignment has moved or was cancelled before its reply was stored. */
+async function act(assignment: Assignment, request: WorkerRequest): Promise<WorkerAnswer | undefined> {
   const { action, path, body, limit, wait, contentType, dataForm } = request
   const data = (): unknown => fromPlain({ 'content-type': contentType, 'ce-phoenixdata': dataForm }, body, limit)
   const stepName = (): string => required('name', parseQuery(path, PARAMETERS.step).name)
-  job.extend()
+  assignment.extend()
   switch (action) {
     case 'extend':
       // The answer is held back so that a cancellation reaches the worker at once.
-      if (wait !== undefined) await job.hold(new Promise(() => {}), Math.min(wait, job.leaseMs / 3))
+      if (wait !== undefined) await assignment.hold(new Promise(() => {}), Math.min(wait, assignment.leaseMs / 3))
       return ACCEPTED
     case 'working':
-      job.context.working()
+      assignment.context.working()
       return ACCEPTED
     case 'parts':
     case 'progress': {
       const { index } = parseQuery(path, PARAMETERS.parts, 'ignore')
       // Without an index the request cannot be repeated, so the part waits here if the voters are away.
-      if ((await job[action === 'parts' ? 'part' : 'progress'](data(), index)) || index === undefined) return ACCEPTED
+      if ((await assignment[action === 'parts' ? 'part' : 'progress'](data(), index)) || index === undefined)
+        return ACCEPTED
       throw unstored()
     }
     case 'step': {
-      const step = known(await job.hold(job.steps.begin(stepName()), STORE_MS))
+      const step = known(await assignment.hold(assignment.steps.begin(stepName()), STORE_MS))
       return typeof step === 'string' ? { ...ACCEPTED, idempotencyKey: step } : valueAnswer(step.value)
     }
     case 'store':
-      known(await job.hold(job.steps.store(stepName(), data()), STORE_MS))
+      known(await assignment.hold(assignment.steps.store(stepName(), data()), STORE_MS))
       return ACCEPTED
     case 'child':
-      return child(job, request, data())
+      return child(assignment, request, data())
     case 'reply':
-      job.reply(data())
-      return known(await job.ended()) ? ACCEPTED : undefined
+      assignment.reply(data())
+      return known(await assignment.ended()) ? ACCEPTED : undefined
     default:
-      if (action === 'fail') job.fail(parseFailure(body, limit))
-      else job.postpone(parsePostponement(body, limit))
-      known(await job.ended())
+      if (action === 'fail') assignment.fail(parseFailure(body, limit))
+      else assignment.postpone(parsePostponement(body, limit))
+      known(await assignment.ended())
       return ACCEPTED
   }
 }
 
-async function child(job: LeasedJob, { path, wait }: JobRequest, data: unknown): Promise<WorkerAnswer> {
+async function child(assignment: Assignment, { path, wait }: WorkerRequest, data: unknown): Promise<WorkerAnswer> {
   const { name, agent, at, ...query } = parseQuery(path, PARAMETERS.child)
   const options = { ...query, ...(at !== undefined && { at: parseTime(at) }) } as ChildOptions
   try {
-    const done = job.steps.child(required('name', name), required('agent', agent), data, options)
-    const result = await job.hold(done, Math.min(wait ?? STORE_MS, job.leaseMs / 3))
+    const done = assignment.steps.child(required('name', name), required('agent', agent), data, options)
+    const result = await assignment.hold(done, Math.min(wait ?? STORE_MS, assignment.leaseMs / 3))
     return result === PENDING ? ACCEPTED : valueAnswer(result)
   } catch (error) {
     // The usual status of a failed child's code could be a 5xx, which a worker would take for a fault of the gateway.

@@ -1,4 +1,4 @@
-/** Takes a worker's request to the gateway that holds its job. */
+/** Takes a worker's request to the gateway that holds its assignment. */
 
 import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import {
@@ -14,8 +14,8 @@ import { DecodeReservation } from '../../../base/decode-budget.ts'
 import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
 import { SLOW_BYTES_PER_MS } from '../../../consensus/paged/leader-client.ts'
 import type { GatewayComponents } from '../../gateway.ts'
-import { applyRequest, GONE, gone, type JobRequest, refusal } from './job-actions.ts'
-import { type LeasedJob, leaseKeyOf, STORE_MS } from './leased-job.ts'
+import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
+import { applyRequest, GONE, gone, refusal, type WorkerRequest } from './assignment-actions.ts'
 
 /** In place of a holder: the leader runs 0.2.0, so an attempt ends with its gateway. */
 const OLD_LEADER = ''
@@ -25,52 +25,52 @@ const MAX_MOVED = 4_096
 const MAX_HOLDERS = 4
 /** How long the holder of a replicated job has to answer, beyond the time for which it may hold the request. */
 const ANSWER_MS = 3_000
-/** The timeout for a job that is not replicated. Its parts may wait for a slow reader. */
+/** The timeout for work that is not a replicated job. Its parts may wait for a slow reader. */
 const MAX_FORWARD_MS = 300_000
 
-export interface JobRouterHost {
-  /** The jobs that this gateway holds, by `leaseKeyOf`. */
-  readonly jobs: ReadonlyMap<string, LeasedJob>
-  /** The gateway is draining or has stopped, so it takes over no job. */
+export interface AssignmentRouterHost {
+  /** The assignments that this gateway holds, by `leaseKeyOf`. */
+  readonly assignments: ReadonlyMap<string, Assignment>
+  /** The gateway is draining or has stopped, so it takes over no assignment. */
   readonly isLeaving: boolean
   /** Throws unless the caller may host the agent here. */
   checkHost(caller: string, agent: string): void
-  /** Keeps the agent announced here while its workers are busy with the jobs of other gateways. */
+  /** Keeps the agent announced here while its workers are busy with the assignments of other gateways. */
   keepPool(caller: string, ticket: JobTicket): void
-  /** Resolves with the instance id of the job's pool on this gateway. */
+  /** Resolves with the instance id of the assignment's pool on this gateway. */
   instanceOf(caller: string, ticket: JobTicket): Promise<string>
 }
 
 /**
- * A job's id names the gateway that leased it. If that gateway cannot serve a replicated job, the leader either names
- * the job's new holder or moves the job here.
+ * An assignment's id names the gateway that leased it. If that gateway cannot serve a replicated job, the leader
+ * either names the new holder or moves the assignment here.
  */
-export class JobRouter {
+export class AssignmentRouter {
   readonly #components: GatewayComponents
-  readonly #host: JobRouterHost
+  readonly #host: AssignmentRouterHost
   readonly #channel: CallChannel<WorkerCall>
   readonly #moved = new BoundedMap<string, string>(MAX_MOVED)
   /** The open calls to the leader. A worker's heartbeat and its next request often arrive together. */
   readonly #takeovers = new Map<string, Promise<string | undefined>>()
 
-  constructor(components: GatewayComponents, host: JobRouterHost) {
+  constructor(components: GatewayComponents, host: AssignmentRouterHost) {
     this.#components = components
     this.#host = host
     this.#channel = components.openChannel(WORKER_CALLS, (peer, call, body) => this.#serve(peer, call, body))
   }
 
-  async route(id: string, request: JobRequest): Promise<WorkerAnswer> {
+  async route(id: string, request: WorkerRequest): Promise<WorkerAnswer> {
     const { peer: self, departures } = this.#components
     const { caller } = request
     const key = leaseKeyOf(id, caller)
     const ticket = parseTicket(id)
     if (ticket === undefined)
       return gone('The job id is not valid here. Use the top-level "id" of the pulled job, not "event.id".')
-    if (!this.#host.jobs.has(key)) {
+    if (!this.#host.assignments.has(key)) {
       this.#host.checkHost(caller, ticket.agent)
       this.#host.keepPool(caller, ticket)
     }
-    let holder = this.#host.jobs.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
+    let holder = this.#host.assignments.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
       const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
       if (ticket.job === undefined) return answer ?? (departures.isAbsent(holder) ? gone(HOLDER_GONE) : unreachable())
@@ -85,19 +85,19 @@ export class JobRouter {
     return unreachable()
   }
 
-  async #apply(key: string, request: JobRequest): Promise<WorkerAnswer> {
-    const job = this.#host.jobs.get(key)
-    return job === undefined ? gone() : applyRequest(job, request)
+  async #apply(key: string, request: WorkerRequest): Promise<WorkerAnswer> {
+    const assignment = this.#host.assignments.get(key)
+    return assignment === undefined ? gone() : applyRequest(assignment, request)
   }
 
   /** Resolves with undefined if the holder has not answered. */
-  async #forward(holder: string, { job }: JobTicket, request: JobRequest): Promise<WorkerAnswer | undefined> {
+  async #forward(holder: string, ticket: JobTicket, request: WorkerRequest): Promise<WorkerAnswer | undefined> {
     const { departures, discovery } = this.#components
     const { op, caller, path, contentType, dataForm, wait, body, action } = request
     // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
-    if (job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
+    if (ticket.job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
     const held = action === 'extend' ? (wait ?? 0) : action === 'child' ? (wait ?? STORE_MS) : 0
-    const timeout = job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
+    const timeout = ticket.job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
     const call = { op, caller, path, contentType, dataForm, wait, canTake: !this.#host.isLeaving }
     return (this.#channel.call(holder, call, body, timeout) as Promise<WorkerAnswer>).catch(() => undefined)
   }
@@ -110,14 +110,14 @@ export class JobRouter {
     const forbidden = hostRefusal(call.caller, ticket.agent, peer)
     if (forbidden !== undefined) return refusal(forbidden)
     const key = leaseKeyOf(route.id, call.caller)
-    // The other gateway then takes over the job, so the drain need not wait for it.
-    if (call.canTake && this.#host.isLeaving && this.#host.jobs.get(key)?.mayMove) return unreachable()
+    // The other gateway then takes over the assignment, so the drain need not wait for it.
+    if (call.canTake && this.#host.isLeaving && this.#host.assignments.get(key)?.mayMove) return unreachable()
     const limit = new DecodeReservation(decoding)
     const request = { ...call, action: route.action, body, limit }
     return this.#apply(key, request).finally(() => limit.release())
   }
 
-  /** Resolves with the job's holder, or with undefined if the attempt is over. */
+  /** Resolves with the assignment's holder, or with undefined if the attempt is over. */
   #takeOver(key: string, caller: string, ticket: JobTicket, former: string): Promise<string | undefined> {
     const { clock, takeOver } = this.#components
     const open = this.#takeovers.get(key)

@@ -1,4 +1,4 @@
-/** Tracks a job that is leased to an HTTP worker. */
+/** Tracks a message or request that is leased to an HTTP worker. */
 
 import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json.ts'
@@ -20,12 +20,12 @@ export const STORE_MS = 10_000
 const CONFIRM_MS = 5_000
 export const PENDING: unique symbol = Symbol('pending')
 
-export interface LeasedJobHost extends StepHost {
+export interface AssignmentHost extends StepHost {
   readonly clock: Clock
-  ended(job: LeasedJob): void
+  ended(assignment: Assignment): void
 }
 
-/** Identifies a leased job. It includes the caller, so that no caller can answer another's job. */
+/** Identifies an assignment. It includes the caller, so that no caller can answer another's. */
 export function leaseKeyOf(id: string, caller: string): string {
   return digestOf(`${id}/${caller}`).toString('base64url')
 }
@@ -41,7 +41,7 @@ export function deliveryOf(context: ReceiveContext | CallContext): WorkItem {
  * Invariants: the run ends exactly once. It keeps its routing key until the worker has answered, has been told of a
  * cancellation, or has let the lease expire.
  */
-export class LeasedJob {
+export class Assignment {
   readonly key: string
   /** What the handler returns: a promise of the reply, or a stream of parts. */
   readonly result: unknown
@@ -50,17 +50,17 @@ export class LeasedJob {
   /** Set for a replicated job. */
   readonly run: PortableRun | undefined
   leaseMs = 0
-  readonly #host: LeasedJobHost
+  readonly #host: AssignmentHost
   readonly #outcome: Outcome
   readonly #kind: 'message' | 'request' | 'stream'
-  /** Aborted when the job is cancelled or has ended. */
+  /** Aborted when the assignment is cancelled or has ended. */
   readonly #interrupted = new AbortController()
   #timer: Timer | undefined
   #over = false
   #nextPart: number
 
-  constructor(context: ReceiveContext | CallContext, portable: Portable, host: LeasedJobHost) {
-    const job = deliveryOf(context)
+  constructor(context: ReceiveContext | CallContext, portable: Portable, host: AssignmentHost) {
+    const item = deliveryOf(context)
     const isRequest = context instanceof CallContext && context.call.control === undefined
     this.key = portable[0]
     this.context = context
@@ -68,8 +68,8 @@ export class LeasedJob {
     this.#kind = isRequest ? (context.call.stream ? 'stream' : 'request') : 'message'
     this.#outcome = this.#kind === 'stream' ? streamedOutcome() : singleOutcome()
     this.result = this.#outcome.result
-    this.steps = new LeasedSteps(() => new Steps(job, context, host))
-    this.run = job.job?.makePortable(portable)
+    this.steps = new LeasedSteps(() => new Steps(item, context, host))
+    this.run = item.job?.makePortable(portable)
     this.#nextPart = this.run?.nextPart ?? 0
     context.signal.addEventListener('abort', () => {
       if (this.leaseMs === 0) this.withdraw(context.signal.reason)
@@ -79,12 +79,12 @@ export class LeasedJob {
     })
   }
 
-  /** Whether another gateway could continue the job without losing an outcome. */
+  /** Whether another gateway could continue the assignment without losing an outcome. */
   get mayMove(): boolean {
     return !this.#over && this.run?.mayMove() === true
   }
 
-  /** The job as JSON. Throws `ERR_UNREPRESENTABLE`. */
+  /** The assignment as JSON. Throws `ERR_UNREPRESENTABLE`. */
   describe(id: string, message: Message, lease: number): string {
     const { attempt, deadline = null, sender } = this.context
     const { data } = message
@@ -108,14 +108,14 @@ export class LeasedJob {
     this.#timer = this.#host.clock.after(ms, () => this.#expire())
   }
 
-  /** The worker calls before it starts the job, so its silence means that the answer to its pull was lost. */
+  /** The worker calls before it starts the assignment, so its silence means that the answer to its pull was lost. */
   awaitConfirmation(): void {
     if (this.run === undefined) return
     this.#timer?.cancel()
     this.#timer = this.#host.clock.after(Math.min(this.leaseMs, CONFIRM_MS), () => this.withdraw(RETURNED))
   }
 
-  /** Waits for `work` until the job is cancelled or has ended, and for at most `ms`. */
+  /** Waits for `work` until the assignment is cancelled or has ended, and for at most `ms`. */
   hold<T>(work: Promise<T>, ms: number): Promise<T | typeof PENDING> {
     return within(work, this.#host.clock, ms, this.#interrupted.signal)
   }
@@ -160,7 +160,7 @@ export class LeasedJob {
     if (this.#end()) this.#outcome.resolve(data)
   }
 
-  /** Throws `ERR_CONFIG` for an invalid delay, and the job then continues. */
+  /** Throws `ERR_CONFIG` for an invalid delay, and the assignment then continues. */
   fail({ message = 'The HTTP worker failed the job.', name = 'Error', code, retry, delay }: JobFailure): void {
     if (this.#kind === 'message') {
       if (retry === false) this.context.term(message)
@@ -169,13 +169,13 @@ export class LeasedJob {
     this.abandon(Object.assign(new Error(message), { name, code, stack: `${name}: ${message}` }))
   }
 
-  /** Throws like `ctx.postpone()`, and the job then continues. */
+  /** Throws like `ctx.postpone()`, and the assignment then continues. */
   postpone(delay: number): void {
     this.context.postpone(delay)
     this.reply(undefined)
   }
 
-  /** No worker has seen the job, so a replicated one may run elsewhere even if it must not start twice. */
+  /** No worker has seen the assignment, so a replicated job may run elsewhere even if it must not start twice. */
   withdraw(reason: unknown): void {
     if (this.run === undefined) this.abandon(reason)
     else {
@@ -222,7 +222,7 @@ export class LeasedJob {
   }
 }
 
-/** Without a reason, `abort()` would create an exception for each job. */
+/** Without a reason, `abort()` would create an exception for each assignment. */
 const ENDED = new MeshError('ERR_SETTLED', 'The job has ended.')
 
 async function within<T>(
@@ -251,7 +251,7 @@ function streamedOutcome(): Outcome {
   let controller: TransformStreamDefaultController
   const { readable, writable } = new TransformStream({ start: (given) => void (controller = given) })
   const writer = writable.getWriter()
-  // A write fails only after the job was cancelled or has ended, which the worker learns from `takeInterruption`.
+  // A write fails only after a cancellation or the end, which the worker learns from `takeInterruption`.
   const ignore = (): void => {}
   return {
     result: readable,
