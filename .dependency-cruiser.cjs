@@ -75,7 +75,7 @@ const pubsubRules = [
   {
     name: 'pubsub-paths-know-no-way',
     comment: 'The send and receive paths reach the ways only through way.ts.',
-    from: { path: '^src/pubsub/(way|context|publisher|receiver|topic-routes|route-steps|publish-buffer)\\.ts$' },
+    from: { path: '^src/pubsub/(way|context|publisher|receiver|topic-routes|publish-buffer)\\.ts$' },
     to: { path: inPubsub(Object.keys(PUBSUB_WAYS)) }
   }
 ]

@@ -2,22 +2,22 @@ import { DestinationKind } from '../../protocols/causality/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { type BroadcastWay, createBroadcastWay } from './broadcast/broadcast-way.ts'
 import type { Memory, PubSubComponents } from './common/types.ts'
-import { type Context, createContext } from './context.ts'
-import { createDirectWay } from './direct/direct-way.ts'
+import { createContext } from './context.ts'
+import { DirectWay } from './direct/direct-way.ts'
 import { Drain } from './drain.ts'
 import { createLocalWay } from './local/local-way.ts'
-import { createLogWay, type LogWay } from './log/log-way.ts'
+import { LogWay } from './log/log-way.ts'
 import { PublishAckTracker } from './publish-ack-tracker.ts'
 import { createQueueWay, type QueueWay } from './queue/queue-way.ts'
 import { PubSubReceiver } from './receiver.ts'
 import { createReliableWay, type ReliableWay } from './reliable/reliable-way.ts'
 import { ReplicatedWay } from './replicated/replicated-way.ts'
 import { Subscriptions } from './subscriptions.ts'
-import type { Way, WaySender } from './way.ts'
+import type { Way, WayContext, WaySender } from './way.ts'
 
 /** Creates the ways and the components that loop over them, and stops them. */
 export class PubSubAssembly {
-  readonly context: Context
+  readonly context: WayContext
   readonly log: LogWay
   readonly queue: QueueWay
   readonly replicated: ReplicatedWay
@@ -34,13 +34,13 @@ export class PubSubAssembly {
   readonly #stopped = new AbortController()
 
   constructor(components: PubSubComponents) {
-    const context: Context = (this.context = createContext(components, {
+    const context: WayContext = (this.context = createContext(components, {
       stopped: this.#stopped.signal,
       senders: () => senders,
-      switched: (topic, before, after) => broadcast.fence(topic, before, after),
+      switched: (topic, before, after) => broadcast.publisher.fence(topic, before, after),
       linkWritable: () => this.#linkWritable(),
       rendezvous: {
-        hasPublished: (pattern) => log.logs.log.topics.mayMatch(pattern),
+        hasPublished: (pattern) => log.log.topics.mayMatch(pattern),
         channels: () => broadcast.channels,
         released: () => {
           context.publisher.pump()
@@ -50,22 +50,23 @@ export class PubSubAssembly {
       }
     }))
     const changed = () => this.ackTracker.changed()
-    const log: LogWay = (this.log = createLogWay(context, {
+    const log: LogWay = (this.log = new LogWay({
+      ...context,
       streamed: (publisher, pattern, epoch) => reliable.receiver.replica(publisher, pattern, epoch),
       read: changed
     }))
     const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context, () => reliable.receiver.fallback))
-    const reliable: ReliableWay = (this.#reliable = createReliableWay(context, log.logs, broadcast.channels))
+    const reliable: ReliableWay = (this.#reliable = createReliableWay(context, log, broadcast.channels))
     const local = createLocalWay(context, broadcast.channels)
-    const queue = (this.queue = createQueueWay(context, log.logs.log))
-    const replicated = (this.replicated = new ReplicatedWay(context, queue.dispatcher, log.logs))
-    const ways: readonly Way[] = [log, createDirectWay(context), broadcast, reliable, local, queue, replicated]
+    const queue = (this.queue = createQueueWay(context, log.log))
+    const replicated = (this.replicated = new ReplicatedWay(context, queue.dispatcher, log.client))
+    const ways: readonly Way[] = [log, new DirectWay(context), broadcast, reliable, local, queue, replicated]
     const senders: WaySender[] = ways.flatMap((way) => way.senders ?? [])
     this.#ways = ways
 
     const { ordered } = replicated
-    const parts = { ...context, logs: log.logs, queues: queue.dispatcher, ordered: ordered?.publisher }
-    this.ackTracker = new PublishAckTracker({ ...parts, replicated, grace: context.limits.grace })
+    const parts = { ...context, logs: log, queues: queue.dispatcher, ordered: ordered?.publisher }
+    this.ackTracker = new PublishAckTracker({ ...parts, replicated, logServer: log.server })
     this.drain = new Drain({
       ...parts,
       ways,

@@ -27,11 +27,7 @@ export interface ContextPorts extends Pick<TopicRoutesComponents, 'senders' | 's
   linkWritable(): void
 }
 
-export interface Context extends WayContext {
-  readonly publisher: Publisher
-}
-
-export function createContext(components: PubSubComponents, ports: ContextPorts): Context {
+export function createContext(components: PubSubComponents, ports: ContextPorts): WayContext {
   const { membership, links, host, clock, codec, order, emit, admission = ALLOW_ALL } = components
   const { stopped } = ports
   const self = host.peer

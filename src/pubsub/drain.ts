@@ -2,37 +2,22 @@
 
 import { encodeSync } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
-import type { Clock } from '../base/ports.ts'
 import type { BroadcastPublisher } from './broadcast/broadcast-publisher.ts'
-import type { Acknowledgements } from './common/acknowledgements.ts'
-import type { PubSubLimits } from './common/limits.ts'
-import type { PublisherLinks } from './common/publisher-links.ts'
-import type { InterestView } from './interest/interest-view.ts'
-import type { Rendezvous } from './interest/rendezvous.ts'
-import type { LogManager } from './log/log-manager.ts'
-import type { Publisher } from './publisher.ts'
+import type { LogWay } from './log/log-way.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
 import type { QueueMembers } from './queue/queue-members.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
-import type { Way } from './way.ts'
+import type { Way, WayContext } from './way.ts'
 
-export interface DrainComponents {
-  readonly clock: Clock
-  readonly limits: PubSubLimits
-  readonly view: InterestView
-  readonly rendezvous: Pick<Rendezvous, 'isHolding' | 'unanswered'>
-  readonly outbound: PublisherLinks
-  readonly acknowledgements: Acknowledgements
-  readonly publisher: Publisher
+export interface DrainComponents extends WayContext {
   readonly ordered: OrderedPublisher | undefined
   readonly ways: readonly Way[]
   readonly broadcastPublisher: Pick<BroadcastPublisher, 'resendTails'>
-  readonly logs: Pick<LogManager, 'reportHead'>
+  readonly logs: Pick<LogWay, 'reportHead'>
   readonly queues: Pick<QueueDispatcher, 'drain'>
   readonly queueMembers: Pick<QueueMembers, 'drain' | 'busy'>
   readonly replicated: Pick<ReplicatedWay, 'finish' | 'busy'>
-  readonly stopped: AbortSignal
 }
 
 const POLL_MS = 5

@@ -1,34 +1,25 @@
 /** Implements `publish()` calls that wait for subscribers and their acknowledgements. */
 
 import type { Message } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import { IntrusiveSet } from '../base/core/intrusive-set.ts'
-import type { Clock } from '../base/ports.ts'
+import type { Clock, Timer } from '../base/ports.ts'
 import type { PublishResult } from '../messaging/types.ts'
-import type { Acknowledgements } from './common/acknowledgements.ts'
 import { isOrdered } from './common/options.ts'
 import type { Publication } from './common/publication.ts'
 import type { PublishOptions } from './common/types.ts'
-import type { InterestView } from './interest/interest-view.ts'
-import type { Rendezvous } from './interest/rendezvous.ts'
-import type { LogManager } from './log/log-manager.ts'
-import { PendingPublish } from './pending-publish.ts'
-import type { Publisher } from './publisher.ts'
+import type { LogServer } from './log/log-server.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
+import type { WayContext } from './way.ts'
 
-export interface PublishAckTrackerComponents {
-  self: string
-  clock: Clock
-  view: InterestView
-  acknowledgements: Acknowledgements
-  publisher: Publisher
+export interface PublishAckTrackerComponents extends WayContext {
   ordered: OrderedPublisher | undefined
   /** Log readers count as subscriptions. */
-  logs: Pick<LogManager, 'readers' | 'watch'>
+  logServer: LogServer
   replicated: Pick<ReplicatedWay, 'topics'>
-  grace: number
-  rendezvous: Pick<Rendezvous, 'holds'>
   queues: Pick<QueueDispatcher, 'count'>
 }
 
@@ -50,12 +41,12 @@ export class PublishAckTracker {
 
   /** `target` is a number of subscriptions, or all that are known when the message is dispatched. */
   async publish(message: Message, target: number | 'known', options: PublishOptions): Promise<PublishResult> {
-    const { clock, publisher, grace } = this.#c
+    const { clock, publisher, limits } = this.#c
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const publication = publisher.encode(message)
     const { topic } = publication
     const wanted = target === 'known' ? 0 : target
-    const reach = new PendingPublish(message.id, topic, wanted, clock, grace)
+    const reach = new PendingPublish(message.id, topic, wanted, clock, limits.grace)
     const expire = () =>
       reach.fail(
         reach.late,
@@ -89,7 +80,7 @@ export class PublishAckTracker {
   #known(topic: string): number {
     // Subscribers outside the view become known once they are asked for.
     this.#c.rendezvous.holds(topic)
-    return this.#c.publisher.known(topic) + this.#c.logs.readers(topic)
+    return this.#c.publisher.known(topic) + this.#c.logServer.wanting(topic).length
   }
 
   /** Resolves once `wanted` subscriptions are known. Stops watching when `settled` settles. */
@@ -142,7 +133,7 @@ export class PublishAckTracker {
     wantsKnown: boolean
   ): Promise<void> {
     const { topic } = publication
-    const { acknowledgements, publisher, view, self, logs } = this.#c
+    const { acknowledgements, publisher, view, self, logServer } = this.#c
     let left = 0
     const onAcknowledged = (peer: string, subscribers: number) => reach.onAcknowledged(peer, subscribers, --left)
     const assign = (): void => {
@@ -161,10 +152,10 @@ export class PublishAckTracker {
         reach.settled.promise
       ])
       if (!('local' in dispatched)) return
-      const { readers, begin } = logs.watch(topic, dispatched.sequence, (peer) => onAcknowledged(peer, 1))
-      left += readers
+      const readers = logServer.wanting(topic)
+      left += readers.length
       reach.sent(self, dispatched.local + dispatched.groups, dispatched.path, left)
-      unwatch = begin()
+      unwatch = logServer.watch(readers, dispatched.sequence, (peer) => onAcknowledged(peer, 1))
       await reach.settled.promise
     } finally {
       unwatch?.()
@@ -173,5 +164,77 @@ export class PublishAckTracker {
       acknowledgements.forget(tokens.once)
       acknowledgements.forget(tokens.reliable)
     }
+  }
+}
+
+/** Collects the acknowledgements of one publication and settles its result. */
+class PendingPublish implements IntrusiveSetMember {
+  setIndex = -1
+  readonly result: PublishResult
+  readonly settled = Promise.withResolvers<PublishResult>()
+  /** The error code to use on timeout. */
+  late: 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' = 'ERR_TIMEOUT'
+  /** The number of subscriptions to reach. */
+  wanted: number
+  readonly #clock: Clock
+  readonly #grace: number
+  #left = 0
+  #timer: Timer | undefined
+
+  constructor(id: string, topic: string, wanted: number, clock: Clock, grace: number) {
+    this.result = { id, topic, path: 'local', subscribers: 0, peers: [], acknowledged: true }
+    this.wanted = wanted
+    this.#clock = clock
+    this.#grace = grace
+    // The promise may reject before it is awaited.
+    this.settled.promise.catch(() => {})
+  }
+
+  get met(): boolean {
+    return this.result.subscribers >= this.wanted
+  }
+
+  /** Records that the message reached `local` subscriptions here and that `asked` answers are expected. */
+  sent(self: string, local: number, path: PublishResult['path'], asked: number): void {
+    this.result.path = path
+    this.#left = asked
+    if (local > 0) this.#add(self, local)
+    this.#evaluate()
+  }
+
+  onAcknowledged(peer: string, subscribers: number, left: number): void {
+    this.#left = left
+    if (subscribers > 0) this.#add(peer, subscribers)
+    this.#evaluate()
+  }
+
+  #add(peer: string, subscribers: number): void {
+    this.result.subscribers += subscribers
+    const known = this.result.peers.find((other) => other.peer === peer)
+    if (known === undefined) this.result.peers.push({ peer, subscribers })
+    else known.subscribers += subscribers
+  }
+
+  /** Once the target is met, a short grace period lets the remaining peers appear in the result. */
+  #evaluate(): void {
+    if (this.#left === 0 && this.met) this.settled.resolve(this.result)
+    else if (this.#left === 0) {
+      this.fail(
+        'ERR_NO_RESPONDERS',
+        `The publication to "${this.result.topic}" reached ${this.result.subscribers} of ${this.wanted} subscriptions.`
+      )
+    } else if (this.met) this.#timer ??= this.#clock.after(this.#grace, () => this.settled.resolve(this.result))
+  }
+
+  fail(
+    code: 'ERR_NO_RESPONDERS' | 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' | 'ERR_ABORTED' | 'ERR_STOPPED',
+    message: string,
+    cause?: unknown
+  ): void {
+    this.settled.reject(new MeshError(code, message, { cause, details: { evidence: this.result } }))
+  }
+
+  end(): void {
+    this.#timer?.cancel()
   }
 }

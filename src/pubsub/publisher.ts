@@ -7,15 +7,14 @@ import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import type { PubSubLimits } from './common/limits.ts'
-import { type Dispatched, Publication, type Tokens } from './common/publication.ts'
+import { Publication, type Tokens } from './common/publication.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
 import { explainRoute, type ReaderLists, type RouteExplanation } from './core/explain.ts'
 import type { InterestView } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
 import { PublishBuffer } from './publish-buffer.ts'
-import type { TopicRoute, TopicRoutes } from './topic-routes.ts'
-import type { WayPublisher, WaySender } from './way.ts'
+import type { TopicRoute, TopicRoutes, WaySender } from './topic-routes.ts'
 
 export interface PublisherComponents {
   readonly self: string
@@ -32,8 +31,8 @@ export interface PublisherComponents {
 /** Estimated memory overhead of a buffered publication. */
 const WAITING_OVERHEAD = 128
 
-/** Encodes each message once for all local and remote receivers, and sends batches at the end of the turn. */
-export class Publisher implements WayPublisher {
+/** Encodes each message once for all local and remote receivers, and sends batches at the end of the event-loop iteration. */
+export class Publisher {
   /** The number of publications dispatched so far. */
   dispatched = 0
   readonly #c: PublisherComponents
@@ -57,11 +56,14 @@ export class Publisher implements WayPublisher {
   }
 
   /** Throws `ERR_INVALID_TOPIC` or `ERR_MESSAGE_TOO_LARGE`. */
-  encode(message: Message, scratch?: Scratch): Publication {
-    const { routes, codec, limits, order } = this.#c
-    const topic = message.routing?.topic
-    if (topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'The publication has no routing.topic.')
-    routes.of(topic)
+  encode(message: Message): Publication {
+    const topic = topicOf(message)
+    this.#c.routes.of(topic)
+    return this.#encode(message, topic, undefined)
+  }
+
+  #encode(message: Message, topic: string, scratch: Scratch | undefined): Publication {
+    const { codec, limits, order } = this.#c
     const ordered = order !== undefined && message.guarantee?.ordering === 'causal'
     const publication = new Publication(topic, codec.encode(message, scratch), ordered)
     if (publication.size > limits.messageBytes) {
@@ -93,19 +95,18 @@ export class Publisher implements WayPublisher {
     const scratch = this.#scratch
     this.#scratch = undefined
     try {
-      const publication = this.encode(message, scratch)
-      const dispatched = this.submit(publication, undefined, options)
-      if (dispatched === publication) return this.#result(message, publication)
-      return this.#resultOnceDispatched(message, publication, dispatched)
+      const route = this.#c.routes.of(topicOf(message))
+      const publication = this.#encode(message, route.topic, scratch)
+      if (this.#tryDispatch(route, publication)) return this.#result(message, publication)
+      return this.#resultOnceDispatched(message, this.#wait(route, publication, options))
     } finally {
       this.#scratch = scratch
     }
   }
 
   /** A closure in `publish` would allocate a context for every message. */
-  async #resultOnceDispatched(message: Message, publication: Publication, dispatched: unknown): Promise<PublishResult> {
-    await dispatched
-    return this.#result(message, publication)
+  async #resultOnceDispatched(message: Message, dispatched: Promise<Publication>): Promise<PublishResult> {
+    return this.#result(message, await dispatched)
   }
 
   #result({ id }: Message, { topic, path, local, remote, groups }: Publication): PublishResult {
@@ -124,18 +125,16 @@ export class Publisher implements WayPublisher {
     publication: Publication,
     tokens: Tokens | undefined,
     options: PublishOptions
-  ): Dispatched | Promise<Dispatched> {
-    const { topic } = publication
+  ): Publication | Promise<Publication> {
     publication.tokens = tokens
     const route = this.#routeOf(publication)
-    if (!this.#buffer?.holds(topic) && this.#canSend(route, publication)) return this.#dispatch(route, publication)
-    if (options.timeout === 0) {
-      throw new MeshError(
-        'ERR_BACKPRESSURE',
-        `The publication to "${topic}" would have to wait ${this.#obstacle}. Retry later or pass a timeout above 0.`
-      )
-    }
-    return this.#wait(publication, options.timeout ?? blockTimeoutOf(route, publication), options.signal)
+    return this.#tryDispatch(route, publication) ? publication : this.#wait(route, publication, options)
+  }
+
+  #tryDispatch(route: TopicRoute, publication: Publication): boolean {
+    if (this.#buffer?.holds(route.topic) || !this.#canSend(route, publication)) return false
+    this.#dispatch(route, publication)
+    return true
   }
 
   get #obstacle(): string {
@@ -153,7 +152,7 @@ export class Publisher implements WayPublisher {
     return true
   }
 
-  #dispatch(route: TopicRoute, publication: Publication): Dispatched {
+  #dispatch(route: TopicRoute, publication: Publication): Publication {
     this.dispatched++
     publication.tokens?.assign?.()
     this.#c.stats.published++
@@ -162,11 +161,19 @@ export class Publisher implements WayPublisher {
     return publication
   }
 
-  #wait(publication: Publication, timeout: number | undefined, signal: AbortSignal | undefined): Promise<Dispatched> {
+  /** Throws `ERR_BACKPRESSURE` or `ERR_QUEUE_FULL`. */
+  #wait(route: TopicRoute, publication: Publication, options: PublishOptions): Promise<Publication> {
     const { clock, limits } = this.#c
     const { topic, size } = publication
+    if (options.timeout === 0) {
+      throw new MeshError(
+        'ERR_BACKPRESSURE',
+        `The publication to "${topic}" would have to wait ${this.#obstacle}. Retry later or pass a timeout above 0.`
+      )
+    }
+    const { timeout = blockTimeoutOf(route, publication), signal } = options
     publication.keep()
-    const { promise, resolve, reject } = Promise.withResolvers<Dispatched>()
+    const { promise, resolve, reject } = Promise.withResolvers<Publication>()
     const waiting = {
       topic,
       size: size + WAITING_OVERHEAD,
@@ -210,10 +217,10 @@ export class Publisher implements WayPublisher {
     for (const sender of route.batching) if (!this.#unflushed.includes(sender)) this.#unflushed.push(sender)
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#c.clock.endOfTurn(this.#endTurn)
+    this.#c.clock.endOfTurn(this.#endIteration)
   }
 
-  readonly #endTurn = (): void => {
+  readonly #endIteration = (): void => {
     this.#scheduled = false
     this.flush()
   }
@@ -227,6 +234,11 @@ export class Publisher implements WayPublisher {
     this.flush()
     this.#buffer?.stop(error)
   }
+}
+
+function topicOf({ routing }: Message): string {
+  if (routing?.topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'The publication has no routing.topic.')
+  return routing.topic
 }
 
 function blockTimeoutOf({ legs }: TopicRoute, publication: Publication): number | undefined {

@@ -60,7 +60,7 @@ class MeshPubSub implements PubSub {
       }
       // A totally ordered publication is already durable in its group's log.
       const isLogged = options.durable === true && !isOrdered(message)
-      if (isLogged) this.#assembly.log.logs.checkDurable()
+      if (isLogged) this.#assembly.log.checkDurable()
       const result = this.#publish(message, options)
       if (isLogged || result instanceof Promise) return this.#complete(message, result, isLogged)
       this.#components.published?.(message, result)
@@ -76,7 +76,7 @@ class MeshPubSub implements PubSub {
     isLogged: boolean
   ): Promise<PublishResult> {
     const outcome = result instanceof Promise ? await result : result
-    if (isLogged) await this.#assembly.log.logs.log.confirm(outcome.topic)
+    if (isLogged) await this.#assembly.log.log.confirm(outcome.topic)
     this.#components.published?.(message, outcome)
     return outcome
   }
@@ -120,7 +120,7 @@ class MeshPubSub implements PubSub {
   }
 
   stats(): PubSubStats & { retained: number } {
-    const { newest, first } = this.#assembly.log.logs.log
+    const { newest, first } = this.#assembly.log.log
     return { ...structuredClone(this.#assembly.context.stats), retained: Math.max(0, newest - first + 1) }
   }
 

@@ -1,15 +1,56 @@
-/** Caches the route of each topic and recomputes it when subscriptions change. */
+/** Computes and caches the route of each topic: the senders that take its publications, and their causal stamp. */
 
+import { encodeStamp } from '../../protocols/causality/block-encoder.ts'
+import { DeliveryPath, type DestinationKind, publicationKind } from '../../protocols/causality/constants.ts'
 import { channelOf, validateTopic } from '../base/core/topic.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { PubSubLimits } from './common/limits.ts'
-import type { WayName } from './common/publication.ts'
+import type { Publication, WayName } from './common/publication.ts'
 import { TopicCache } from './core/cache.ts'
+import type { ReaderLists } from './core/explain.ts'
 import { chooseRoute, type Route, type Targets } from './core/route.ts'
 import type { InterestView } from './interest/interest-view.ts'
-import { type Leg, type Step, withCausalStamp } from './route-steps.ts'
-import type { WayRoutes, WaySender } from './way.ts'
+
+/**
+ * The sending side of a way. `Targets` is what the way needs to know about a topic. It is computed once and cached in
+ * the topic's route.
+ */
+export interface WaySender<Targets = unknown> {
+  readonly name: WayName
+  /**
+   * Returns undefined if the way has no subscribers for the topic, which leaves it out of the route. Routes follow the
+   * interest view. If the result depends on anything else, the way calls `routes.invalidate()` when that changes.
+   */
+  targets(topic: string, route: Route): Targets | undefined
+  /** A way that returns false must call `publisher.pump()` when it has capacity again. */
+  canTake(targets: Targets, publication: Publication): boolean
+  /** Takes the publication and records in it whom it reached. */
+  add(targets: Targets, publication: Publication): void
+  /** Sends the batches that `add` has built. Called at the end of the event-loop iteration. */
+  flush?(): void
+  /** The number of announced subscriptions. */
+  subscribers?(targets: Targets): number
+  explain?(targets: Targets, readers: ReaderLists): void
+  /** The default timeout of a publication that this way blocks, in ms. Without it, the way must unblock by itself. */
+  readonly blockTimeout?: number
+  /** Set if the way transmits `publication.stamp`. */
+  readonly stampPath?: DeliveryPath
+  /** The peers whose confirmations causal order tracks. */
+  confirming?(targets: Targets): readonly string[]
+  /** Lets later publications share the stamp of the one just added. `version` is that of the causal history. */
+  beginRun?(targets: Targets, publication: Publication, version: number): void
+  /** Takes the publication under the previous one's stamp, in place of `add`. Returns false if it cannot. */
+  extendRun?(targets: Targets, publication: Publication, version: number): boolean
+}
+
+/** One way's part of a topic's route. */
+interface Leg<Sender = WaySender> {
+  readonly sender: Sender
+  readonly targets: unknown
+}
+
+type Step = Leg<Pick<WaySender, 'canTake' | 'add'>>
 
 /** The ways that have subscribers for a topic. */
 export interface TopicRoute {
@@ -51,7 +92,7 @@ export interface TopicRoutesComponents {
 /** A topic idle for this long has nothing in flight, so changing its path needs no fence. */
 const IDLE_MS = 2_000
 
-export class TopicRoutes implements WayRoutes {
+export class TopicRoutes {
   readonly #c: TopicRoutesComponents
   readonly #cache: TopicCache<CachedTopic>
   readonly #held = new Set<string>()
@@ -152,5 +193,57 @@ export class TopicRoutes implements WayRoutes {
       this.#targets.set(key, (targets = { peers }))
     }
     return targets
+  }
+}
+
+/** Combines the legs that transmit a causal stamp, which must be adjacent, into one step. */
+function withCausalStamp(legs: readonly Leg[], order: CausalDriver | undefined): readonly Step[] {
+  const stamped = legs.filter(({ sender }) => sender.stampPath !== undefined)
+  if (order === undefined || stamped.length === 0) return legs
+  const step = { sender: new CausalStamper(order, stamped), targets: stamped }
+  const steps: Step[] = [...legs]
+  steps.splice(legs.indexOf(stamped[0]!), stamped.length, step)
+  return steps
+}
+
+/** All copies share one causal stamp, because a peer with both kinds of subscription may get either first. */
+class CausalStamper {
+  readonly #order: CausalDriver
+  readonly #kind: DestinationKind
+  /** The peers that get at-most-once copies over links. */
+  readonly #linked: readonly string[]
+  readonly #reliable: readonly string[]
+
+  constructor(order: CausalDriver, legs: readonly Leg[]) {
+    const reliable = legs.find(({ sender }) => sender.stampPath === DeliveryPath.reliable)
+    const once = legs.find((leg) => leg !== reliable)
+    const isBroadcast = once && once.sender.stampPath === DeliveryPath.broadcast
+    this.#order = order
+    this.#kind = publicationKind(isBroadcast, reliable !== undefined)
+    this.#linked = once?.sender.confirming?.(once.targets) ?? []
+    this.#reliable = reliable?.sender.confirming?.(reliable.targets) ?? []
+  }
+
+  canTake(legs: readonly Leg[], publication: Publication): boolean {
+    for (const { sender, targets } of legs) if (!sender.canTake(targets, publication)) return false
+    return true
+  }
+
+  add(legs: readonly Leg[], publication: Publication): void {
+    if (!publication.ordered) {
+      for (const { sender, targets } of legs) sender.add(targets, publication)
+      return
+    }
+    const order = this.#order
+    const first = legs[0]!
+    // A run is one causal message, so it must travel in one frame.
+    const runs = legs.length === 1 && publication.tokens === undefined ? first.sender : undefined
+    if (runs?.extendRun?.(first.targets, publication, order.version)) return
+    const outgoing = order.stampPublication()
+    publication.stamp = encodeStamp(this.#kind, outgoing)
+    publication.causalNumber = outgoing.number
+    for (const { sender, targets } of legs) sender.add(targets, publication)
+    order.published(this.#kind, publication.topic, this.#linked, this.#reliable)
+    runs?.beginRun?.(first.targets, publication, order.version)
   }
 }

@@ -3,8 +3,6 @@
  * folder with a factory. This file is the contract between the ways and the rest of publish-subscribe.
  */
 
-import type { DeliveryPath } from '../../protocols/causality/constants.ts'
-import type { Message } from '../../protocols/envelope/message.ts'
 import type { HeadTable } from '../../protocols/publish-subscribe/head-slots.ts'
 import type { Missed } from '../../protocols/publish-subscribe/missed-codec.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
@@ -14,33 +12,34 @@ import type { Acknowledgements } from './common/acknowledgements.ts'
 import type { CompactFrames } from './common/compact-frames.ts'
 import type { IncidentReporter } from './common/incident-reporter.ts'
 import type { PubSubLimits } from './common/limits.ts'
-import type { Dispatched, Publication, Tokens, WayName } from './common/publication.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { TopicAuthorizer } from './common/topic-authorizer.ts'
-import type { Memory, PublishOptions, PubSubComponents, SubscribeOptions } from './common/types.ts'
-import type { ReaderLists } from './core/explain.ts'
-import type { Route } from './core/route.ts'
+import type { Memory, PubSubComponents, SubscribeOptions } from './common/types.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
+import type { Publisher } from './publisher.ts'
 import type { Backpressure } from './subscription/backpressure.ts'
 import type { LocalSubscriptions } from './subscription/local-subscriptions.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
 import type { PublicationDispatcher } from './subscription/publication-dispatcher.ts'
 import type { ReliableSubscription } from './subscription/reliable-subscription.ts'
 import type { LocalSubscription } from './subscription/subscription.ts'
+import type { TopicRoutes, WaySender } from './topic-routes.ts'
+
+export type { WaySender }
 
 /** A way omits the members that it does not need. */
 export interface Way {
   /** Take this node's publications. */
   readonly senders?: readonly WaySender[]
   /** Handlers of the frames that use link credit, by frame kind. The receiver returns the credit. */
-  readonly frames?: Readonly<Record<number, FrameHandler>>
+  readonly frames?: FrameHandlers
   /** Handlers of the frames that need no credit, by frame kind. */
-  readonly controlFrames?: Readonly<Record<number, FrameHandler>>
+  readonly controlFrames?: FrameHandlers
   /** Follows the membership view. */
-  readonly peers?: PeerListener
+  readonly peers?: PeerListener | readonly PeerListener[]
   /** Opens the way's kind of subscription. */
   subscribe?(request: SubscribeRequest): Subscribed
   /** A peer reports publications that subscriptions will not get. Each way picks out its own notices. */
@@ -56,44 +55,9 @@ export interface Way {
   stop?(): Promise<void> | void
 }
 
-/**
- * The sending side of a way. `Targets` is what the way needs to know about a topic. It is computed once and cached in
- * the topic's route.
- */
-export interface WaySender<Targets = unknown> {
-  readonly name: WayName
-  /**
-   * Returns undefined if the way has no subscribers for the topic, which leaves it out of the route. Routes follow the
-   * interest view. If the result depends on anything else, the way calls `routes.invalidate()` when that changes.
-   */
-  targets(topic: string, route: Route): Targets | undefined
-  /** A way that returns false must call `publisher.pump()` when it has capacity again. */
-  canTake(targets: Targets, publication: Publication): boolean
-  /** Takes the publication and records in it whom it reached. */
-  add(targets: Targets, publication: Publication): void
-  /** Sends the batches that `add` has built. Called at the end of the turn. */
-  flush?(): void
-  /** The number of announced subscriptions. */
-  subscribers?(targets: Targets): number
-  explain?(targets: Targets, readers: ReaderLists): void
-  /** The default timeout of a publication that this way blocks, in ms. Without it, the way must unblock by itself. */
-  readonly blockTimeout?: number
-  /** Set if the way transmits `publication.stamp`. */
-  readonly causal?: CausalSending<Targets>
-}
-
-export interface CausalSending<Targets> {
-  readonly path: DeliveryPath
-  /** The peers whose confirmations causal order tracks. */
-  peers(targets: Targets): readonly string[]
-  /** Lets later publications share the stamp of the one just added. `version` is that of the causal history. */
-  beginRun?(targets: Targets, publication: Publication, version: number): void
-  /** Takes the publication under the previous one's stamp, in place of `add`. Returns false if it cannot. */
-  extendRun?(targets: Targets, publication: Publication, version: number): boolean
-}
-
 /** `body` is valid only during the call. Throws `ERR_MALFORMED` or `ERR_PROTOCOL` to reset the link. */
 export type FrameHandler = (link: Link, body: Uint8Array) => void
+export type FrameHandlers = Readonly<Record<number, FrameHandler>>
 
 export interface SubscribeRequest {
   readonly pattern: string
@@ -143,25 +107,6 @@ export interface WayContext extends Omit<PubSubComponents, 'limits' | 'admission
   readonly pressure: Backpressure
   /** Each also gets every incoming at-most-once batch, and returns how many subscriptions it reached. */
   readonly batchListeners: Set<(publisher: string, batch: Uint8Array, heads?: HeadTable) => number>
-  readonly publisher: WayPublisher
-  readonly routes: WayRoutes
-}
-
-/** What a way may ask of the publisher. See `Publisher`. */
-export interface WayPublisher {
-  encode(message: Message): Publication
-  submit(
-    publication: Publication,
-    tokens: Tokens | undefined,
-    options: PublishOptions
-  ): Dispatched | Promise<Dispatched>
-  known(topic: string): number
-  pump(): void
-  flush(): void
-}
-
-/** What a way may ask of the route cache. See `TopicRoutes`. */
-export interface WayRoutes {
-  invalidate(): void
-  hold(topic: string): () => void
+  readonly publisher: Publisher
+  readonly routes: TopicRoutes
 }

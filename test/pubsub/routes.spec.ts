@@ -69,7 +69,7 @@ describe('the route of a topic', () => {
     await time.advance(1_000)
     const { local, remote, groups, sequence } = restricted
     assert.deepEqual({ local, remote, groups, sequence }, { local: 1, remote: 1, groups: 1, sequence: 0 })
-    assert.equal(assembly.log.logs.log.newest, 2)
+    assert.equal(assembly.log.log.newest, 2)
     assert.deepEqual(
       Object.fromEntries(Object.entries(seen).map(([name, messages]) => [name, messages.map(({ data }) => data)])),
       {

@@ -95,7 +95,7 @@ export const causalOrder: readonly Mutant[] = [
     name: "a publication's stamp omits its second delivery path",
     guarantee,
     scenario,
-    file: 'src/pubsub/route-steps.ts',
+    file: 'src/pubsub/topic-routes.ts',
     find: 'publicationKind(isBroadcast, reliable !== undefined)',
     replace: 'publicationKind(isBroadcast, reliable !== undefined && !once)'
   },
@@ -103,7 +103,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'a run of publications continues after another message',
     guarantee,
     scenario,
-    file: 'src/pubsub/direct/direct-publisher.ts',
+    file: 'src/pubsub/direct/direct-way.ts',
     find: 'run?.version !== version ||',
     replace: 'run === undefined ||'
   },

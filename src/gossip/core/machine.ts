@@ -2,8 +2,8 @@
 
 import type { Digest, Packet, RumourMessage, SealedPacket } from '../../../protocols/gossip/messages.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
+import { pick } from '../../base/core/pick.ts'
 import { DEFAULT_GOSSIP_OPTIONS, type GossipOptions } from './options.ts'
-import { pick } from './pick.ts'
 import { type LiveRumour, RumourStore } from './rumour-store.ts'
 
 export type GossipInput =

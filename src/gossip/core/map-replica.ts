@@ -2,8 +2,8 @@
 
 import type { Cell, MapChange, MapDigest, MapMessage } from '../../../protocols/gossip/messages.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
+import { pick } from '../../base/core/pick.ts'
 import type { ObservedRemoveMap } from './observed-remove-map.ts'
-import { pick } from './pick.ts'
 
 export type ReplicaInput =
   /** Starts a round with one of the peers that have the map open. */

@@ -1,10 +1,9 @@
 /** Joins and leaves the broadcast channels that local subscriptions need. */
 
 import { channelName } from '../../../protocols/publish-subscribe/constants.ts'
-import type { Broadcast, Clock, Timer } from '../../base/ports.ts'
-import type { Membership } from '../../membership/types.ts'
-import type { PubSubLimits } from '../common/limits.ts'
-import { CHANNELS_KEY, type InterestView } from '../interest/interest-view.ts'
+import type { Timer } from '../../base/ports.ts'
+import { CHANNELS_KEY } from '../interest/interest-view.ts'
+import type { WayContext } from '../way.ts'
 
 interface Joined {
   since: number
@@ -20,35 +19,21 @@ interface Joined {
  * steps.
  */
 export class BroadcastChannels {
-  readonly #membership: Membership
-  readonly #broadcast: Broadcast
-  readonly #clock: Clock
-  readonly #limits: Pick<PubSubLimits, 'settle' | 'directFanout'>
-  readonly #view: InterestView
+  readonly #c: WayContext
   readonly #needed = new Map<number, number>()
   readonly #joined = new Map<number, Joined>()
   #announced = ''
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(
-    membership: Membership,
-    broadcast: Broadcast,
-    clock: Clock,
-    limits: Pick<PubSubLimits, 'settle' | 'directFanout'>,
-    view: InterestView
-  ) {
-    this.#membership = membership
-    this.#broadcast = broadcast
-    this.#clock = clock
-    this.#limits = limits
-    this.#view = view
+  constructor(context: WayContext) {
+    this.#c = context
   }
 
   /** For how long this node has been in the channel, in ms. */
   joinedFor(channel: number): number | undefined {
     const joined = this.#joined.get(channel)
-    return joined && this.#clock.monotonic() - joined.since
+    return joined && this.#c.clock.monotonic() - joined.since
   }
 
   need(channel: number): void {
@@ -63,44 +48,39 @@ export class BroadcastChannels {
     this.review()
   }
 
-  /** Called when a channel's packet arrives over a link. */
-  expect(): void {
-    this.#broadcast.expect?.()
-  }
-
   /** Joins needed channels, announces settled ones and leaves idle ones. There are at most 64. */
   review(): void {
     if (this.#stopped) return
-    const now = this.#clock.monotonic()
-    if (this.#view.members > this.#limits.directFanout || this.#view.partial) {
+    const now = this.#c.clock.monotonic()
+    if (this.#c.view.members > this.#c.limits.directFanout || this.#c.view.partial) {
       for (const channel of this.#needed.keys()) {
         if (this.#joined.has(channel)) continue
         this.#joined.set(channel, { since: now, settled: false, idle: undefined })
-        this.#broadcast.join(channelName(channel))
+        this.#c.broadcast.join(channelName(channel))
       }
     }
     for (const [channel, joined] of this.#joined) this.#evaluate(channel, joined, now)
     this.#announce()
     if (this.#joined.size === 0 || this.#timer !== undefined) return
-    this.#timer = this.#clock.after(this.#limits.settle, () => {
+    this.#timer = this.#c.clock.after(this.#c.limits.settle, () => {
       this.#timer = undefined
       this.review()
     })
   }
 
   #evaluate(channel: number, joined: Joined, now: number): void {
-    const { settle } = this.#limits
+    const { settle } = this.#c.limits
     if (this.#needed.has(channel)) {
       joined.idle = undefined
       const aged = now - joined.since >= settle
-      if (aged) joined.settled = this.#broadcast.subscribers(channelName(channel)).length > 0
+      if (aged) joined.settled = this.#c.broadcast.subscribers(channelName(channel)).length > 0
       return
     }
     joined.idle ??= now
     joined.settled = false
     if (now - joined.idle < 2 * settle) return
     this.#joined.delete(channel)
-    this.#broadcast.leave(channelName(channel))
+    this.#c.broadcast.leave(channelName(channel))
   }
 
   #announce(): void {
@@ -109,13 +89,13 @@ export class BroadcastChannels {
     const text = settled.join()
     if (text === this.#announced) return
     this.#announced = text
-    this.#membership.set(CHANNELS_KEY, settled)
+    this.#c.membership.set(CHANNELS_KEY, settled)
   }
 
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
-    for (const channel of this.#joined.keys()) this.#broadcast.leave(channelName(channel))
+    for (const channel of this.#joined.keys()) this.#c.broadcast.leave(channelName(channel))
     this.#joined.clear()
   }
 }

@@ -1,9 +1,11 @@
 /** Publishes over broadcast channels (gossipsub or Plumtree). */
 
-import { joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
+import { DeliveryPath } from '../../../protocols/causality/constants.ts'
+import { joinedLength } from '../../../protocols/envelope/head.ts'
 import {
   BatchWriter,
   encodeSkip,
+  encodeSync,
   packetToSign,
   sealPacket,
   signatureInput
@@ -13,16 +15,17 @@ import {
   FRAME,
   MAX_BATCH_BYTES,
   MAX_BATCH_MESSAGES,
-  MAX_GOSSIP_BYTES
+  MAX_GOSSIP_BYTES,
+  REPAIR_SINCE_KEY
 } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Ask, Repair } from '../../../protocols/publish-subscribe/messages.ts'
-import type { Broadcast, Clock, Host, Timer } from '../../base/ports.ts'
-import type { PubSubLimits } from '../common/limits.ts'
-import type { PublisherLinks } from '../common/publisher-links.ts'
-import type { PubSubStats } from '../common/stats.ts'
+import type { Timer } from '../../base/ports.ts'
+import type { Publication } from '../common/publication.ts'
+import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
 import type { Route } from '../core/route.ts'
-import type { BroadcastWindow } from './broadcast-window.ts'
-import type { CompactSupport } from './compact-support.ts'
+import type { WayContext, WaySender } from '../way.ts'
+import { BroadcastWindow } from './broadcast-window.ts'
+import { CompactSupport } from './compact-support.ts'
 import { PacketHistory, type RetainedPacket } from './packet-history.ts'
 
 /** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
@@ -63,34 +66,51 @@ function concerns(routes: ReadonlySet<Route>, peer: string): boolean {
   return false
 }
 
-export interface BroadcastPublisherComponents {
-  host: Pick<Host, 'peer' | 'sign'>
-  broadcast: Broadcast
-  clock: Clock
-  outbound: PublisherLinks
-  window: BroadcastWindow
-  compact: Pick<CompactSupport, 'universal'>
-  limits: PubSubLimits
-  stats: PubSubStats
-  epoch: number
-  failed(error: unknown): void
-}
-
 /**
  * Numbers, signs and broadcasts packets. It also sends them over links to peers that the channel does not serve, and
  * answers repair requests.
  */
-export class BroadcastPublisher {
-  readonly #c: BroadcastPublisherComponents
+export class BroadcastPublisher implements WaySender<Route> {
+  readonly name = 'broadcast'
+  readonly stampPath = DeliveryPath.broadcast
+  readonly #c: WayContext
+  /** This node's incarnation, in which its packets are numbered. */
+  readonly #epoch: number
+  readonly #window: BroadcastWindow
+  readonly #compact: CompactSupport
   readonly #channels = new Map<number, ChannelState>()
   readonly #history: PacketHistory
   /** For each peer, the number of packets sent before its current incarnation joined. */
   readonly #before = new Map<string, number>()
   #packets = 0
 
-  constructor(components: BroadcastPublisherComponents) {
-    this.#c = components
-    this.#history = new PacketHistory(components.limits.history)
+  constructor(context: WayContext) {
+    this.#c = context
+    this.#epoch = context.membership.self.incarnation
+    this.#window = new BroadcastWindow(context)
+    this.#compact = new CompactSupport(context.membership)
+    this.#history = new PacketHistory(context.limits.history)
+    context.membership.set(REPAIR_SINCE_KEY, true)
+  }
+
+  targets(_topic: string, route: Route): Route | undefined {
+    return route.broadcast ? route : undefined
+  }
+
+  subscribers(route: Route): number {
+    return route.subscribers
+  }
+
+  confirming(route: Route): readonly string[] {
+    return route.linked.peers
+  }
+
+  explain(route: Route, { remote }: ReaderLists): void {
+    remote.push(...atMostOnceReaders(route))
+  }
+
+  canTake(route: Route): boolean {
+    return this.#window.open && this.#c.outbound.ready(route.linked.peers)
   }
 
   #channel(channel: number): ChannelState {
@@ -102,20 +122,18 @@ export class BroadcastPublisher {
     return state
   }
 
-  /** Adds a message to the channel's packet. With a `token`, it is sent immediately in its own packet. */
-  add(
-    route: Route,
-    topic: string,
-    { head, rest }: SplitMessage,
-    stamp: Uint8Array | undefined,
-    token: number | undefined
-  ): void {
+  /** Adds a message to the channel's packet. With a token, it is sent immediately in its own packet. */
+  add(route: Route, publication: Publication): void {
+    const { topic, head, rest, stamp } = publication
+    const token = publication.tokens?.once
+    publication.path = 'gossip'
+    publication.remote += route.subscribers
     const { channel } = route
     const state = this.#channel(channel)
     const full = state.draft !== undefined && state.draft.batch.length + joinedLength(head, rest) > MAX_BATCH_BYTES
     if (full || token !== undefined) this.#flushChannel(channel, state)
     state.draft ??= {
-      batch: new BatchWriter({ compact: head !== undefined && this.#c.compact.universal }),
+      batch: new BatchWriter({ compact: head !== undefined && this.#compact.universal }),
       routes: new Set()
     }
     const { draft } = state
@@ -130,10 +148,28 @@ export class BroadcastPublisher {
     for (const [channel, state] of this.#channels) this.#flushChannel(channel, state)
   }
 
-  /** Returns the last packet number and a promise that resolves once that packet is sent. */
-  last(channel: number): { number: number; sent: Promise<void> } {
-    const { number, chain } = this.#channel(channel)
-    return { number, sent: chain }
+  /**
+   * Preserves order when a topic changes between links and broadcast: blocks the topic until receivers confirm the
+   * messages on the old path, for at most `limits.stall` ms.
+   */
+  fence(topic: string, before: Route, after: Route): void {
+    const wanted = new Set(after.interested.map(({ peer }) => peer))
+    const peers = before.interested.map(({ peer }) => peer).filter((peer) => wanted.has(peer))
+    if (peers.length === 0) return
+    const { stats, routes, publisher, acknowledgements, outbound, limits } = this.#c
+    stats.fences++
+    const release = routes.hold(topic)
+    publisher.flush()
+    const { number, chain } = before.broadcast ? this.#channel(before.channel) : { number: 0, chain: Promise.resolve() }
+    void chain.then(() => {
+      const done = () => {
+        release()
+        publisher.pump()
+      }
+      const onAcknowledged = (_peer: string, _subscribers: number, left: number) => left === 0 && done()
+      const token = acknowledgements.askFor(limits.stall, peers, onAcknowledged, done)
+      outbound.send(peers, FRAME.sync, encodeSync({ token, channel: before.channel, number }))
+    })
   }
 
   #flushChannel(channel: number, state: ChannelState, ask?: Ask): void {
@@ -143,12 +179,12 @@ export class BroadcastPublisher {
     const number = ++state.number
     const batch = draft.batch.finish()
     const gossiped = union(draft.routes, (route) => route.gossiped)
-    const asked = ask ?? this.#c.window.spend(draft.batch.length, gossiped)
+    const asked = ask ?? this.#window.spend(draft.batch.length, gossiped)
     const time = Math.floor(this.#c.clock.now())
     const sealing = this.#seal(channel, number, time, batch, asked)
     state.chain = state.chain
       .then(async () => this.#send(channel, number, time, await sealing, draft))
-      .catch((error: unknown) => this.#c.failed(error))
+      .catch((error: { code?: string }) => this.#c.incidents.undelivered('', error.code ?? 'broadcast'))
     state.tail?.cancel()
     this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.tailPackets, draft.routes)
   }
@@ -172,8 +208,8 @@ export class BroadcastPublisher {
     batch: Uint8Array,
     ask: Ask | undefined
   ): Promise<Uint8Array> {
-    const { host, epoch } = this.#c
-    const signed = packetToSign({ publisher: host.peer, epoch, time, channel, number, ask, batch })
+    const { host } = this.#c
+    const signed = packetToSign({ publisher: host.peer, epoch: this.#epoch, time, channel, number, ask, batch })
     return sealPacket(signed, await host.sign(signatureInput(signed)))
   }
 
@@ -205,7 +241,7 @@ export class BroadcastPublisher {
       }
     }
     for (const { peer, channel, number } of tails.values()) {
-      this.repair(peer, { epoch: this.#c.epoch, channel, from: number, to: number })
+      this.repair(peer, { epoch: this.#epoch, channel, from: number, to: number })
     }
     return [...tails.values()]
   }
@@ -222,9 +258,9 @@ export class BroadcastPublisher {
    * followed by a `skip` frame.
    */
   repair(peer: string, repair: Repair): void {
-    const { outbound, stats, epoch } = this.#c
+    const { outbound, stats } = this.#c
     // Link credit bounds the cost of repair requests. A blocked peer will ask again.
-    if (repair.epoch !== epoch || !outbound.ready([peer])) return
+    if (repair.epoch !== this.#epoch || !outbound.ready([peer])) return
     const before = this.#before.get(peer) ?? 0
     const { since = Number.POSITIVE_INFINITY } = repair
     const isOwed = ({ order, intended, broadcastAt }: RetainedPacket): boolean =>
@@ -242,6 +278,7 @@ export class BroadcastPublisher {
   }
 
   stop(): void {
+    this.#compact.stop()
     for (const state of this.#channels.values()) state.tail?.cancel()
   }
 }

@@ -5,12 +5,13 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { encodeRepair, openPacket, readBatch, signatureInput } from '../../../protocols/publish-subscribe/codec.ts'
 import { channelName, FRAME, REPAIR_SINCE_KEY } from '../../../protocols/publish-subscribe/constants.ts'
 import type { SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
-import type { Verdict } from '../../base/ports.ts'
+import type { Timer, Verdict } from '../../base/ports.ts'
 import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
+import { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { WayContext } from '../way.ts'
 import type { BroadcastChannels } from './broadcast-channels.ts'
-import { PublisherStreams } from './publisher-streams.ts'
-import type { ReplayGuard } from './replay-guard.ts'
+import { ChannelStream, type StreamEffect, type StreamInput } from './core/channel-stream.ts'
+import { ReplayGuard } from './replay-guard.ts'
 
 /** Serves at-least-once subscriptions from the broadcasts of a publisher that has no stream to this node. */
 export interface Fallback {
@@ -19,35 +20,39 @@ export interface Fallback {
   lost(publisher: string, channel: number): void
 }
 
-export interface BroadcastReceiverComponents extends WayContext {
-  fallback(): Fallback
-  readonly channels: BroadcastChannels
-  readonly replayGuard: ReplayGuard
+interface Slot {
+  readonly publisher: string
+  readonly epoch: number
+  readonly channel: number
+  readonly stream: ChannelStream<SignedPacket>
+  timer: Timer | undefined
+  /** When this node joined the channel, on the publisher's clock. Too early by the delay of the fastest packet. */
+  joinedAt: number | undefined
 }
 
+interface Publisher {
+  readonly currentEpoch: PublisherEpoch
+  epoch: number
+  /** The latest packet timestamp, in wall-clock ms. */
+  time: number
+  channels: Map<number, Slot>
+}
+
+/** Drives one reorder buffer for each channel of the `limits.publishers` most recently heard publishers. */
 export class BroadcastReceiver {
-  readonly #c: BroadcastReceiverComponents
-  readonly #streams: PublisherStreams
+  readonly replayGuard: ReplayGuard
+  readonly #c: WayContext
+  readonly #channels: BroadcastChannels
+  readonly #fallback: () => Fallback
+  readonly #publishers = new Map<string, Publisher>()
   /** The size of the packets whose signatures are being verified. */
   #unverified = 0
 
-  constructor(components: BroadcastReceiverComponents) {
-    const { clock, limits, view, stats, outbound, replayGuard, emit } = components
-    this.#c = components
-    this.#streams = new PublisherStreams(clock, limits.stream, limits.publishers, {
-      incarnation: (publisher) => view.incarnationOf(publisher),
-      deliver: (packet) => this.#packet(packet),
-      duplicate: () => stats.duplicates++,
-      repair: (publisher, range, joinedAt) =>
-        outbound.signal(publisher, FRAME.repair, encodeRepair({ ...range, since: this.#since(publisher, joinedAt) })),
-      lost: (publisher, channel, packets) => {
-        stats.lost += packets
-        components.fallback().lost(publisher, channel)
-        emit({ kind: 'lost', publisher, channel, packets })
-      },
-      synced: (publisher, token) => outbound.acknowledge(publisher, token, 0),
-      forgot: (time) => replayGuard.forgot(time)
-    })
+  constructor(context: WayContext, channels: BroadcastChannels, fallback: () => Fallback) {
+    this.#c = context
+    this.#channels = channels
+    this.#fallback = fallback
+    this.replayGuard = new ReplayGuard(context.clock, context.limits.recency)
   }
 
   /**
@@ -55,20 +60,24 @@ export class BroadcastReceiver {
    * that a later one has overtaken, so the repair asks for every broadcast since this node joined the channel.
    */
   #since(publisher: string, joinedAt: number | undefined): number | undefined {
-    const { view, membership, replayGuard } = this.#c
+    const { view, membership } = this.#c
     const isSupported = membership.member(publisher)?.entries.has(REPAIR_SINCE_KEY)
     if (joinedAt === undefined || !view.partial || !isSupported) return undefined
-    return Math.floor(Math.max(joinedAt, replayGuard.earliest))
+    return Math.floor(Math.max(joinedAt, this.replayGuard.earliest))
   }
 
   /** The publisher has finished a repair. */
   skip(publisher: string, { epoch, channel, from, to, lost }: Skip): void {
-    this.#streams.skip(publisher, epoch, channel, from, to, lost)
+    const known = this.#publishers.get(publisher)
+    const slot = known?.epoch === epoch ? known.channels.get(channel) : undefined
+    if (slot !== undefined) this.#handle(slot, { kind: 'skip', from, to, lost })
   }
 
   /** Acknowledges `token` once the channel's packets up to `number` are delivered or skipped. */
   sync(publisher: string, channel: number, number: number, token: number): void {
-    this.#streams.sync(publisher, channel, number, token)
+    const slot = this.#publishers.get(publisher)?.channels.get(channel)
+    if (slot === undefined) this.#c.outbound.acknowledge(publisher, token, 0)
+    else this.#handle(slot, { kind: 'sync', number, token })
   }
 
   /** The link authenticates the publisher, so the signature is not checked. */
@@ -76,10 +85,10 @@ export class BroadcastReceiver {
     const packet = openPacket(body.slice())
     if (packet.publisher !== peer)
       throw new MeshError('ERR_PROTOCOL', `Peer ${peer} sent a packet of another publisher, ${packet.publisher}.`)
-    if (this.#streams.classify(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
+    if (this.#classify(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
     else {
-      this.#c.channels.expect()
-      this.#streams.packet(packet, this.#c.channels.joinedFor(packet.channel))
+      this.#c.broadcast.expect?.()
+      this.#accept(packet, this.#channels.joinedFor(packet.channel))
     }
   }
 
@@ -99,7 +108,7 @@ export class BroadcastReceiver {
     const { publisher } = packet
     if (publisher === host.peer) return 'unproven'
     if (channelName(packet.channel) !== name) return refused(publisher, 'malformed')
-    const classification = this.#streams.classify(packet)
+    const classification = this.#classify(packet)
     if (classification === 'stale') return refused(publisher, 'stale')
     if (classification === 'seen') {
       stats.duplicates++
@@ -108,12 +117,12 @@ export class BroadcastReceiver {
     if (this.#unverified + bytes.length > limits.unverifiedBytes) return refused(publisher, 'unverified')
     const problem = await this.#verify(packet, bytes.length)
     if (problem !== undefined) return refused(publisher, problem)
-    const joinedFor = this.#c.channels.joinedFor(packet.channel) ?? 0
-    if (!this.#c.replayGuard.accepts(packet.time)) {
+    const joinedFor = this.#channels.joinedFor(packet.channel) ?? 0
+    if (!this.replayGuard.accepts(packet.time)) {
       this.#refetch(packet, joinedFor)
       return 'unproven'
     }
-    this.#streams.packet(packet, joinedFor)
+    this.#accept(packet, joinedFor)
     return 'genuine'
   }
 
@@ -121,7 +130,8 @@ export class BroadcastReceiver {
   #refetch(packet: SignedPacket, joinedFor: number): void {
     const { publisher } = packet
     this.#c.incidents.refused(publisher, 'stale')
-    if (this.#c.view.knows(publisher)) this.#streams.requestPacket(packet, joinedFor)
+    const slot = this.#c.view.knows(publisher) ? this.#slot(packet, joinedFor) : undefined
+    if (slot !== undefined) this.#handle(slot, { kind: 'observed', number: packet.number })
   }
 
   async #verify(
@@ -138,6 +148,78 @@ export class BroadcastReceiver {
       return 'forged'
     } finally {
       this.#unverified -= size
+    }
+  }
+
+  /**
+   * Classifies a packet before signature verification: `stale` is from an earlier incarnation, and `seen` is a
+   * duplicate.
+   */
+  #classify({ publisher, epoch, channel, number }: SignedPacket): 'new' | 'seen' | 'stale' {
+    const known = this.#publishers.get(publisher)
+    if (known === undefined) return 'new'
+    if (known.currentEpoch.isStale(epoch, this.#c.view.incarnationOf(publisher))) return 'stale'
+    if (epoch !== known.epoch) return 'new'
+    return known.channels.get(channel)?.stream.seen(number) ? 'seen' : 'new'
+  }
+
+  /** Handles an authenticated packet. `joinedFor` is in ms, and undefined if this node is not in the channel. */
+  #accept(packet: SignedPacket, joinedFor: number | undefined): void {
+    const slot = this.#slot(packet, joinedFor)
+    if (slot === undefined) return
+    const { number, signed } = packet
+    this.#handle(slot, { kind: 'packet', number, bytes: signed.length, packet, joined: joinedFor !== undefined })
+  }
+
+  #slot({ publisher: name, epoch, channel, time }: SignedPacket, joinedFor: number | undefined): Slot | undefined {
+    let publisher = this.#publishers.get(name)
+    const incarnation = this.#c.view.incarnationOf(name)
+    const { currentEpoch } = publisher ?? { currentEpoch: new PublisherEpoch() }
+    if (currentEpoch.isStale(epoch, incarnation)) return undefined
+    currentEpoch.accept(epoch, incarnation)
+    if (publisher?.epoch !== epoch) {
+      this.#forget(name)
+      publisher = { currentEpoch, epoch, time, channels: new Map() }
+    }
+    publisher.time = Math.max(publisher.time, time)
+    // Mark it as most recently used.
+    this.#publishers.delete(name)
+    this.#publishers.set(name, publisher)
+    if (this.#publishers.size > this.#c.limits.publishers) {
+      const [oldest, { time }] = this.#publishers.entries().next().value!
+      this.#forget(oldest)
+      this.replayGuard.forgot(time)
+    }
+    let slot = publisher.channels.get(channel)
+    if (slot === undefined) {
+      const stream = new ChannelStream<SignedPacket>(this.#c.limits.stream)
+      slot = { publisher: name, epoch, channel, stream, timer: undefined, joinedAt: undefined }
+      publisher.channels.set(channel, slot)
+    }
+    if (joinedFor !== undefined) slot.joinedAt = Math.max(slot.joinedAt ?? 0, time - joinedFor)
+    return slot
+  }
+
+  #handle(slot: Slot, input: StreamInput<SignedPacket>): void {
+    const { clock, stats, outbound, emit } = this.#c
+    const { publisher, epoch, channel } = slot
+    const effects: StreamEffect<SignedPacket>[] = []
+    slot.stream.handle(input, clock.monotonic(), effects)
+    for (const effect of effects) {
+      if (effect.kind === 'deliver') this.#packet(effect.packet)
+      else if (effect.kind === 'duplicate') stats.duplicates++
+      else if (effect.kind === 'synced') outbound.acknowledge(publisher, effect.token, 0)
+      else if (effect.kind === 'repair') {
+        const since = this.#since(publisher, slot.joinedAt)
+        outbound.signal(publisher, FRAME.repair, encodeRepair({ ...effect, epoch, channel, since }))
+      } else if (effect.kind === 'lost') {
+        stats.lost += effect.packets
+        this.#fallback().lost(publisher, channel)
+        emit({ kind: 'lost', publisher, channel, packets: effect.packets })
+      } else {
+        slot.timer?.cancel()
+        slot.timer = clock.after(effect.ms, () => this.#handle(slot, { kind: 'timer' }))
+      }
     }
   }
 
@@ -164,17 +246,22 @@ export class BroadcastReceiver {
 
   /** In a mesh that is larger than the view, a broadcast may come from a publisher that has not heard of this node. */
   #discover({ publisher, batch, time }: SignedPacket): number {
-    const { rendezvous, fallback } = this.#c
+    const { rendezvous } = this.#c
     let reached = 0
     if (!rendezvous.isListening) return reached
     readBatch(batch, (topic, bytes) => {
       rendezvous.broadcast(publisher, topic)
-      reached += fallback().offer(publisher, topic, bytes, time)
+      reached += this.#fallback().offer(publisher, topic, bytes, time)
     })
     return reached
   }
 
+  #forget(name: string): void {
+    for (const slot of this.#publishers.get(name)?.channels.values() ?? []) slot.timer?.cancel()
+    this.#publishers.delete(name)
+  }
+
   stop(): void {
-    this.#streams.stop()
+    for (const name of [...this.#publishers.keys()]) this.#forget(name)
   }
 }

@@ -1,8 +1,8 @@
 /** Flow control for broadcasts, which gossipsub does not provide. */
 
 import type { Ask } from '../../../protocols/publish-subscribe/messages.ts'
-import type { RandomSource } from '../../base/ports.ts'
-import type { Acknowledgements } from '../common/acknowledgements.ts'
+import { pick } from '../../base/core/pick.ts'
+import type { WayContext } from '../way.ts'
 
 /** The second receiver covers for a lost acknowledgement. */
 const SAMPLED = 2
@@ -12,27 +12,14 @@ const SAMPLED = 2
  * answer, or a timeout, frees those bytes.
  */
 export class BroadcastWindow {
+  readonly #c: WayContext
   readonly #limit: number
-  readonly #timeoutMs: number
-  readonly #acknowledgements: Acknowledgements
-  readonly #rng: RandomSource
-  readonly #resume: () => void
   #outstanding = 0
   #unasked = 0
 
-  /** `resume` is called when bytes are freed. */
-  constructor(
-    limit: number,
-    timeoutMs: number,
-    acknowledgements: Acknowledgements,
-    rng: RandomSource,
-    resume: () => void
-  ) {
-    this.#resume = resume
-    this.#limit = limit
-    this.#timeoutMs = timeoutMs
-    this.#acknowledgements = acknowledgements
-    this.#rng = rng
+  constructor(context: WayContext) {
+    this.#c = context
+    this.#limit = context.limits.windowBytes
   }
 
   get open(): boolean {
@@ -45,6 +32,7 @@ export class BroadcastWindow {
     this.#outstanding += bytes
     this.#unasked += bytes
     if (this.#unasked < this.#limit / 4) return undefined
+    const { limits, acknowledgements, publisher, rng } = this.#c
     const freed = this.#unasked
     this.#unasked = 0
     let done = false
@@ -52,17 +40,9 @@ export class BroadcastWindow {
       if (done) return
       done = true
       this.#outstanding -= freed
-      this.#resume()
+      publisher.pump()
     }
-    const asked = this.#sample([...peers])
-    return { token: this.#acknowledgements.askFor(this.#timeoutMs, asked, free, free), peers: asked }
-  }
-
-  #sample(peers: string[]): string[] {
-    const sample: string[] = []
-    while (sample.length < SAMPLED && peers.length > 0) {
-      sample.push(...peers.splice(Math.floor(this.#rng.random() * peers.length), 1))
-    }
-    return sample
+    const asked = pick(peers, SAMPLED, () => rng.random())
+    return { token: acknowledgements.askFor(limits.acknowledgement, asked, free, free), peers: asked }
   }
 }

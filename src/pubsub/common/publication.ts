@@ -15,21 +15,8 @@ export interface Tokens {
   assign?(): void
 }
 
-/** The result of dispatching a publication. Each way adds its part. */
-export interface Dispatched {
-  path: PublishResult['path']
-  /** The number of local subscriptions reached. */
-  local: number
-  /** The number of known remote subscriptions. */
-  remote: number
-  /** Queue groups whose backlog took it. */
-  groups: number
-  /** The sequence number in this node's log, or 0 if it was not logged. */
-  sequence: number
-}
-
 /** An encoded publication. One object carries it through all ways and collects the result, so submit it only once. */
-export class Publication implements Dispatched {
+export class Publication {
   readonly topic: string
   readonly head: Head | undefined
   /** What follows `head`. It may be borrowed, so a way that reads it must copy it before `add` returns. */
@@ -50,9 +37,13 @@ export class Publication implements Dispatched {
   /** The sequence number in `stamp`, or 0. */
   causalNumber = 0
   path: PublishResult['path'] = 'local'
+  /** The number of local subscriptions reached. */
   local = 0
+  /** The number of known remote subscriptions. */
   remote = 0
+  /** Queue groups whose backlog took it. */
   groups = 0
+  /** The sequence number in this node's log, or 0 if it was not logged. */
   sequence = 0
   #borrowed: boolean
   #bytes: Uint8Array | undefined

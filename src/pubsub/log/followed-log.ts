@@ -10,13 +10,18 @@ import type { FetchResult, LogPosition, LogReader } from './core/log-reader.ts'
 import type { LogTailLimits } from './core/log-tail.ts'
 import { LogReplica } from './log-replica.ts'
 
-export interface FollowedLogComponents {
+/** What every reader of a remote log needs. */
+export interface LogAccess {
   clock: Clock
-  /** Undefined if no replica is kept. */
-  replica: LogTailLimits | undefined
+  /** Sends a fetch request. The peer may be this node. */
   ask(peer: string, fetch: Fetch): void
   /** Whether the publisher's role is being fetched from the peer whose replica is about to be read. */
-  awaitsRole?: ((publisher: string, source: string) => boolean) | undefined
+  awaitsRole?(publisher: string, source: string): boolean
+}
+
+export interface FollowedLogComponents extends LogAccess {
+  /** Undefined if no replica is kept. */
+  replica: LogTailLimits | undefined
   /** The live peers. */
   others(publisher: string): Iterable<string>
   capacity(): FetchCapacity

@@ -1,14 +1,11 @@
 /** Fetches the log entries that one subscription missed on an at-least-once stream. */
 
-import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
-import type { Clock } from '../../base/ports.ts'
 import type { Departure } from '../../membership/core/types.ts'
 import type { LogOffset } from '../common/types.ts'
-import type { FetchCapacity } from '../core/fetch-capacity.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import { type FetchResult, LogReader } from './core/log-reader.ts'
-import { FollowedLog, type FollowedLogComponents } from './followed-log.ts'
+import { FollowedLog, type LogAccess } from './followed-log.ts'
 
 /** A range of a publisher's log that its stream did not deliver. */
 export interface LogGap {
@@ -33,14 +30,11 @@ export interface LogGap {
   peek?: (sequence: number) => void
 }
 
-export interface GapRepairComponents {
-  clock: Clock
+export interface GapRepairComponents extends LogAccess {
   gap: LogGap
   subscription: ReliableSubscription
   /** Assigns the reader ID that responses are routed by. */
   register(make: (id: number) => FollowedLog): FollowedLog
-  ask(peer: string, fetch: Fetch): void
-  awaitsRole?: FollowedLogComponents['awaitsRole']
   /** The live peers. */
   others(): string[]
   /** Reports entries that no log holds. */
@@ -65,7 +59,7 @@ export class GapRepair {
   #stopped = false
 
   constructor(components: GapRepairComponents) {
-    const { clock, gap, subscription, register, ask, others } = components
+    const { gap, subscription, register } = components
     this.#c = components
     this.pattern = subscription.pattern
     this.at = gap.after
@@ -75,12 +69,9 @@ export class GapRepair {
     this.log = register((id) => {
       const reader = new LogReader(id, gap.publisher, this.pattern, begin, at)
       return new FollowedLog(reader, {
-        clock,
-        ask,
-        others,
-        awaitsRole: components.awaitsRole,
+        ...components,
         replica: undefined,
-        capacity: () => this.#capacity(),
+        capacity: () => subscription.capacity,
         fetched: (_log, fetched) => this.#deliver(fetched),
         unavailable: (from, to, _log, hasLater) => {
           components.unavailable(from, to)
@@ -88,22 +79,16 @@ export class GapRepair {
         },
         missed: (_log, reason, messages) => subscription.gap(gap.publisher, reason, messages),
         isFeed: false,
-        exhausted: () => this.#exhausted()
+        exhausted: () => {
+          if (gap.to === undefined) this.#end()
+        }
       })
     })
-  }
-
-  #exhausted(): void {
-    if (this.#c.gap.to === undefined) this.#end()
   }
 
   /** A repair keeps no replica. */
   get logs(): Iterable<FollowedLog> {
     return []
-  }
-
-  #capacity(): FetchCapacity {
-    return this.#c.subscription.capacity
   }
 
   start(): void {

@@ -2,34 +2,30 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_DEPARTED } from '../../../protocols/publish-subscribe/constants.ts'
-import type { DepartedLog, DepartedLogs, Entries, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { DepartedLog, DepartedLogs, Entries } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import { abortable } from '../../base/deadline.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { Store } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogProgress, PubSubEvent, SubscribeOptions } from '../common/types.ts'
 import { isWitnessed } from '../core/witness.ts'
-import type { Feed } from '../subscription/feed.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import { runOf } from './core/log-history.ts'
 import { type CursorStorage, CursorStore } from './cursor-store.ts'
-import type { FollowedLog, FollowedLogComponents } from './followed-log.ts'
+import type { FollowedLog, LogAccess } from './followed-log.ts'
 import { GapRepair, type LogGap } from './gap-repair.ts'
 import { LogFeed } from './log-feed.ts'
 import { LogReplicas } from './log-replicas.ts'
 import { logStartOf } from './log-start.ts'
 import type { ReadableLog } from './types.ts'
 
-export interface LogClientComponents {
-  clock: Clock
+export interface LogClientComponents extends LogAccess {
   membership: Membership
   limits: LogLimits
-  /** Sends a fetch request. The peer may be this node. */
-  ask(peer: string, fetch: Fetch): void
-  awaitsRole?: FollowedLogComponents['awaitsRole']
   emit(event: PubSubEvent): void
 }
 
@@ -76,25 +72,24 @@ export class LogClient {
     }
   }
 
-  /** Starts the feed of a subscription that has passed `check`, or whose cursors are in `storage`. */
+  /**
+   * Starts the feed of a subscription that has passed `check`, or whose cursors are in `storage`. Resolves once the feed
+   * is ready. Rejects if the subscription closes first.
+   */
   feed(
     subscription: ReliableSubscription,
     options: SubscribeOptions,
     limits: QueueLimits,
     storage?: CursorStorage
-  ): Feed {
+  ): Promise<void> {
     const { pattern, owner } = subscription
-    const { clock, ask, emit, membership } = this.#c
+    const { membership } = this.#c
     const { name } = options
     const durable = options.durable === true
     const store = durable ? this.#store : storage
     const cursors = store && new CursorStore(store, owner, name!)
     const feed = new LogFeed({
-      clock,
-      ask,
-      awaitsRole: this.#c.awaitsRole,
-      emit,
-      limits: this.#c.limits,
+      ...this.#c,
       pattern,
       cursors,
       subscription,
@@ -133,7 +128,7 @@ export class LogClient {
         this.#names.delete(key)
       }
     }
-    return {
+    subscription.feed = {
       ready,
       settled: (offset, bytes) => feed.settled(offset, bytes),
       offsets: () => [...feed.logs].flatMap(progressOf),
@@ -141,6 +136,11 @@ export class LogClient {
       close,
       forget
     }
+    const { signal } = subscription
+    const readyOrClosed = abortable(ready, signal, () => signal.reason)
+    // A caller that does not await the result gets the error from its loop.
+    readyOrClosed.catch((error) => subscription.fail(error))
+    return readyOrClosed
   }
 
   #others(): string[] {
@@ -155,7 +155,7 @@ export class LogClient {
 
   /** Repairs a gap. Resolves with the position reached once the gap is filled, reported as lost or abandoned. */
   repair(subscription: ReliableSubscription, gap: LogGap): Promise<number> {
-    const { clock, ask, emit } = this.#c
+    const { emit } = this.#c
     const { promise, resolve } = Promise.withResolvers<number>()
     const end = () => {
       this.#feeds.delete(repair)
@@ -163,9 +163,7 @@ export class LogClient {
       resolve(repair.at)
     }
     const repair = new GapRepair({
-      clock,
-      ask,
-      awaitsRole: this.#c.awaitsRole,
+      ...this.#c,
       gap,
       subscription,
       done: end,

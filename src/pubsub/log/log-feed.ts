@@ -2,9 +2,8 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { ANY_PUBLISHER } from '../../../protocols/publish-subscribe/constants.ts'
-import type { DepartedLog, DepartedLogs, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { DepartedLog, DepartedLogs } from '../../../protocols/publish-subscribe/messages.ts'
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
-import type { Clock } from '../../base/ports.ts'
 import type { Departure } from '../../membership/core/types.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import type { LogLimits } from '../common/limits.ts'
@@ -16,11 +15,10 @@ import { CursorExpiry } from './core/cursor-expiry.ts'
 import { runOf } from './core/log-history.ts'
 import { type FetchResult, type LogCheckpoint, LogReader } from './core/log-reader.ts'
 import type { CursorStore } from './cursor-store.ts'
-import { FollowedLog, type FollowedLogComponents } from './followed-log.ts'
+import { FollowedLog, type FollowedLogComponents, type LogAccess } from './followed-log.ts'
 import { beginningWith, type LogStart } from './log-start.ts'
 
-export interface LogFeedComponents {
-  clock: Clock
+export interface LogFeedComponents extends LogAccess {
   limits: LogLimits
   pattern: string
   from: LogStart
@@ -32,8 +30,6 @@ export interface LogFeedComponents {
   /** Assigns the reader ID that responses are routed by. */
   register(make: (id: number) => FollowedLog): FollowedLog
   unregister(log: FollowedLog): void
-  ask(peer: string, fetch: Fetch): void
-  awaitsRole?: FollowedLogComponents['awaitsRole']
   /** All live members, including this node. */
   members(): string[]
   emit(event: PubSubEvent): void
@@ -72,11 +68,9 @@ export class LogFeed {
     this.#from = components.from
     this.#created = Math.floor(components.clock.now())
     this.#departed = new CursorExpiry(components.limits.retention.age)
-    const { clock, cursors, limits, ask, members } = components
+    const { clock, cursors, limits, members } = components
     this.#logComponents = {
-      clock,
-      ask,
-      awaitsRole: components.awaitsRole,
+      ...components,
       replica: cursors && limits.replica,
       others: (publisher) => members().filter((peer) => peer !== publisher),
       capacity: () => this.#creditShare(),

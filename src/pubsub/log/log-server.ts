@@ -7,7 +7,6 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import { commonPrefix, headOf } from './core/log-history.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { UnloggedEntries } from './unlogged-entries.ts'
-import { Watches } from './watches.ts'
 
 export interface LogServerComponents {
   own: ReadableLog
@@ -65,6 +64,13 @@ interface Reader {
   frame: { body: Uint8Array; to: number } | undefined
 }
 
+/** A `publish()` that waits until these readers have been sent its message. */
+interface Watch {
+  readonly sequence: number
+  readonly left: Set<Reader>
+  readonly reached: (peer: string) => void
+}
+
 /** About the size of one link write. */
 const FRAME_BYTES = 65_536
 /** After this many non-matching entries, an empty frame advances the reader's cursor. */
@@ -79,7 +85,7 @@ export class LogServer {
   /** Each peer's latest history, which applies to the fetch that follows it. */
   readonly #histories = new Map<string, { reader: number; history: LogHistory }>()
   readonly #unlogged = new UnloggedEntries()
-  readonly #watches = new Watches<Reader>()
+  readonly #watches = new Set<Watch>()
 
   constructor(components: LogServerComponents) {
     this.#c = components
@@ -296,7 +302,7 @@ export class LogServer {
     if (!this.#c.send(reader.peer, reader.marked ? FRAME.markedEntries : FRAME.entries, reader.frame.body)) return false
     reader.written = reader.frame.to
     reader.frame = undefined
-    this.#watches.written(reader)
+    for (const watch of this.#watches) check(watch, reader)
     return true
   }
 
@@ -335,13 +341,12 @@ export class LogServer {
     })
   }
 
-  /**
-   * Counts the topic's readers. After `begin`, calls `reached` as each is sent `sequence`. `begin` returns a cancel
-   * function.
-   */
-  watch(topic: string, sequence: number, reached: (peer: string) => void): { readers: number; begin(): () => void } {
-    const readers = this.wanting(topic)
-    return { readers: readers.length, begin: () => this.#watches.begin(readers, sequence, reached) }
+  /** Calls `reached` as each reader is sent `sequence`, possibly synchronously. Returns a cancel function. */
+  watch(readers: readonly Reader[], sequence: number, reached: (peer: string) => void): () => void {
+    const watch = { sequence, left: new Set(readers), reached }
+    this.#watches.add(watch)
+    for (const reader of readers) check(watch, reader)
+    return () => void this.#watches.delete(watch)
   }
 
   /** Resumes all readers after the log grows or a link drains. */
@@ -358,6 +363,10 @@ export class LogServer {
   stop(): void {
     for (const peer of [...this.#readers.keys()]) this.forget(peer)
   }
+}
+
+function check({ sequence, left, reached }: Watch, reader: Reader): void {
+  if (reader.written >= sequence && left.delete(reader)) reached(reader.peer)
 }
 
 /** The sequence number up to which the log is the one that a resuming reader saw, if both sides have a history. */

@@ -1,63 +1,197 @@
 /** The log way: every publication is appended to its publisher's log, from which subscriptions fetch it. */
 
-import type { MeshError } from '../../../protocols/errors.ts'
-import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { ANY_PUBLISHER, FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import {
+  decodeDeparted,
+  decodeEntries,
+  decodeFetch,
+  decodeMarkedEntries,
+  encodeDeparted,
+  encodeFetch
+} from '../../../protocols/publish-subscribe/log-codec.ts'
+import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
+import { validatePattern } from '../../base/core/topic.ts'
+import type { Link } from '../../links/types.ts'
+import type { Publication } from '../common/publication.ts'
+import { randomId } from '../common/random-id.ts'
+import type { Memory } from '../common/types.ts'
 import { ReliableSubscription } from '../subscription/reliable-subscription.ts'
-import type { Subscribed, SubscribeRequest, Way, WayContext, WaySender } from '../way.ts'
-import { LogManager, type LogManagerComponents } from './log-manager.ts'
-import type { PublicationLog } from './publication-log.ts'
+import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext, WaySender } from '../way.ts'
+import { LogClient } from './log-client.ts'
+import { LogServer } from './log-server.ts'
+import { PublicationLog } from './publication-log.ts'
+import type { ReadableLog } from './types.ts'
 
-export interface LogWay extends Way {
-  readonly logs: LogManager
-  subscribe(request: SubscribeRequest): Subscribed
+export interface LogWayComponents extends WayContext {
+  /** Returns a stream replica of that epoch that is complete for the pattern. */
+  streamed(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
+  /** Called when a reader opens. */
+  read(): void
 }
 
-export function createLogWay(context: WayContext, ports: Pick<LogManagerComponents, 'streamed' | 'read'>): LogWay {
-  const logs: LogManager = new LogManager({
-    ...context,
-    ...ports,
-    limits: context.limits.log,
-    report: context.report ?? (() => {}),
-    sendMissed: (peer, notice) =>
-      peer === context.self ? logs.missed(peer, notice) : context.sendMissed(peer, notice),
-    open: () => context.publisher.pump()
-  })
+/** Connects this node's log, the server that serves it and the client that reads other logs to the network. */
+export class LogWay implements Way, WaySender<PublicationLog> {
+  readonly name = 'log'
+  readonly senders = [this]
+  readonly frames: FrameHandlers = {
+    [FRAME.entries]: ({ peer }, body) => this.#entries(peer, FRAME.entries, body),
+    [FRAME.markedEntries]: ({ peer }, body) => this.#entries(peer, FRAME.markedEntries, body),
+    [FRAME.departed]: ({ peer }, body) => this.client.discovered(peer, decodeDeparted(body))
+  }
+  readonly controlFrames: FrameHandlers = { [FRAME.fetch]: ({ peer }, body) => this.#fetch(peer, body) }
+  readonly log: PublicationLog
+  readonly server: LogServer
+  readonly client: LogClient
+  readonly #c: LogWayComponents
 
-  // Readers are not announced, and a later one may ask for any topic, so the log is on every route.
-  const sender: WaySender<PublicationLog> = {
-    name: 'log',
-    targets: () => logs.log,
-    canTake: (log) => !log.full,
-    add(log, publication) {
-      publication.sequence = log.append(publication.topic, publication.rest, publication.head)
-    }
+  constructor(components: LogWayComponents) {
+    const { self, clock, membership, emit, report = () => {}, coalescer, outbound } = components
+    const limits = components.limits.log
+    this.#c = components
+    this.log = new PublicationLog({
+      clock,
+      limits,
+      report,
+      open: () => components.publisher.pump(),
+      epoch: membership.self.incarnation,
+      newRun: () => randomId(components.rng),
+      grown: () => this.server.pump(),
+      failed: (messages, topics) => {
+        this.server.unlogged(topics)
+        for (let i = 0; i < messages; i++)
+          coalescer.note('unlogged', 0, (count) => emit({ kind: 'unlogged', messages: count }))
+      }
+    })
+    this.client = new LogClient({
+      clock,
+      membership,
+      limits,
+      emit,
+      ask: (peer, fetch) => this.#ask(peer, fetch),
+      awaitsRole: (publisher, source) => components.admission.awaitsRole(publisher, source)
+    })
+    this.server = new LogServer({
+      own: this.log,
+      replica: (publisher, pattern, epoch) =>
+        components.streamed(publisher, pattern, epoch) ?? this.client.replica(publisher, pattern),
+      send: (peer, kind, body) => (peer === self ? this.#here(kind, body) : outbound.offer(peer, kind, body)),
+      unreadable: (peer, error) =>
+        coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
+      missed: (peer, reader, reason, messages) => {
+        const notice = { reason, messages, reader, queue: '', publisher: '', topics: [] }
+        if (peer === self) this.missed(peer, notice)
+        else components.sendMissed(peer, notice)
+      },
+      mayBeForgotten: (created) => Math.max(created, this.log.epoch) < clock.now() - 2 * limits.retention.age,
+      readers: limits.readers,
+      reads: (peer, pattern) => peer === self || components.admission.reads(peer, pattern),
+      read: (anyReader) => {
+        this.log.eager = anyReader
+        if (anyReader) components.read()
+      }
+    })
   }
 
-  const subscribe = ({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed => {
-    // The subscription fetches only what it has room for, so it never applies `pressure`.
-    const { codec, emit, clock, pressure, coalescer, admission } = context
-    logs.check(owner, options)
+  async open({ store, disk }: Memory): Promise<void> {
+    this.client.open(store)
+    if (disk !== undefined) await this.log.open(disk)
+  }
+
+  /** Readers are not announced, and a later one may ask for any topic, so the log is on every route. */
+  targets(): PublicationLog {
+    return this.log
+  }
+
+  canTake(log: PublicationLog): boolean {
+    return !log.full
+  }
+
+  add(log: PublicationLog, publication: Publication): void {
+    publication.sequence = log.append(publication.topic, publication.rest, publication.head)
+  }
+
+  /** The subscription fetches only what it has room for, so it never applies backpressure. */
+  subscribe({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed {
+    const { codec, emit, clock, pressure, coalescer, admission } = this.#c
+    this.client.check(owner, options)
     const components = { codec, emit, clock, pressure, coalescer, admission, closed, left, forgotten }
     const subscription = new ReliableSubscription(pattern, options, limits, owner, components)
-    const ready = logs.feed(subscription, options, limits)
+    const ready = this.client.feed(subscription, options, limits)
     return { subscription, announce: () => ready, failed: (error) => subscription.fail(error as MeshError) }
   }
 
-  return {
-    logs,
-    subscribe,
-    senders: [sender],
-    frames: {
-      [FRAME.entries]: ({ peer }, body) => logs.entries(peer, FRAME.entries, body),
-      [FRAME.markedEntries]: ({ peer }, body) => logs.entries(peer, FRAME.markedEntries, body),
-      [FRAME.departed]: ({ peer }, body) => logs.departed(peer, body)
-    },
-    controlFrames: { [FRAME.fetch]: ({ peer }, body) => logs.fetch(peer, body) },
-    missed: (peer, notice) => logs.missed(peer, notice),
-    linkWritable: () => logs.pump(),
-    linkClosed: ({ peer, direction }) => logs.unlinked(peer, direction),
-    open: (memory) => logs.open(memory),
-    drain: () => logs.unsent,
-    stop: () => logs.stop()
+  #ask(peer: string, fetch: Fetch): void {
+    if (peer !== this.#c.self) this.#c.outbound.signal(peer, FRAME.fetch, encodeFetch(fetch))
+    else this.#c.clock.endOfTurn(() => this.server.fetch(peer, fetch))
+  }
+
+  /** Delivers a frame to this node asynchronously, as a link would. */
+  #here(kind: number, body: Uint8Array): boolean {
+    this.#c.clock.endOfTurn(() => this.#entries(this.#c.self, kind, body))
+    return true
+  }
+
+  /** Throws `ERR_MALFORMED` or `ERR_INVALID_TOPIC`. */
+  #fetch(peer: string, body: Uint8Array): void {
+    const fetch = decodeFetch(body)
+    if (fetch.turn !== 0) validatePattern(fetch.pattern)
+    if (fetch.turn !== 0 && fetch.publisher === ANY_PUBLISHER) this.#listDeparted(peer, fetch)
+    else this.server.fetch(peer, fetch)
+  }
+
+  #listDeparted(peer: string, { reader, pattern, value: since }: Fetch): void {
+    const { admission, outbound } = this.#c
+    const logs = admission.reads(peer, pattern) ? this.client.departedSince(pattern, since) : []
+    if (logs.length > 0) outbound.send([peer], FRAME.departed, encodeDeparted({ reader, logs }))
+  }
+
+  #entries(peer: string, kind: number, body: Uint8Array): void {
+    this.client.entries(peer, kind === FRAME.entries ? decodeEntries(body) : decodeMarkedEntries(body))
+  }
+
+  /** Handles a notice for one of this node's readers. */
+  missed(peer: string, notice: Missed): void {
+    this.client.missed(peer, notice)
+  }
+
+  /** An outbound link carried the entries that the peer reads, and an inbound link those that this node reads. */
+  linkClosed({ peer, direction }: Link): void {
+    if (direction === 'outbound') this.server.forget(peer)
+    this.client.broken(peer)
+  }
+
+  linkWritable(): void {
+    this.server.pump()
+  }
+
+  /** Entries of this node's log that its readers have yet to be sent. */
+  drain(): number {
+    return this.server.behind(this.log.newest).reduce((sum, { entries }) => sum + entries, 0)
+  }
+
+  /** Tells every reader how long the log is, once it is written. */
+  async reportHead(): Promise<void> {
+    await this.log.end()
+    this.server.reportHead()
+  }
+
+  /** Throws `ERR_NO_DATA_DIR`. */
+  checkDurable(): void {
+    if (this.log.durable) return
+    const message = 'A durable publication requires a node with a dataDir.'
+    throw new MeshError('ERR_NO_DATA_DIR', message, { details: { key: 'durable' } })
+  }
+
+  stop(): Promise<void> {
+    if (!this.log.durable) {
+      for (const { peer } of this.server.behind(this.log.newest)) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
+    }
+    // A reader that is behind learns how much it misses, also if the stop did not wait for it.
+    if (this.drain() > 0) this.server.reportHead()
+    this.client.stop()
+    this.server.stop()
+    return this.log.close()
   }
 }

@@ -13,7 +13,7 @@ import { LogTail } from './core/log-tail.ts'
 import { PublishedTopics } from './core/published-topics.ts'
 import { Retention } from './core/retention.ts'
 import { readEpoch } from './epoch.ts'
-import { RecordWriter } from './record-writer.ts'
+import { RecordWriter } from './records.ts'
 import { DiskScan, TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 

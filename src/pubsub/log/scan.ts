@@ -3,7 +3,7 @@
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { LogTail } from './core/log-tail.ts'
-import { readEntries } from './record-reader.ts'
+import { readEntries } from './records.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
 /** Scans the in-memory tail, skipping entries that have been evicted. */

@@ -1,20 +1,16 @@
 /** Publisher side of at-least-once delivery. */
 
+import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
 import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
-import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import type { InterestView } from '../interest/interest-view.ts'
+import type { Publication } from '../common/publication.ts'
+import { type ReaderLists, reliableReaders } from '../core/explain.ts'
+import type { PeerListener } from '../interest/interest-view.ts'
+import type { WaySender } from '../way.ts'
 import type { Span } from './core/retained-stream.ts'
 import { ReliableStream, type ReliableStreamComponents } from './reliable-stream.ts'
-
-export interface ReliablePublisherComponents extends ReliableStreamComponents {
-  view: InterestView
-  sendMissed(peer: string, notice: Missed): void
-  /** Called when a receiver's window reopens. */
-  resume(): void
-}
 
 /** Announcements that arrive within this time of a new connection may be older than the connection. */
 const EXCHANGE_MS = 10_000
@@ -40,7 +36,7 @@ class BatchSpan {
 }
 
 /** The peers with at-least-once subscriptions to a topic. */
-export interface ReliableRoute {
+interface ReliableRoute {
   readonly topic: string
   readonly peers: readonly string[]
   /** Counts subscriptions on live peers only. */
@@ -50,14 +46,16 @@ export interface ReliableRoute {
 }
 
 /** Keeps one numbered stream per subscribed peer. Nothing is dropped while that peer is alive. */
-export class ReliablePublisher {
-  readonly #c: ReliablePublisherComponents
+export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener {
+  readonly name = 'reliable'
+  readonly stampPath = DeliveryPath.reliable
+  readonly #c: ReliableStreamComponents
   readonly #streams = new Map<string, ReliableStream>()
   /** The batch being built. `causalNumber` is its first causal sequence number, or 0. */
   #batch: { route: ReliableRoute; writer: BatchWriter; causalNumber: number; span: BatchSpan } | undefined
   #serial = 0
 
-  constructor(components: ReliablePublisherComponents) {
+  constructor(components: ReliableStreamComponents) {
     this.#c = components
   }
 
@@ -67,7 +65,7 @@ export class ReliablePublisher {
   }
 
   /** Returns undefined if no peer has an at-least-once subscription to the topic. */
-  route(topic: string): ReliableRoute | undefined {
+  targets(topic: string): ReliableRoute | undefined {
     const { view } = this.#c
     if (view.reliable.patterns === 0) return undefined
     const peers = view.reliable.match(topic).map(({ peer }) => peer)
@@ -76,8 +74,20 @@ export class ReliablePublisher {
     return { topic, peers, subscribers, key: peers.join(' ') }
   }
 
-  /** Whether all receivers have window space. Retry after `resume`. */
-  open({ peers }: ReliableRoute): boolean {
+  subscribers(route: ReliableRoute): number {
+    return route.subscribers
+  }
+
+  confirming(route: ReliableRoute): readonly string[] {
+    return route.peers
+  }
+
+  explain({ topic }: ReliableRoute, { remote }: ReaderLists): void {
+    remote.push(...reliableReaders(this.#c.view.reliableOf(topic)))
+  }
+
+  /** Whether all receivers have window space. */
+  canTake({ peers }: ReliableRoute): boolean {
     for (const peer of peers) if (this.#streams.get(peer)?.full) return false
     return true
   }
@@ -94,19 +104,12 @@ export class ReliablePublisher {
     return causalNumber > 0 && route?.peers.includes(peer) ? Math.min(known, causalNumber) : known
   }
 
-  /**
-   * `causalNumber` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the
-   * message gets its own batch, which receivers acknowledge.
-   */
-  add(
-    route: ReliableRoute,
-    topic: string,
-    bytes: Uint8Array,
-    stamp: Uint8Array | undefined,
-    causalNumber: number,
-    sequence: number,
-    token: number | undefined
-  ): void {
+  /** A publication with a token gets its own batch, which receivers acknowledge. */
+  add(route: ReliableRoute, publication: Publication): void {
+    const { topic, bytes, stamp, causalNumber, sequence } = publication
+    const token = publication.tokens?.reliable
+    publication.remote += route.subscribers
+    if (publication.path === 'local' && route.subscribers > 0) publication.path = 'direct'
     const batch = this.#batch
     const full = batch !== undefined && batch.writer.length + bytes.length > MAX_BATCH_BYTES
     if (full || token !== undefined || batch?.route.key !== route.key) this.flush()
@@ -140,7 +143,7 @@ export class ReliablePublisher {
   }
 
   /** Excludes the current batch, which has not reached the streams yet. */
-  readonly #end = (): number => this.#batch?.span.before ?? this.#c.log().newest
+  readonly #end = (): number => this.#batch?.span.before ?? this.#c.log.newest
 
   /** Resumes sending after links become writable. */
   pump(): void {
@@ -149,7 +152,7 @@ export class ReliablePublisher {
 
   acknowledged(peer: string, taken: StreamAck): void {
     const stream = this.#streams.get(peer)
-    if (stream?.acknowledged(taken) && !stream.full) this.#c.resume()
+    if (stream?.acknowledged(taken) && !stream.full) this.#c.publisher.pump()
   }
 
   /** Handles a closed link, whose frames may have been lost. */
@@ -160,7 +163,7 @@ export class ReliablePublisher {
   /** Handles a peer that was declared dead. */
   away(peer: string): void {
     this.#stream(peer).away(() => this.#c.view.forgetReliable(peer))
-    this.#c.resume()
+    this.#c.publisher.pump()
   }
 
   /** Handles a subscription announcement. */
@@ -174,12 +177,12 @@ export class ReliablePublisher {
     this.#streams.get(peer)?.back()
   }
 
-  forget(peer: string): void {
+  unwanted(peer: string): void {
     const stream = this.#streams.get(peer)
     if (stream === undefined) return
     stream.stop()
     this.#streams.delete(peer)
-    this.#c.resume()
+    this.#c.publisher.pump()
   }
 
   stop(): void {
@@ -190,6 +193,6 @@ export class ReliablePublisher {
         this.#c.sendMissed(peer, { reason: 'stopped', messages: 0, reader: 0, queue: '', publisher: '', topics })
       for (let i = 0; i < unconfirmed; i++) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
     }
-    for (const peer of [...this.#streams.keys()]) this.forget(peer)
+    for (const peer of [...this.#streams.keys()]) this.unwanted(peer)
   }
 }

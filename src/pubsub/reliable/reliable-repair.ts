@@ -5,6 +5,7 @@ import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Departure } from '../../membership/core/types.ts'
 import { mayHaveReceived } from '../core/may-have-received.ts'
+import type { PeerListener } from '../interest/interest-view.ts'
 import type { LogGap } from '../log/gap-repair.ts'
 import { epochOfIncarnation } from '../log/stream-replica.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
@@ -45,7 +46,7 @@ interface Gone {
  * Reads from the publisher's log when its stream resumes, or from peers' replicas while it is gone. The stream is
  * paused during a repair.
  */
-export class ReliableRepair {
+export class ReliableRepair implements PeerListener {
   readonly #c: ReliableRepairComponents
   readonly #busy = new Set<string>()
   readonly #gone = new Map<string, Gone>()
@@ -219,7 +220,7 @@ export class ReliableRepair {
   }
 
   /** Asks peers for messages of a departed publisher that did not arrive here. */
-  down(peer: string, reason: Departure = 'dead', witnessed = false): void {
+  down(peer: string, _mayReturn?: boolean, reason: Departure = 'dead', witnessed = false): void {
     const inbound = this.#c.inbound(peer)
     if (inbound?.reached === undefined || reason === 'evicted') return
     inbound.state.stoppedEpoch = witnessed ? inbound.epoch : undefined

@@ -5,25 +5,17 @@ import { FRAME, LARGE_WINDOWS_FEATURE, MAX_WINDOW_GROWTH } from '../../../protoc
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
 import { AdaptiveWindow, MinRoundTrip } from '../../base/core/adaptive-window.ts'
 import { backoff } from '../../base/core/retry.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
-import type { WindowSizing } from '../../links/types.ts'
-import type { PubSubLimits } from '../common/limits.ts'
-import type { PublisherLinks } from '../common/publisher-links.ts'
-import type { PubSubStats } from '../common/stats.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { PublicationLog } from '../log/publication-log.ts'
+import type { WayContext } from '../way.ts'
 import { type Numbered, RetainedStream, type Span } from './core/retained-stream.ts'
 import { lastSequences } from './last-sequences.ts'
 
-export interface ReliableStreamComponents {
-  clock: Clock
-  links: WindowSizing
-  outbound: PublisherLinks
-  limits: PubSubLimits
-  stats: PubSubStats
+export interface ReliableStreamComponents extends WayContext {
   /** This node's incarnation. */
   epoch: number
   /** This node's publication log. */
-  log: () => Pick<PublicationLog, 'epoch' | 'began' | 'newest'>
+  log: Pick<PublicationLog, 'epoch' | 'began' | 'newest'>
 }
 
 /** Retries back off from `limits.tail`, up to 4 s by default. */
@@ -108,7 +100,7 @@ export class ReliableStream {
 
   #frame(numbered: Numbered): Uint8Array {
     const { epoch, log } = this.#components
-    const { epoch: own, began } = log()
+    const { epoch: own, began } = log
     this.#statedInterest = Math.max(this.#statedInterest, numbered.interest)
     return encodeNumbered({ epoch, stream: this.#serial, log: own, began, ...numbered })
   }

@@ -9,7 +9,7 @@ import type { Store } from '../../storage/types.ts'
 import type { Memory, SubscribeOptions } from '../common/types.ts'
 import type { QueueGroupStatus } from '../core/queue-types.ts'
 import type { CursorStorage } from '../log/cursor-store.ts'
-import type { LogManager } from '../log/log-manager.ts'
+import type { LogClient } from '../log/log-client.ts'
 import type { QueueDispatcher } from '../queue/queue-dispatcher.ts'
 import type { OpenSubscription } from '../subscription/open-subscription.ts'
 import { ReliableSubscription } from '../subscription/reliable-subscription.ts'
@@ -23,12 +23,12 @@ export class ReplicatedWay implements Way {
   readonly ordered: OrderedPublications | undefined
   readonly #topics: ReplicatedTopics | undefined
   readonly #c: WayContext
-  readonly #logs: LogManager
+  readonly #logs: LogClient
   /** The open subscriptions whose position the topics group keeps. */
   readonly #held = new Set<ReliableSubscription>()
   #store: Store | undefined
 
-  constructor(context: WayContext, queues: QueueDispatcher, logs: LogManager) {
+  constructor(context: WayContext, queues: QueueDispatcher, logs: LogClient) {
     const { ordering, replication } = context
     this.#c = context
     this.#logs = logs

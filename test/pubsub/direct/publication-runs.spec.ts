@@ -5,10 +5,13 @@ import { MAX_BATCH_MESSAGES, RUNS_FEATURE } from '../../../protocols/publish-sub
 import type { CausalDriver } from '../../../src/causality/driver.ts'
 import type { OrderedMessage } from '../../../src/causality/ordered-message.ts'
 import type { Links } from '../../../src/links/types.ts'
+import { Publication } from '../../../src/pubsub/common/publication.ts'
 import { PublisherLinks } from '../../../src/pubsub/common/publisher-links.ts'
 import { emptyStats } from '../../../src/pubsub/common/stats.ts'
-import { DirectPublisher } from '../../../src/pubsub/direct/direct-publisher.ts'
+import type { Route } from '../../../src/pubsub/core/route.ts'
+import { DirectWay } from '../../../src/pubsub/direct/direct-way.ts'
 import { PublicationDispatcher } from '../../../src/pubsub/subscription/publication-dispatcher.ts'
+import type { WayContext } from '../../../src/pubsub/way.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { meshOf } from '../../kit/mesh.ts'
 import { until } from '../../kit/until.ts'
@@ -36,11 +39,14 @@ describe('runs of publications', () => {
     })
     const targets = { peers: features.map((_, i) => `${i}`) }
     links.ready(targets.peers)
-    const publisher = new DirectPublisher(links, emptyStats())
+    const publisher = new DirectWay({ outbound: links, stats: emptyStats() } as WayContext)
+    const route = { linked: targets, subscribers: 1 } as Route
     for (const [topic, version] of messages) {
-      if (publisher.extendRun(targets, topic, MESSAGE, version)) continue
-      publisher.add(targets, topic, MESSAGE, STAMP, undefined)
-      publisher.beginRun(topic, version)
+      const publication = new Publication(topic, MESSAGE, true)
+      if (publisher.extendRun(route, publication, version)) continue
+      publication.stamp = STAMP
+      publisher.add(route, publication)
+      publisher.beginRun(route, publication, version)
     }
     publisher.flush()
     return batches

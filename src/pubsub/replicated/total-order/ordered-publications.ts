@@ -21,7 +21,7 @@ import type { LocalSubscriptions } from '../../subscription/local-subscriptions.
 import type { OrderedSubscription } from '../../subscription/ordered-subscription.ts'
 import type { ReliableSubscription } from '../../subscription/reliable-subscription.ts'
 import type { LocalSubscription } from '../../subscription/subscription.ts'
-import type { WayPublisher } from '../../way.ts'
+import type { WayContext } from '../../way.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
 
@@ -36,7 +36,7 @@ interface OrderedPublicationsComponents {
   readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
   readonly acknowledgements: Acknowledgements
   readonly outbound: PublisherLinks
-  readonly publisher: WayPublisher
+  readonly publisher: WayContext['publisher']
   readonly queues: QueueDispatcher
   readonly stats: PubSubStats
   readonly limits: PubSubLimits

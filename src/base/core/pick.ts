@@ -1,4 +1,4 @@
-import type { Random } from '../../base/core/machine.ts'
+import type { Random } from './machine.ts'
 
 /** Samples up to `count` items uniformly, without replacement. */
 export function pick<T>(items: readonly T[], count: number, random: Random): T[] {
