@@ -12,8 +12,10 @@ import {
 import { FRAME_BYTES, Kind } from '../../../protocols/paged-groups/constants.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import type { AnyCall, CallProtocol, PagesCall, Reply } from '../../../protocols/paged-groups/messages.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
 
 /** Answers a call. `body` belongs to the callee. `isWanted` turns false once the caller's link has closed. */
@@ -54,12 +56,11 @@ interface Arriving {
 }
 
 interface LinkState {
-  readonly pending: Map<number, PromiseWithResolvers<Reply> & { readonly maxBytes: number }>
   arriving: Arriving | undefined
   /** Set while a call or reply is being written. Later ones follow it. */
   writing: Promise<void> | undefined
   /** When a piece last arrived that was not the end of its call or reply, in monotonic ms. */
-  pieceAt?: number
+  pieceAt: number
   /** The calls being served. */
   open: number
 }
@@ -71,13 +72,15 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
   readonly counted = new Set<number>([Kind.call, Kind.reply])
   readonly #components: CallChannelComponents<Call>
   readonly #states = new Map<Link, LinkState>()
-  readonly #held = new Map<string, number>()
-  #heldInTotal = 0
-  #calls = 0
+  /** The bytes of open calls and unwritten replies, by peer. */
+  readonly #held = new Shares()
+  /** A call's state is the size of the largest reply that it accepts. */
+  readonly #pending: PendingCalls<Link, Reply, number>
 
   constructor(components: CallChannelComponents<Call>) {
     this.#components = components
     this.protocol = components.protocol.id
+    this.#pending = new PendingCalls(components.clock)
     components.links.register(this)
   }
 
@@ -99,39 +102,26 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     const link = links.to(peer, this.protocol, lane)
     if (link.closed) throw closedError(peer)
     const state = this.#stateOf(link)
-    const number = ++this.#calls
+    const bytes = encodeCall(call, body)
     const isOutside = this.#components.protocol.outside.includes(call.op)
     const largest = boundsReplies ? limits.messageBytes + SLACK_BYTES : MAX_REPLY_BYTES
-    const answer = { ...Promise.withResolvers<Reply>(), maxBytes: isOutside ? FRAME_BYTES : largest }
-    state.pending.set(number, answer)
-    void this.#write(link, state, Kind.call, number, encodeCall(call, body))
-    // A peer outside the control plane has no large replies, and must not be able to prolong a call.
-    const replied = isOutside
-      ? withDeadline(answer.promise, clock, { timeout })
-      : this.#awaitReply(state, answer.promise, timeout)
-    const reply = await replied.finally(() => state.pending.delete(number))
+    // The caller cannot allow for the size of a reply. Repeating the call would only queue another copy behind it. A peer
+    // outside the control plane has no large replies, and must not be able to prolong a call.
+    const extension = (): number => (isOutside ? 0 : state.pieceAt + PIECE_MS - clock.monotonic())
+    const { id, promise } = this.#pending.add(link, isOutside ? FRAME_BYTES : largest, { timeout, extension })
+    void this.#write(link, state, Kind.call, id, bytes)
+    const reply = await promise
     if ('value' in reply) return reply.value
     const { code, message } = reply.error
     if (code !== 'ERR_NOT_LEADER') throw meshErrorOf(code, message)
     throw new MeshError(code, message, { details: { leader: reply.leader } })
   }
 
-  /** The caller cannot allow for the size of a reply. Repeating the call would only queue another copy behind it. */
-  #awaitReply(state: LinkState, reply: Promise<Reply>, timeout: number): Promise<Reply> {
-    const { clock } = this.#components
-    return withDeadline(reply, clock, { timeout }).catch((error: MeshError) => {
-      const left = (state.pieceAt ?? Number.NEGATIVE_INFINITY) + PIECE_MS - clock.monotonic()
-      if (error.code !== 'ERR_TIMEOUT' || left < 1) throw error
-      return this.#awaitReply(state, reply, Math.ceil(left))
-    })
-  }
-
   /** Fails the calls that wait for this peer, because it no longer leads. */
   abandon(peer: string): void {
-    for (const [link, { pending }] of this.#states) {
-      if (link.peer !== peer || link.lane === 'bulk') continue
-      for (const answer of pending.values()) answer.reject(new MeshError('ERR_NOT_LEADER', `${peer} no longer leads.`))
-    }
+    const deposed = (): MeshError => new MeshError('ERR_NOT_LEADER', `${peer} no longer leads.`)
+    for (const link of this.#states.keys())
+      if (link.peer === peer && link.lane !== 'bulk') this.#pending.fail(link, deposed)
   }
 
   /** Never rejects. A failure closes the link, which fails its calls. */
@@ -161,7 +151,7 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
       throw new MeshError('ERR_PROTOCOL', `unexpected frame of kind ${kind}`)
     const state = this.#stateOf(link)
     const { number, left, bytes } = decodePiece(body)
-    const arriving = (state.arriving ??= this.#begin(link, state, number, left + bytes.length))
+    const arriving = (state.arriving ??= this.#begin(link, number, left + bytes.length))
     if (arriving.number !== number || arriving.left !== left + bytes.length)
       throw new MeshError('ERR_PROTOCOL', 'A piece does not continue its call.')
     arriving.bytes?.set(bytes, arriving.size - arriving.left)
@@ -179,23 +169,23 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     timer?.cancel()
     state.arriving = undefined
     if (kind === Kind.call) void this.#answer(link, state, arriving, decoded)
-    else if (whole !== undefined) state.pending.get(number)?.resolve(decodeReply(whole))
+    else if (whole !== undefined) this.#pending.get(link, number)?.resolve(decodeReply(whole))
   }
 
-  #begin(link: Link, state: LinkState, number: number, size: number): Arriving {
+  #begin(link: Link, number: number, size: number): Arriving {
     const { messageBytes } = this.#components.limits
     const isCall = link.direction === 'inbound'
-    const held = this.#held.get(link.peer) ?? 0
+    const held = this.#held.of(link.peer)
     // A peer that keeps calling without reading the refusals gets no further.
     const allowed =
-      this.#heldInTotal > 2 * TOTAL_BYTES + 4 * messageBytes ? SLACK_BYTES / 16 : 2 * PEER_BYTES + 4 * messageBytes
+      this.#held.total > 2 * TOTAL_BYTES + 4 * messageBytes ? SLACK_BYTES / 16 : 2 * PEER_BYTES + 4 * messageBytes
     if (isCall && held > allowed) throw new MeshError('ERR_PROTOCOL', 'Too many replies are unread.')
     // A small call of an idle peer always fits, so that large ones cannot starve the workers' reports.
-    const hasRoom = held < PEER_BYTES && (this.#heldInTotal < TOTAL_BYTES || held + size <= FRAME_BYTES)
+    const hasRoom = held < PEER_BYTES && (this.#held.total < TOTAL_BYTES || held + size <= FRAME_BYTES)
     const fits = isCall
       ? hasRoom && size <= messageBytes + SLACK_BYTES
-      : size <= (state.pending.get(number)?.maxBytes ?? 0)
-    if (isCall) this.#hold(link.peer, CALL_BYTES + (fits ? size : 0))
+      : size <= (this.#pending.get(link, number)?.state ?? 0)
+    if (isCall) this.#held.add(link.peer, CALL_BYTES + (fits ? size : 0))
     return { number, size, left: size, bytes: fits ? new Uint8Array(size) : undefined, timer: undefined }
   }
 
@@ -219,14 +209,14 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     let bytes = link.closed ? EMPTY : encodeReply(reply)
     if (bytes.length > FRAME_BYTES && this.#isCrowded(peer))
       bytes = encodeReply({ error: toRemoteShape(this.#refusal(0)) })
-    this.#hold(peer, bytes.length)
+    this.#held.add(peer, bytes.length)
     await this.#write(link, state, Kind.reply, arrived.number, bytes)
-    this.#hold(peer, -(bytes.length + heldBy(arrived)))
+    this.#held.add(peer, -(bytes.length + heldBy(arrived)))
     state.open--
   }
 
   #isCrowded(peer: string): boolean {
-    return (this.#held.get(peer) ?? 0) > PEER_BYTES || this.#heldInTotal > TOTAL_BYTES
+    return this.#held.of(peer) > PEER_BYTES || this.#held.total > TOTAL_BYTES
   }
 
   #refusal(size: number): MeshError {
@@ -241,31 +231,23 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     )
   }
 
-  #hold(peer: string, bytes: number): void {
-    const held = (this.#held.get(peer) ?? 0) + bytes
-    this.#heldInTotal += bytes
-    if (held > 0) this.#held.set(peer, held)
-    else this.#held.delete(peer)
-  }
-
   closed(link: Link): void {
     const state = this.#states.get(link)
     if (state === undefined) return
     this.#states.delete(link)
     state.arriving?.timer?.cancel()
-    if (state.arriving !== undefined && link.direction === 'inbound') this.#hold(link.peer, -heldBy(state.arriving))
-    for (const answer of state.pending.values()) answer.reject(closedError(link.peer))
+    if (state.arriving !== undefined && link.direction === 'inbound') this.#held.add(link.peer, -heldBy(state.arriving))
+    this.#pending.fail(link, () => closedError(link.peer))
   }
 
   busy(link: Link): boolean {
-    const state = this.#states.get(link)
-    return state !== undefined && state.pending.size + state.open > 0
+    return this.#pending.has(link) || (this.#states.get(link)?.open ?? 0) > 0
   }
 
   #stateOf(link: Link): LinkState {
     let state = this.#states.get(link)
     if (state === undefined)
-      this.#states.set(link, (state = { pending: new Map(), arriving: undefined, writing: undefined, open: 0 }))
+      this.#states.set(link, (state = { arriving: undefined, writing: undefined, pieceAt: -Infinity, open: 0 }))
     return state
   }
 }

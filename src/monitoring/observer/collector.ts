@@ -123,7 +123,7 @@ export class Collector implements Watcher {
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
-    this.#clients.get(link.peer)?.frame(kind, body)
+    this.#clients.get(link.peer)?.frame(link, kind, body)
   }
 
   closed(link: Link, error: Error | undefined): void {

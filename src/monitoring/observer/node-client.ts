@@ -3,8 +3,9 @@ import { encodeFrame } from '../../../protocols/monitoring/codec.ts'
 import { Kind, LEASE_MS, MAX_ITEMS, MONITORING } from '../../../protocols/monitoring/constants.ts'
 import type { Operation, Report } from '../../../protocols/monitoring/messages.ts'
 import { decodeAnswer, decodeReport } from '../../../protocols/monitoring/report-decoder.ts'
-import { type WaitBounds, withDeadline } from '../../base/deadline.ts'
+import { abortable, type WaitBounds } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
+import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Link, Links } from '../../links/types.ts'
 import { RateCap } from '../../telemetry/core/rate-cap.ts'
 
@@ -37,7 +38,8 @@ let lastCallId = 0
 export class NodeClient {
   readonly #peer: string
   readonly #components: NodeClientComponents
-  readonly #calls = new Map<number, PromiseWithResolvers<CallResult> & { items: unknown[]; link: Link }>()
+  /** A call's state is the items of its answer so far. */
+  readonly #calls: PendingCalls<Link, CallResult, unknown[]>
   readonly #reports = new RateCap(MAX_REPORTS_PER_SECOND)
   #link: Link | undefined
   /** When to send `watch` next, in monotonic ms. */
@@ -46,6 +48,7 @@ export class NodeClient {
   constructor(peer: string, components: NodeClientComponents) {
     this.#peer = peer
     this.#components = components
+    this.#calls = new PendingCalls(components.clock)
   }
 
   renew(now: number): void {
@@ -58,32 +61,29 @@ export class NodeClient {
     }
   }
 
-  async call(operation: Operation, wait: WaitBounds): Promise<CallResult> {
+  async call(operation: Operation, { timeout, signal }: WaitBounds): Promise<CallResult> {
     const id = ++lastCallId
     const link = this.#send(Kind.call, encodeFrame({ ...operation, id }))
-    const call = { ...Promise.withResolvers<CallResult>(), items: [], link }
-    this.#calls.set(id, call)
     const late = (): MeshError =>
-      new MeshError('ERR_TIMEOUT', `Node ${this.#peer} did not answer within ${wait.timeout} ms.`)
-    return withDeadline(call.promise, this.#components.clock, wait, late).finally(() => this.#calls.delete(id))
+      new MeshError('ERR_TIMEOUT', `Node ${this.#peer} did not answer within ${timeout} ms.`)
+    const call = this.#calls.add(link, [], { timeout, late }, id)
+    abortable(call.promise, signal).catch(call.reject)
+    return call.promise
   }
 
   /** Throws `ERR_PROTOCOL`, `ERR_MALFORMED` or `ERR_LIMIT`. */
-  frame(kind: number, body: Uint8Array): void {
+  frame(link: Link, kind: number, body: Uint8Array): void {
     const { clock, reported, refused } = this.#components
     if (kind === Kind.report) {
       const report = this.#reports.admits(clock.monotonic()) ? decodeReport(body, this.#peer) : undefined
       if (report !== undefined) reported(report)
     } else if (kind === Kind.denied) refused(this.#peer, 'forbidden')
-    else if (kind === Kind.item || kind === Kind.end) this.#answered(kind, body)
+    else if (kind === Kind.item || kind === Kind.end) this.#answered(link, kind, body)
     else throw new MeshError('ERR_PROTOCOL', `Unexpected monitoring frame of kind ${kind}.`)
   }
 
   closed(link: Link, error: Error | undefined): void {
-    for (const call of this.#calls.values()) {
-      if (call.link === link)
-        call.reject(error ?? new MeshError('ERR_LINK_CLOSED', 'The link closed before the answer.'))
-    }
+    this.#calls.fail(link, () => error ?? new MeshError('ERR_LINK_CLOSED', 'The link closed before the answer.'))
     if (link !== this.#link) return
     this.#link = undefined
     const isTooOld = (error as MeshError | undefined)?.code === 'ERR_UNSUPPORTED'
@@ -93,7 +93,7 @@ export class NodeClient {
 
   /** Ends the lease, and fails the open calls with `error`. */
   stop(error: MeshError): void {
-    for (const call of this.#calls.values()) call.reject(error)
+    this.#calls.failAll(() => error)
     if (this.#link !== undefined) leave(this.#link)
   }
 
@@ -110,13 +110,13 @@ export class NodeClient {
     return link
   }
 
-  #answered(kind: number, body: Uint8Array): void {
+  #answered(link: Link, kind: number, body: Uint8Array): void {
     const { id, value, error } = decodeAnswer(body)
-    const call = this.#calls.get(id)
+    const call = this.#calls.get(link, id)
     if (call === undefined) return
     if (kind === Kind.item) {
-      if (call.items.push(value) > MAX_ITEMS) throw new MeshError('ERR_LIMIT', `An answer has over ${MAX_ITEMS} items.`)
-    } else if (error === undefined) call.resolve({ items: call.items, value })
+      if (call.state.push(value) > MAX_ITEMS) throw new MeshError('ERR_LIMIT', `An answer has over ${MAX_ITEMS} items.`)
+    } else if (error === undefined) call.resolve({ items: call.state, value })
     else call.reject(meshErrorOf(error.code, error.message))
   }
 }

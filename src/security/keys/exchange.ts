@@ -4,7 +4,10 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { decodeKeysMessage, encodeKeysMessage } from '../../../protocols/keys/codec.ts'
 import { KEYS, Kind, MAX_REVOCATIONS } from '../../../protocols/keys/constants.ts'
 import type { Ask, KeysMessage } from '../../../protocols/keys/messages.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import { Shares } from '../../base/core/fair-share.ts'
+import type { Clock } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
+import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { type ClockReading, clockOffset } from './core/clock-offset.ts'
 
@@ -21,13 +24,6 @@ export interface ExchangeComponents {
   readonly measured: (peer: string, offset: number) => void
 }
 
-interface PendingRequest {
-  readonly peer: string
-  readonly timer: Timer
-  resolve(blob: Uint8Array | undefined): void
-  reject(error: MeshError): void
-}
-
 const TIMEOUT_MS = 5_000
 /** Minimum time between comparisons with one peer, and between full lists sent to it. */
 const MIN_INTERVAL_MS = 1_000
@@ -41,18 +37,18 @@ export class KeysExchange implements LinkHandler {
   readonly lanes = ['control'] as const
   readonly upkeep = true
   readonly #components: ExchangeComponents
-  readonly #asked = new Map<number, PendingRequest>()
+  readonly #asked: PendingCalls<string, Uint8Array | undefined>
   /** Wall-clock and monotonic start times of the last comparison with each peer. */
   readonly #compared = new Map<string, { asked: number; since: number }>()
   /** Monotonic time at which each peer was last sent the full list. */
   readonly #listed = new Map<string, number>()
   /** Monotonic time of each peer's last `checkClock`. */
   readonly #clockChecked = new Map<string, number>()
-  readonly #answering = new Map<string, number>()
-  #ask = 0
+  readonly #answering = new Shares()
 
   constructor(components: ExchangeComponents) {
     this.#components = components
+    this.#asked = new PendingCalls(components.clock)
     components.links.register(this)
   }
 
@@ -61,12 +57,9 @@ export class KeysExchange implements LinkHandler {
    * `ERR_TIMEOUT`.
    */
   ask(peer: string, agent: string, key?: string): Promise<Uint8Array | undefined> {
-    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array | undefined>()
-    const ask = ++this.#ask
-    const late = (): void =>
-      this.#fail(ask, new MeshError('ERR_TIMEOUT', `no certificate from ${peer} within ${TIMEOUT_MS} ms`))
-    this.#asked.set(ask, { peer, resolve, reject, timer: this.#components.clock.after(TIMEOUT_MS, late) })
-    if (!this.#send(peer, { kind: 'ask', ask, agent, key })) this.#fail(ask, unreachable(peer))
+    const late = (): MeshError => new MeshError('ERR_TIMEOUT', `no certificate from ${peer} within ${TIMEOUT_MS} ms`)
+    const { id, promise, reject } = this.#asked.add(peer, undefined, { timeout: TIMEOUT_MS, late })
+    if (!this.#send(peer, { kind: 'ask', ask: id, agent, key })) reject(unreachable(peer))
     return promise
   }
 
@@ -105,7 +98,7 @@ export class KeysExchange implements LinkHandler {
   }
 
   stop(): void {
-    for (const ask of [...this.#asked.keys()]) this.#fail(ask, new MeshError('ERR_STOPPED', 'the node is stopped'))
+    this.#asked.failAll(stoppedError)
   }
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
@@ -117,11 +110,9 @@ export class KeysExchange implements LinkHandler {
       case 'ask':
         void this.#answer(link, message)
         break
-      case 'certificate': {
-        const asked = this.#asked.get(message.ask)
-        if (asked?.peer === peer) this.#take(message.ask)?.resolve(message.blob)
+      case 'certificate':
+        this.#asked.get(peer, message.ask)?.resolve(message.blob)
         break
-      }
       case 'compare': {
         const { fingerprint } = this.#components.revocations()
         const time = Math.floor(this.#components.clock.now())
@@ -141,25 +132,21 @@ export class KeysExchange implements LinkHandler {
   }
 
   closed(link: Link): void {
-    if (link.direction === 'inbound') return
-    for (const [ask, { peer }] of this.#asked) if (peer === link.peer) this.#fail(ask, unreachable(peer))
+    if (link.direction === 'outbound') this.#asked.fail(link.peer, () => unreachable(link.peer))
   }
 
   busy(link: Link): boolean {
-    return link.direction === 'outbound' && [...this.#asked.values()].some(({ peer }) => peer === link.peer)
+    return link.direction === 'outbound' && this.#asked.has(link.peer)
   }
 
   async #answer(link: Link, { ask, agent, key }: Ask): Promise<void> {
-    const answering = this.#answering.get(link.peer) ?? 0
-    if (answering >= MAX_CONCURRENT_REQUESTS) return
-    this.#answering.set(link.peer, answering + 1)
+    if (this.#answering.of(link.peer) >= MAX_CONCURRENT_REQUESTS) return
+    this.#answering.add(link.peer, 1)
     try {
       const blob = await this.#components.certificate(agent, key)
       trySend(link, { kind: 'certificate', ask, blob })
     } finally {
-      const left = this.#answering.get(link.peer)! - 1
-      if (left === 0) this.#answering.delete(link.peer)
-      else this.#answering.set(link.peer, left)
+      this.#answering.add(link.peer, -1)
     }
   }
 
@@ -192,17 +179,6 @@ export class KeysExchange implements LinkHandler {
       if (!(error instanceof MeshError)) throw error
       return false
     }
-  }
-
-  #fail(ask: number, error: MeshError): void {
-    this.#take(ask)?.reject(error)
-  }
-
-  #take(ask: number): PendingRequest | undefined {
-    const asked = this.#asked.get(ask)
-    this.#asked.delete(ask)
-    asked?.timer.cancel()
-    return asked
   }
 }
 

@@ -4,7 +4,9 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { decodeRolesMessage, encodeRolesMessage } from '../../../protocols/roles/codec.ts'
 import { ASKED, Kind, MAX_BUNDLE_BYTES, MAX_PROOFS, RENEWED, ROLES } from '../../../protocols/roles/constants.ts'
 import type { Bundle, Chain, RoleProof, RolesMessage } from '../../../protocols/roles/messages.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import type { Clock } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
+import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 import { chainIdOf, chainKey, type ProvenGrant } from './proofs.ts'
@@ -28,7 +30,6 @@ interface Request {
   /** The peers whose proofs have not arrived. */
   readonly peers: Set<string>
   readonly ended: PromiseWithResolvers<boolean>
-  timer?: Timer
 }
 
 export class ProofExchange implements LinkHandler {
@@ -38,13 +39,14 @@ export class ProofExchange implements LinkHandler {
   readonly #components: ProofExchangeComponents
   /** The request to each peer that is still collecting names. */
   readonly #collecting = new Map<string, Request>()
-  readonly #sent = new Map<number, Request>()
+  /** A call's state is its request's `peers`. */
+  readonly #sent: PendingCalls<string, void, Set<string>>
   readonly #asked: PeerQuota
   readonly #renewed: PeerQuota
-  #id = 0
 
   constructor(components: ProofExchangeComponents) {
     this.#components = components
+    this.#sent = new PendingCalls(components.clock)
     this.#asked = new PeerQuota(ASKED, components.clock.monotonic())
     this.#renewed = new PeerQuota(RENEWED, components.clock.monotonic())
     components.links.register(this)
@@ -68,7 +70,7 @@ export class ProofExchange implements LinkHandler {
   }
 
   stop(): void {
-    for (const id of [...this.#sent.keys()]) this.#end(id, false)
+    this.#sent.failAll(stoppedError)
   }
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
@@ -82,20 +84,19 @@ export class ProofExchange implements LinkHandler {
       this.#charge(this.#renewed, link.peer, 1)
       this.#receive(link.peer, message, new Set([link.peer]))
     } else {
-      const request = this.#sent.get(message.id)
-      if (request?.from !== link.peer) return
-      if (message.proofs.length === 0) this.#end(message.id, true)
-      else this.#receive(link.peer, message, request.peers)
+      const call = this.#sent.get(link.peer, message.id)
+      if (message.proofs.length === 0) call?.resolve()
+      else if (call !== undefined) this.#receive(link.peer, message, call.state)
     }
   }
 
   closed(link: Link): void {
-    if (link.direction === 'inbound') return
-    for (const [id, { from }] of this.#sent) if (from === link.peer) this.#end(id, false)
+    if (link.direction === 'outbound')
+      this.#sent.fail(link.peer, () => new MeshError('ERR_LINK_CLOSED', 'The link closed.'))
   }
 
   busy(link: Link): boolean {
-    return link.direction === 'outbound' && this.#sent.values().some(({ from }) => from === link.peer)
+    return link.direction === 'outbound' && this.#sent.has(link.peer)
   }
 
   #charge(quota: PeerQuota, peer: string, amount: number): void {
@@ -136,20 +137,16 @@ export class ProofExchange implements LinkHandler {
   }
 
   #sendRequest(request: Request): void {
-    const { clock, knownChains } = this.#components
-    if (this.#collecting.get(request.from) === request) this.#collecting.delete(request.from)
-    const id = ++this.#id
-    this.#sent.set(id, request)
-    request.timer = clock.after(TIMEOUT_MS, () => this.#end(id, false))
-    if (!this.#send(request.from, { kind: 'ask', id, peers: [...request.peers], known: knownChains() }))
-      this.#end(id, false)
-  }
-
-  #end(id: number, isAnswered: boolean): void {
-    const request = this.#sent.get(id)
-    this.#sent.delete(id)
-    request?.timer?.cancel()
-    request?.ended.resolve(isAnswered)
+    const { from, peers, ended } = request
+    if (this.#collecting.get(from) === request) this.#collecting.delete(from)
+    const { id, promise, reject } = this.#sent.add(from, peers, { timeout: TIMEOUT_MS })
+    ended.resolve(
+      promise.then(
+        () => true,
+        () => false
+      )
+    )
+    if (!this.#send(from, { kind: 'ask', id, peers: [...peers], known: this.#components.knownChains() })) reject()
   }
 
   /** Returns false if no link can be opened. */

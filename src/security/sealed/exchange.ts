@@ -14,8 +14,11 @@ import type {
   Who
 } from '../../../protocols/sealed/messages.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { Shares } from '../../base/core/fair-share.ts'
 import type { Clock } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'
+import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { type CallEffect, type CallInput, RetryingCalls } from './core/retrying-calls.ts'
 
@@ -31,11 +34,9 @@ export interface ExchangeComponents {
 }
 
 interface PendingRequest {
-  readonly peer: string
   readonly question: SealedRequest
   /** Monotonic ms. */
   readonly askedAt: number
-  readonly answered: PromiseWithResolvers<SealedResponse>
 }
 
 /** Concurrent requests per peer, each of which may cost a 2 ms key agreement. The peer retries any excess. */
@@ -51,19 +52,20 @@ export class SealedExchange implements LinkHandler {
   readonly protocol = SEALED
   readonly lanes = ['control'] as const
   readonly #components: ExchangeComponents
-  readonly #calls = new RetryingCalls()
+  /** Decides when requests are repeated and given up, with one timer for all. */
+  readonly #retries = new RetryingCalls()
   readonly #wakeup: Wakeup
-  readonly #asked = new Map<number, PendingRequest>()
-  readonly #answering = new Map<string, number>()
+  readonly #asked: PendingCalls<string, SealedResponse, PendingRequest>
+  readonly #answering = new Shares()
   /** When the first request that timed out was sent, for each peer that has not been heard from since. */
   readonly #silentSince = new BoundedMap<string, number>(MAX_SILENT_PEERS)
-  #last = 0
 
   constructor(components: ExchangeComponents) {
     this.#components = components
+    this.#asked = new PendingCalls(components.clock)
     this.#wakeup = new Wakeup(
       components.clock,
-      () => this.#calls.due,
+      () => this.#retries.due,
       () => this.#handle({ kind: 'wake' })
     )
     components.links.register(this)
@@ -73,11 +75,9 @@ export class SealedExchange implements LinkHandler {
    * Rejects with `ERR_FORBIDDEN` if the peer refuses, or `ERR_PEER_UNREACHABLE` after `timeoutMs` ms without an answer.
    */
   ask(peer: string, question: SealedRequest, timeoutMs: number): Promise<SealedResponse> {
-    const call = ++this.#last
-    const answered = Promise.withResolvers<SealedResponse>()
-    this.#asked.set(call, { peer, question, answered, askedAt: this.#components.clock.monotonic() })
-    this.#handle({ kind: 'call', call, peer, timeoutMs })
-    return answered.promise
+    const { id, promise } = this.#asked.add(peer, { question, askedAt: this.#components.clock.monotonic() }, {})
+    this.#handle({ kind: 'call', call: id, peer, timeoutMs })
+    return promise
   }
 
   /** How long the peer has left requests unanswered, in ms. It is 0 until a request times out. */
@@ -88,12 +88,11 @@ export class SealedExchange implements LinkHandler {
 
   reachable(peer: string): void {
     this.#silentSince.delete(peer)
-    if (this.#asked.size > 0) this.#handle({ kind: 'reachable', peer })
+    if (this.#asked.has(peer)) this.#handle({ kind: 'reachable', peer })
   }
 
   stop(): void {
-    const stopped = new MeshError('ERR_STOPPED', 'the node is stopped')
-    for (const call of [...this.#asked.keys()]) this.#end(call)?.answered.reject(stopped)
+    this.#asked.failAll(stoppedError)
     this.#wakeup.stop()
   }
 
@@ -101,20 +100,21 @@ export class SealedExchange implements LinkHandler {
     const message = decodeSealedMessage(kind, body)
     this.#silentSince.delete(link.peer)
     if (message.kind === 'ask' || message.kind === 'leave' || message.kind === 'who') void this.#answer(link, message)
-    else if (this.#asked.get(message.ask)?.peer === link.peer) this.#take(message)
+    else this.#take(link.peer, message)
   }
 
-  #take(answer: KeyAnswer | KeyRefusal | Left | Certificate): void {
-    const { answered } = this.#end(answer.ask)!
-    if (answer.kind !== 'refusal') answered.resolve(answer)
-    else answered.reject(new MeshError('ERR_FORBIDDEN', answer.message, { details: { refusal: answer.code } }))
+  #take(peer: string, answer: KeyAnswer | KeyRefusal | Left | Certificate): void {
+    const call = this.#asked.get(peer, answer.ask)
+    if (call === undefined) return
+    this.#handle({ kind: 'answered', call: call.id })
+    if (answer.kind !== 'refusal') call.resolve(answer)
+    else call.reject(new MeshError('ERR_FORBIDDEN', answer.message, { details: { refusal: answer.code } }))
   }
 
   async #answer(link: Link, { ask, ...question }: KeyAsk | Leave | Who): Promise<void> {
     const { peer } = link
-    const answering = this.#answering.get(peer) ?? 0
-    if (answering >= MAX_CONCURRENT_REQUESTS) return
-    this.#answering.set(peer, answering + 1)
+    if (this.#answering.of(peer) >= MAX_CONCURRENT_REQUESTS) return
+    this.#answering.add(peer, 1)
     try {
       const features = Array.isArray(link.reader?.features) ? link.reader.features : []
       const answer = await this.#components.answer(peer, question as SealedRequest, features)
@@ -123,20 +123,19 @@ export class SealedExchange implements LinkHandler {
       const { code = 'ERR_UNTRUSTED', message } = error as MeshError
       if (code !== 'ERR_LIMIT') send(link, { kind: 'refusal', ask, code, message })
     } finally {
-      const left = this.#answering.get(peer)! - 1
-      if (left === 0) this.#answering.delete(peer)
-      else this.#answering.set(peer, left)
+      this.#answering.add(peer, -1)
     }
   }
 
   #handle(input: CallInput): void {
     const effects: CallEffect[] = []
     const { clock, links } = this.#components
-    this.#calls.handle(input, clock.monotonic(), effects)
-    for (const effect of effects) {
-      if (effect.kind === 'say') {
-        const { peer, question } = this.#asked.get(effect.call)!
-        const message = { ...question, ask: effect.call } as SealedMessage
+    this.#retries.handle(input, clock.monotonic(), effects)
+    for (const { kind, call: id, peer } of effects) {
+      const call = this.#asked.get(peer, id)
+      if (call === undefined) continue
+      if (kind === 'say') {
+        const message = { ...call.state.question, ask: id } as SealedMessage
         try {
           send(links.to(peer, SEALED, 'control'), message)
         } catch (error) {
@@ -144,22 +143,13 @@ export class SealedExchange implements LinkHandler {
           if (!(error instanceof MeshError)) throw error
         }
       } else {
-        const { peer, answered, askedAt } = this.#asked.get(effect.call)!
-        if (!this.#silentSince.has(peer)) this.#silentSince.set(peer, askedAt)
-        this.#asked.delete(effect.call)
-        answered.reject(
+        if (!this.#silentSince.has(peer)) this.#silentSince.set(peer, call.state.askedAt)
+        call.reject(
           new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not answer a key request in time`, { details: { peer } })
         )
       }
     }
     this.#wakeup.arm()
-  }
-
-  #end(call: number): PendingRequest | undefined {
-    const asked = this.#asked.get(call)
-    this.#asked.delete(call)
-    this.#handle({ kind: 'answered', call })
-    return asked
   }
 }
 

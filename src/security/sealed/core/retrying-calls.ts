@@ -10,7 +10,7 @@ export type CallInput =
   | { kind: 'reachable'; peer: string }
   | { kind: 'wake' }
 
-export type CallEffect = { kind: 'say'; call: number } | { kind: 'give-up'; call: number }
+export type CallEffect = { kind: 'say' | 'give-up'; call: number; peer: string }
 
 interface Call {
   readonly peer: string
@@ -42,14 +42,14 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
         due: now + BACKOFF_BASE_MS
       }
       this.#calls.set(input.call, call)
-      sink.push({ kind: 'say', call: input.call })
+      sink.push({ kind: 'say', call: input.call, peer: input.peer })
     } else if (input.kind === 'reachable') {
       for (const [name, call] of this.#calls) if (call.peer === input.peer) this.#send(name, call, now, sink)
     } else {
       for (const [name, call] of this.#calls) {
         if (call.until <= now) {
           this.#calls.delete(name)
-          sink.push({ kind: 'give-up', call: name })
+          sink.push({ kind: 'give-up', call: name, peer: call.peer })
         } else if (call.due <= now) this.#send(name, call, now, sink)
       }
     }
@@ -58,6 +58,6 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
   #send(name: number, call: Call, now: number, sink: Sink<CallEffect>): void {
     call.due = now + call.pause
     call.pause = Math.min(2 * call.pause, BACKOFF_MAX_MS)
-    sink.push({ kind: 'say', call: name })
+    sink.push({ kind: 'say', call: name, peer: call.peer })
   }
 }
