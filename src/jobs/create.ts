@@ -23,7 +23,7 @@ import type { Store } from '../storage/types.ts'
 import { JobAccess, type JobAccessComponents, SCHEDULE_AGENT } from './access.ts'
 import { JobPoller } from './client/job-poller.ts'
 import { JobsApi, type JobsApiComponents } from './client/jobs-api.ts'
-import { Submitter } from './client/submitter.ts'
+import { JobSubmitter } from './client/submitter.ts'
 import type { JobEvent } from './events.ts'
 import type { JobReplica } from './replica/job-replica.ts'
 import type { TurnJobs } from './turns.ts'
@@ -52,7 +52,7 @@ const MAX_TARGETS = 1_024
 export class ReplicatedJobs implements JobSubmissions {
   readonly #clock: Clock
   readonly #group: PagedClient<Call, JobReplica>
-  readonly #submitter: Submitter
+  readonly #submitter: JobSubmitter
   readonly #worker: JobWorker
   readonly #apiComponents: JobsApiComponents
   readonly #api: JobsApi
@@ -112,7 +112,7 @@ export class ReplicatedJobs implements JobSubmissions {
     }
     this.#api = new JobsApi(this.#apiComponents)
     const awaitJob = (agent: string, id: string): ReturnType<JobsApi['succeeded']> => this.#api.succeeded(agent, id)
-    this.#submitter = new Submitter({ clock, limits, messageBuilder, client, awaitJob })
+    this.#submitter = new JobSubmitter({ clock, limits, messageBuilder, client, awaitJob })
     const worker = (this.#worker = new JobWorker({ clock, limits, client, locator, registry, handling, store, emit }))
     registry.onJob = (inbound) => worker.accept(inbound)
     handling.onCancelled = () => worker.abortCancelled()
@@ -166,7 +166,7 @@ export class ReplicatedJobs implements JobSubmissions {
   async stop(reason: MeshError): Promise<void> {
     const clock = this.#clock
     const deadline = clock.monotonic() + LAST_REPORT_MS
-    this.#submitter.stop()
+    this.#submitter.stop(reason)
     this.#worker.interrupt(reason)
     while (this.#worker.busy && clock.monotonic() < deadline)
       await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))

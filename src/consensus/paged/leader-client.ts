@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { AnyCall } from '../../../protocols/paged-groups/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { type WaitBounds, withDeadline } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
@@ -18,9 +19,11 @@ const MAX_ATTEMPT_MS = 30_000
 export const SLOW_BYTES_PER_MS = 500
 const FIRST_DELAY_MS = 10
 const MAX_DELAY_MS = 200
-/** Further calls wait here, so that the leader keeps room for this node's submissions and reports. */
-const MAX_POLLS = 4_096
+/** Further calls that the leader does not hold wait here, so that it keeps room for this node's submissions and reports. */
 const MAX_READS = 256
+
+/** In place of a reply: the call was over before it was sent. */
+const SKIPPED = Symbol('skipped')
 
 /** The errors after which another member, or a later call, may succeed. */
 const TRANSIENT = new Set([
@@ -41,13 +44,22 @@ export interface LeaderClientComponents<Call extends AnyCall> {
   readonly locator: CompanionLocator
 }
 
+export interface CallOptions extends WaitBounds {
+  readonly body?: Uint8Array | undefined
+  /** How long the leader may hold the call, in ms. */
+  readonly wait?: number | undefined
+  /** Ends the retries once it returns false. Unlike `timeout` and `signal`, it lets the open attempt finish. */
+  isWanted?(): boolean
+  /** Is called before each further attempt, which waits for the promise that it returns. */
+  repeated?: ((error: MeshError) => unknown) | undefined
+}
+
 export class LeaderClient<Call extends AnyCall> {
   readonly #components: LeaderClientComponents<Call>
-  readonly #polls = new Limiter(MAX_POLLS)
   readonly #reads = new Limiter(MAX_READS)
   readonly #pauses = new Set<() => void>()
   #leader: string | undefined
-  #turn = 0
+  #cursor = 0
   #timeouts = 0
   /** The leader's refusal, if that is why the last call failed. */
   #overload: MeshError | undefined
@@ -82,7 +94,7 @@ export class LeaderClient<Call extends AnyCall> {
     const { channel, locator } = this.#components
     if (this.#stopped) throw stoppedError()
     const members = this.#leader === undefined ? locator.members() : []
-    const peer = (this.#leader ??= members[this.#turn++ % members.length])
+    const peer = (this.#leader ??= members[this.#cursor++ % members.length])
     if (peer === undefined) throw new MeshError('ERR_NOT_LEADER', 'No member of the control plane is known.')
     const timeout =
       backoff(ATTEMPT_MS, Math.floor(this.#timeouts / 2), MAX_ATTEMPT_MS) +
@@ -121,26 +133,38 @@ export class LeaderClient<Call extends AnyCall> {
     return promise.finally(() => this.#pauses.delete(resolve))
   }
 
-  /** Repeats the call for as long as it is wanted. `repeated` is called before each further attempt. */
-  async call(
-    call: Call,
-    isWanted: () => boolean,
-    wait = 0,
-    repeated?: (error: MeshError) => void,
-    body?: Uint8Array
-  ): Promise<unknown> {
-    for (let failures = 1; ; failures++) {
-      try {
-        return await (wait > 0 ? this.#polls : this.#reads).run(
-          async () => isWanted() && this.attempt(call, body, wait)
-        )
-      } catch (error) {
-        if (this.#stopped) throw stoppedError()
-        if (!this.isTransient(error)) throw error
-        await this.pause(failures)
-        if (!isWanted()) throw this.unavailable()
-        repeated?.(error as MeshError)
+  /**
+   * Repeats the call until the leader answers. Rejects with its refusal, `ERR_ABORTED` or `ERR_STOPPED`, or with the
+   * reason why it is unavailable once the call has timed out or is no longer wanted.
+   */
+  async call<Reply>(call: Call, { body, wait, timeout, signal, isWanted, repeated }: CallOptions = {}): Promise<Reply> {
+    let hasEnded = signal?.aborted === true
+    // Set while a limit refuses this call. The node's other calls may succeed meanwhile.
+    let refusal: MeshError | undefined
+    const late = (): MeshError => refusal ?? this.unavailable()
+    const isOver = (): boolean => hasEnded || isWanted?.() === false
+    const attempt = async (): Promise<unknown> => (isOver() ? SKIPPED : this.attempt(call, body, wait))
+    const repeat = async (): Promise<unknown> => {
+      for (let failures = 1; !isOver(); failures++) {
+        try {
+          const reply = await (wait ? attempt() : this.#reads.run(attempt))
+          if (reply !== SKIPPED) return reply
+        } catch (error) {
+          if (this.#stopped) throw stoppedError()
+          if (!this.isTransient(error)) throw error
+          refusal = (error as MeshError).code === 'ERR_OVERLOADED' ? (error as MeshError) : undefined
+          await this.pause(failures)
+          if (!isOver()) await repeated?.(error as MeshError)
+        }
       }
+      if (!hasEnded) throw late()
+      return undefined
+    }
+    const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
+    try {
+      return (await withDeadline(repeat(), this.#components.clock, bounds, late)) as Reply
+    } finally {
+      hasEnded = true
     }
   }
 

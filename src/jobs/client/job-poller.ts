@@ -1,19 +1,23 @@
 /** Waits for news of jobs, at a cost that does not grow with the number of other waiters. */
 
+import type { MeshError } from '../../../protocols/errors.ts'
 import { encodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { MAX_WAITS, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, PollReply, Wait } from '../../../protocols/replicated-jobs/messages.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
+import type { WaitOptions } from '../../messaging/types.ts'
 import { isFinished, SKIP_PROGRESS, seenOf } from '../records.ts'
 
 export type PollCall = Extract<Call, { op: 'poll' }>
 
 /** The polls that the leader holds for this node at a time. */
 const MAX_HELD = 256
-/** Further `wait` calls queue, so that the leader keeps room for this node's submissions and reports. */
+/** Further `wait` and `poll` calls queue, so that the leader keeps room for this node's submissions and reports. */
 const MAX_OPEN_GROUPS = 768
+const MAX_OPEN_POLLS = 4_096
 /** How long a leader without the call `wait` is not asked for it again. */
 const UNSUPPORTED_MS = 60_000
 
@@ -40,6 +44,7 @@ export class JobPoller {
   readonly #client: LeaderClient<Call>
   readonly #groups: Group[] = []
   readonly #open = new Limiter(MAX_OPEN_GROUPS)
+  readonly #polls = new Limiter(MAX_OPEN_POLLS)
   #held = 0
   /** In monotonic ms. */
   #unsupportedUntil = 0
@@ -49,14 +54,26 @@ export class JobPoller {
     this.#client = client
   }
 
-  /** `call` has `seen`. `reached` is told whether the leader answers meanwhile. The reply may have no news. */
-  async poll(call: PollCall, isWanted: () => boolean, reached: Waiter['reached']): Promise<unknown> {
+  /** `call` has `seen`. `late` makes the error for a timeout during which the leader has answered. */
+  poll(call: PollCall, { timeout, signal }: WaitOptions, late?: () => MeshError): Promise<PollReply> {
+    let isWanted = !signal?.aborted
+    let isReachable = true
+    const reached = (hasAnswered: boolean): boolean => (isReachable = hasAnswered)
+    const timedOut = (): MeshError => (isReachable && late ? late() : this.#client.unavailable())
+    const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
+    const reply = this.#poll(call, () => isWanted, reached)
+    return withDeadline(reply, this.#clock, bounds, timedOut).finally(() => (isWanted = false))
+  }
+
+  /** `reached` is told whether the leader answers meanwhile. The reply may have no news. */
+  async #poll(call: PollCall, isWanted: () => boolean, reached: Waiter['reached']): Promise<PollReply> {
     const { agent, id, after, seen, caller } = call
-    const hold = (held: PollCall): Promise<unknown> => this.#client.call(held, isWanted, POLL_MS, () => reached(false))
+    const options = { wait: POLL_MS, isWanted, repeated: () => reached(false) }
+    const hold = (held: PollCall): Promise<PollReply> => this.#polls.run(() => this.#client.call(held, options))
     if (this.#clock.monotonic() < this.#unsupportedUntil) return hold(call)
     if (this.#held < MAX_HELD) {
       this.#held++
-      const reply = (await hold(call).finally(() => this.#held--)) as PollReply
+      const reply = await hold(call).finally(() => this.#held--)
       const { record, last } = reply
       if (record === undefined || seenOf(record) !== seen || isFinished(record.state) || last > (after ?? last))
         return reply

@@ -18,11 +18,10 @@ import type {
 } from '../../../protocols/replicated-jobs/messages.ts'
 import type { AwaitedJob, JobWaits } from '../../agent/agent-port.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
-import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import { checkObject } from '../../consensus/options.ts'
-import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
+import { type CallOptions, DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { checkWait, checkWaitKeys, isCount } from '../../messaging/options.ts'
 import type { Templates } from '../../messaging/templates.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
@@ -82,7 +81,7 @@ export class JobsApi implements TurnJobs {
   async get(agent: string, id: string, options: GetJobOptions = {}): Promise<JobRecord | undefined> {
     checkCall(agent, id, options, 'data', 'steps')
     const [data, steps] = [flagOf('data', options.data), flagOf('steps', options.steps)]
-    const record = (await this.#call({ op: 'get', agent, id, data, steps }, options)) as WireRecord | undefined
+    const record = await this.#call<WireRecord | undefined>({ op: 'get', agent, id, data, steps }, options)
     return record && this.#recordOf(record)
   }
 
@@ -219,7 +218,7 @@ export class JobsApi implements TurnJobs {
     const call: Call = isPlain ? { op: 'list', agent, state, turnsOf } : { op: 'scan', action: 'list', ...filter }
     let before = start
     do {
-      const page = (await this.#call({ ...call, before }, options)) as ListReply
+      const page = await this.#call<ListReply>({ ...call, before }, options)
       for (const [i, record] of page.records.entries())
         yield { ...this.#recordOf(record), cursor: page.positions[i]!.join('.') }
       before = page.before
@@ -228,7 +227,7 @@ export class JobsApi implements TurnJobs {
 
   async counts(options: WaitOptions = {}): Promise<JobCounts[]> {
     checkOptions(options)
-    return (await this.#call({ op: 'counts' }, options)) as JobCounts[]
+    return this.#call({ op: 'counts' }, options)
   }
 
   cancel(agent: string, id: string, options: WaitOptions = {}): Promise<boolean> {
@@ -247,7 +246,7 @@ export class JobsApi implements TurnJobs {
     const groups = new Map<string, JobFailureGroup>()
     let before: ListReply['before']
     do {
-      const page = (await this.#call({ ...call, before }, options)) as FailuresReply
+      const page = await this.#call<FailuresReply>({ ...call, before }, options)
       for (const group of page.groups) {
         const key = JSON.stringify([group.agent, group.type, group.code])
         const known = groups.get(key) ?? { ...group, count: 0 }
@@ -288,14 +287,14 @@ export class JobsApi implements TurnJobs {
     let isSent = false
     try {
       do {
-        const found = (await this.#call({ ...call, dryRun: true }, options)) as BulkReply
+        const found: BulkReply = await this.#call({ ...call, dryRun: true }, options)
         let done = found
         if (!dryRun && found.count > 0) {
           let inDoubt = false
           const repeated = (): boolean => (inDoubt = true)
           isSent = true
           const page = { ...call, index: found.index, through: found.before?.[1] }
-          done = (await this.#call(page, options, repeated)) as BulkReply
+          done = await this.#call<BulkReply>(page, options, { repeated })
           if (inDoubt && done.before === undefined) done = { ...done, count: Math.max(done.count, found.count) }
         }
         if (done.count > 0) onProgress((count += done.count))
@@ -324,7 +323,7 @@ export class JobsApi implements TurnJobs {
     checkCall(agent, id, options)
     let inDoubt = false
     const repeated = (error: MeshError): boolean => (inDoubt ||= mayHaveApplied(error))
-    const { changed, state } = (await this.#call({ op, agent, id }, options, repeated)) as ControlReply
+    const { changed, state } = await this.#call<ControlReply>({ op, agent, id }, options, { repeated })
     return changed || (inDoubt && state !== undefined && isDone(state))
   }
 
@@ -345,16 +344,16 @@ export class JobsApi implements TurnJobs {
 
   async pauses(options: WaitOptions = {}): Promise<JobPause[]> {
     checkOptions(options)
-    return (await this.#call({ op: 'pauses' }, options)) as JobPause[]
+    return this.#call({ op: 'pauses' }, options)
   }
 
   async schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord> {
     const { templates, messageBytes } = this.#components
     const { call, body } = declarationOf(name, options, templates(), messageBytes)
-    const declare = (): Promise<unknown> => this.#call(call, options, undefined, body)
+    const declare = (): Promise<ScheduleRecord> => this.#call(call, options, { body })
     // An outside client gets an answer in time, and repeats the call itself.
     const isBounded = options.timeout !== undefined || this.#caller !== undefined
-    return (await (isBounded ? declare() : awaitVoters(declare))) as ScheduleRecord
+    return isBounded ? declare() : awaitVoters(declare)
   }
 
   async schedules(options: GetJobOptions = {}): Promise<ScheduleRecord[]> {
@@ -362,7 +361,7 @@ export class JobsApi implements TurnJobs {
     const op = flagOf('data', options.data) ? 'definitions' : 'schedules'
     const records: ScheduleRecord[] = []
     for (;;) {
-      const page = (await this.#call({ op, after: records.at(-1)?.name }, options)) as SchedulesReply
+      const page = await this.#call<SchedulesReply>({ op, after: records.at(-1)?.name }, options)
       for (const { data, ...record } of page.records)
         records.push(data ? { ...record, data: this.#decode(data) } : record)
       if (!page.more) return records
@@ -373,7 +372,7 @@ export class JobsApi implements TurnJobs {
     checkScheduleName(name)
     checkOptions(options)
     const nonce = Math.floor(this.#components.random() * 2 ** 52)
-    return (await this.#call({ op: 'run', name, nonce }, options)) as { agent: string; id: string }
+    return this.#call({ op: 'run', name, nonce }, options)
   }
 
   async unschedule(name: string, options: WaitOptions = {}): Promise<boolean> {
@@ -386,45 +385,24 @@ export class JobsApi implements TurnJobs {
   async #change(call: Call, options: WaitOptions): Promise<boolean> {
     let inDoubt = false
     const repeated = (error: MeshError): boolean => (inDoubt ||= mayHaveApplied(error))
-    return (await this.#call(call, options, repeated)) === true || inDoubt
+    return (await this.#call(call, options, { repeated })) === true || inDoubt
   }
 
-  #call(call: Call, options: WaitOptions, repeated?: (error: MeshError) => void, body?: Uint8Array): Promise<unknown> {
-    const { client } = this.#components
-    const reply = this.#bounded(options, (isWanted) => client.call(this.#withActor(call), isWanted, 0, repeated, body))
+  #call<Reply>(call: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
+    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
+    const reply = this.#components.client.call<Reply>(this.#withActor(call), { timeout, signal, ...more })
     return NEW_CALLS.includes(call.op) ? reply.catch(needsNewLeader('This call or option')) : reply
   }
 
   /** `late` makes the error for a timeout during which the leader has answered. */
-  async #poll(call: PollCall, options: WaitOptions, late?: () => MeshError): Promise<PollReply> {
-    if (call.seen === undefined) return (await this.#call(call, options)) as PollReply
-    const { client, poller } = this.#components
-    let isReachable = true
-    const poll = (isWanted: () => boolean): Promise<unknown> =>
-      poller.poll(this.#withActor(call), isWanted, (reached) => (isReachable = reached))
-    return (await this.#bounded(options, poll, () =>
-      isReachable && late ? late() : client.unavailable()
-    )) as PollReply
+  #poll(call: PollCall, options: WaitOptions, late?: () => MeshError): Promise<PollReply> {
+    if (call.seen === undefined) return this.#call(call, options)
+    return this.#components.poller.poll(this.#withActor(call), options, late)
   }
 
   #withActor<T extends Call>(call: T): T {
     const caller = this.#caller
     return { ...call, ...(caller === undefined ? this.#components.access.ownActor(call.op) : { caller }) }
-  }
-
-  async #bounded(
-    { timeout = DEFAULT_TIMEOUT_MS, signal }: WaitOptions,
-    start: (isWanted: () => boolean) => Promise<unknown>,
-    late = (): MeshError => this.#components.client.unavailable()
-  ): Promise<unknown> {
-    let isWanted = !signal?.aborted
-    const reply = isWanted ? start(() => isWanted) : new Promise(() => {})
-    const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
-    try {
-      return await withDeadline(reply, this.#components.clock, bounds, late)
-    } finally {
-      isWanted = false
-    }
   }
 
   #decode(value: Value | undefined): Payload {

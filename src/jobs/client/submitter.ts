@@ -20,9 +20,9 @@ import { ATTEMPT_OVER } from '../../agent/work-item.ts'
 import { Shares } from '../../base/core/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
-import { stoppedError } from '../../base/stopped-error.ts'
-import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
+import { type Submitted, Submitter } from '../../consensus/paged/submitter.ts'
 import type { Schedule } from '../../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../../delivery/sender/send-policy.ts'
 import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
@@ -41,7 +41,6 @@ const BATCH_BYTES = 512
 const MAX_CALLS = 2
 /** A larger job goes in a batch of its own, so that a refusal of its data affects no other. */
 const ALONE_BYTES = 4_096
-const STALL_CHECK_MS = 250
 
 export interface SubmitterComponents {
   readonly clock: Clock
@@ -61,53 +60,36 @@ interface EqualSends {
   isStored: boolean
 }
 
-interface PendingJob {
+interface PendingJob extends Submitted {
   readonly attributes: AttributeSet
   readonly job: Submission
   /** Undefined for a generated id. */
   readonly equal: EqualSends | undefined
   readonly rerun: boolean
   readonly resolve: (receipt: Receipt) => void
-  readonly reject: (error: unknown) => void
-  /** When the default timeout starts, in monotonic ms. Infinity if the caller has set one. */
-  readonly since: number
   /** The calls that have carried it. */
   sends: number
-  settled: boolean
 }
 
 /** Invariant: jobs with a key reach the leader in order, because only one call with any is open at a time. */
-export class Submitter {
+export class JobSubmitter extends Submitter<Call, PendingJob> {
   readonly #components: SubmitterComponents
   readonly #draft = new Draft({ source: '-', type: '-' })
-  /** The jobs before `#head` have been taken. */
-  #queue: PendingJob[] = []
-  #head = 0
-  readonly #calls = new Set<readonly PendingJob[]>()
   readonly #equalSends = new Map<string, EqualSends>()
   #keyedCall: readonly PendingJob[] | undefined
   /** By target agent. */
-  readonly #pending = new Shares()
-  #scheduled = false
-  #timer: Timer | undefined
-  /** When the leader last answered, in monotonic ms. */
-  #answeredAt = 0
-  #stopped = false
+  readonly #shares = new Shares()
 
   constructor(components: SubmitterComponents) {
+    super(components.clock, components.client, MAX_CALLS)
     this.#components = components
-  }
-
-  /** The jobs that are not stored yet. */
-  get pending(): number {
-    return this.#pending.total
   }
 
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt> {
     const { clock, limits } = this.#components
     const agent = template.attributes.routing!.target!
-    if (this.#stopped) throw stoppedError()
-    if (!this.#pending.fits(limits.outboxMessages, agent)) {
+    this.checkRunning()
+    if (!this.#shares.fits(limits.outboxMessages, agent)) {
       const summary = `${this.pending} replicated jobs are still on their way to the control plane.`
       throw new MeshError('ERR_QUEUE_FULL', `${summary} Await each send, or raise limits.outboxMessages.`)
     }
@@ -117,14 +99,12 @@ export class Submitter {
     const { attributes } = template
     const equal = overrides?.id === undefined ? undefined : this.#addSend(agent, job)
     const rerun = overrides?.rerun === true
-    const pending = { attributes, job, equal, rerun, resolve, reject, since, sends: 0, settled: false }
-    this.#queue.push(pending)
-    this.#pending.add(agent, 1)
-    this.#schedule()
-    this.#timer ??= clock.after(STALL_CHECK_MS, () => this.#checkStall())
+    const pending = { attributes, job, equal, rerun, resolve, reject, since, sends: 0, isQueued: true, gone: false }
+    this.#shares.add(agent, 1)
+    this.enqueue(pending)
     if (overrides?.timeout === undefined && overrides?.signal === undefined) return promise
-    return withDeadline(promise, clock, overrides, () => this.#unavailable(pending)).catch((error: unknown) => {
-      this.#fail(pending, error)
+    return withDeadline(promise, clock, overrides, () => this.errorOf(pending)).catch((error: unknown) => {
+      this.fail(pending, error)
       throw error
     })
   }
@@ -180,64 +160,31 @@ export class Submitter {
     }
   }
 
-  #schedule(): void {
-    if (this.#scheduled) return
-    this.#scheduled = true
-    this.#components.clock.endOfTurn(() => {
-      this.#scheduled = false
-      while (this.#calls.size < MAX_CALLS) {
-        const jobs = this.#take()
-        if (jobs.length === 0) return
-        void this.#send(jobs)
-      }
+  protected nextCall(): PendingJob[] {
+    let bytes = 0
+    return this.takeWhile(({ job, attributes }, jobs) => {
+      bytes += sizeOf(job) + JOB_BYTES + (attributes === jobs.at(-1)?.attributes ? 0 : BATCH_BYTES)
+      if (jobs.length >= MAX_ITEMS || (bytes > CALL_BYTES && jobs.length > 0)) return false
+      return job.key === undefined || (this.#keyedCall ??= jobs) === jobs
     })
   }
 
-  #take(): PendingJob[] {
-    const queue = this.#queue
-    const jobs: PendingJob[] = []
-    for (let bytes = 0; this.#head < queue.length && jobs.length < MAX_ITEMS; this.#head++) {
-      const pending = queue[this.#head]!
-      if (pending.settled) continue
-      const { job, attributes } = pending
-      bytes += sizeOf(job) + JOB_BYTES + (attributes === jobs.at(-1)?.attributes ? 0 : BATCH_BYTES)
-      if ((bytes > CALL_BYTES && jobs.length > 0) || (job.key !== undefined && (this.#keyedCall ?? jobs) !== jobs))
-        break
-      if (job.key !== undefined) this.#keyedCall = jobs
-      jobs.push(pending)
-    }
-    if (2 * this.#head >= queue.length) {
-      this.#queue = queue.slice(this.#head)
-      this.#head = 0
-    }
-    return jobs
-  }
-
   /** A repeated job has the same id, so the leader stores it once. */
-  async #send(all: readonly PendingJob[]): Promise<void> {
-    const { client, clock } = this.#components
-    this.#calls.add(all)
-    for (let failures = 1, jobs = all; jobs.length > 0; failures++, jobs = jobs.filter(({ settled }) => !settled)) {
+  protected async send(all: readonly PendingJob[]): Promise<void> {
+    await this.repeat(all, async (jobs) => {
       const batches = batchesOf(jobs)
-      if (client.hasTarget) for (const pending of jobs) pending.sends++
-      try {
-        const reply = (await client.attempt({ op: 'submit' }, encodeBatches(batches))) as SubmitReply
-        this.#answeredAt = clock.monotonic()
-        const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
-        const reruns = batches.flatMap((batch, i) => this.#settle(batch, reply[i] as Admissions, existing))
-        if (reruns.length > 0) await Promise.all(reruns)
-      } catch (error) {
-        if (client.isTransient(error)) await client.pause(failures)
-        else for (const pending of jobs) this.#fail(pending, error)
-      }
-    }
-    this.#calls.delete(all)
+      if (this.leader.hasTarget) for (const pending of jobs) pending.sends++
+      const reply = (await this.leader.attempt({ op: 'submit' }, encodeBatches(batches))) as SubmitReply
+      this.answeredAt = this.clock.monotonic()
+      const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
+      const reruns = batches.flatMap((batch, i) => this.#settleBatch(batch, reply[i] as Admissions, existing))
+      if (reruns.length > 0) await Promise.all(reruns)
+    })
     if (this.#keyedCall === all) this.#keyedCall = undefined
-    this.#schedule()
   }
 
   /** Returns the reruns that it has begun. */
-  #settle(
+  #settleBatch(
     batch: readonly PendingJob[],
     admissions: Admissions,
     existing: Iterator<ExistingJob, undefined>
@@ -247,7 +194,7 @@ export class Submitter {
     for (const [i, pending] of batch.entries()) {
       const admission = admissions instanceof Uint8Array ? admissions[i]! : undefined
       if (admission === undefined || admission > Admission.repeated) {
-        this.#fail(
+        this.fail(
           pending,
           'code' in admissions
             ? meshErrorOf(admissions.code, admissions.message)
@@ -256,7 +203,7 @@ export class Submitter {
         continue
       }
       const known = admission === Admission.stored ? undefined : existing.next().value
-      if (pending.settled) continue
+      if (pending.gone) continue
       const { equal, sends } = pending
       const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
       const isNew = mayBeNew && !equal?.isStored
@@ -272,69 +219,34 @@ export class Submitter {
 
   /** Queues the job that ended at `finishedAt`. If its record has expired meanwhile, the send stays unsettled. */
   async #rerun(pending: PendingJob, agent: string, finishedAt: number | undefined): Promise<void> {
-    const { client, clock } = this.#components
     const { source } = pending.attributes
     const caller = isForeign(source) ? agentOf(source) : undefined
     const call = { op: 'retry', agent, id: pending.job.id, finishedAt, caller } as const
     let inDoubt = false
     const repeated = (): boolean => (inDoubt = finishedAt !== undefined)
     try {
-      const { changed, state } = (await client.call(call, () => !pending.settled, 0, repeated)) as ControlReply
-      this.#answeredAt = clock.monotonic()
-      if (state !== undefined && !pending.settled) this.#resolve(pending, agent, changed || inDoubt, state)
+      const { changed, state } = await this.leader.call<ControlReply>(call, { isWanted: () => !pending.gone, repeated })
+      this.answeredAt = this.clock.monotonic()
+      if (state !== undefined && !pending.gone) this.#resolve(pending, agent, changed || inDoubt, state)
     } catch (error) {
-      this.#fail(pending, error)
+      this.fail(pending, error)
     }
   }
 
   #resolve(pending: PendingJob, agent: string, isNew: boolean, state: WireState | undefined): void {
     const status = isNew ? 'stored' : 'duplicate'
-    this.#markSettled(pending)
+    this.settle(pending)
     pending.resolve(new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, state))
   }
 
-  #fail(pending: PendingJob, error: unknown): void {
-    if (pending.settled) return
-    this.#markSettled(pending)
-    pending.reject(error)
-  }
-
-  #markSettled(pending: PendingJob): void {
-    const { equal } = pending
-    pending.settled = true
-    this.#pending.add(pending.attributes.routing!.target!, -1)
+  protected release({ attributes, equal }: PendingJob): void {
+    this.#shares.add(attributes.routing!.target!, -1)
     if (equal !== undefined && --equal.unsettled === 0) this.#equalSends.delete(equal.key)
   }
 
-  #unavailable({ sends, job: { id } }: PendingJob, cause = this.#components.client.unavailable()): MeshError {
-    const state =
-      sends === 0 ? 'The job was not stored.' : `The job may have been stored: send it again with the id "${id}".`
-    return new MeshError(cause.code as 'ERR_NO_QUORUM', `${cause.message} ${state}`, {
-      details: { ...cause.details, id }
-    })
-  }
-
-  *#unsettled(): Iterable<PendingJob> {
-    for (const jobs of [...this.#calls, this.#queue.slice(this.#head)]) yield* jobs.filter(({ settled }) => !settled)
-  }
-
-  /** The default timeout runs only while the leader does not answer, so a long queue of sends does not fail. */
-  #checkStall(): void {
-    const { clock, client } = this.#components
-    const limit = clock.monotonic() - DEFAULT_TIMEOUT_MS
-    if (this.#answeredAt <= limit) {
-      let cause: MeshError | undefined
-      for (const pending of this.#unsettled())
-        if (pending.since <= limit) this.#fail(pending, this.#unavailable(pending, (cause ??= client.unavailable())))
-    }
-    this.#timer = this.pending === 0 ? undefined : clock.after(STALL_CHECK_MS, () => this.#checkStall())
-  }
-
-  stop(): void {
-    const stopped = stoppedError()
-    this.#stopped = true
-    this.#timer?.cancel()
-    for (const pending of this.#unsettled()) this.#fail(pending, this.#unavailable(pending, stopped))
+  protected describe({ sends, job: { id } }: PendingJob): { id: string; outcome: string } {
+    if (sends === 0) return { id, outcome: 'The job was not stored.' }
+    return { id, outcome: `The job may have been stored: send it again with the id "${id}".` }
   }
 }
 

@@ -160,7 +160,7 @@ export class JobWorker implements RunHost {
   /** Resolves with the node that holds the portable run now, or with undefined if the run is over. */
   async takeOver({ instance, isWanted, ...call }: Takeover): Promise<string | undefined> {
     const { client, registry, clock } = this.#components
-    const reply = (await client.call({ op: 'takeover', ...call }, isWanted)) as TakeoverReply | undefined
+    const reply = await client.call<TakeoverReply | undefined>({ op: 'takeover', ...call }, { isWanted })
     if (reply?.run === undefined) return reply?.holder
     const { agent, id } = call
     const { time, lease, nextPart } = reply.run
@@ -374,8 +374,9 @@ export class JobWorker implements RunHost {
   }
 
   readSteps({ agent, id, attempt }: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
-    const reply = this.#components.client.call({ op: 'steps', agent, id, attempt, from }, () => !signal.aborted)
-    return (reply as Promise<StepsReply>).catch(needsNewLeader(STEP_CALLS))
+    const call = { op: 'steps', agent, id, attempt, from } as const
+    const reply = this.#components.client.call<StepsReply>(call, { isWanted: () => !signal.aborted })
+    return reply.catch(needsNewLeader(STEP_CALLS))
   }
 
   ambiguous({ agent, id, message: { type } }: JobRun, { name }: Step): void {

@@ -68,12 +68,9 @@ export class LetterClient implements ReplicatedLetters {
   }
 
   /** The timeout ends only the retries, so a large reply may take longer. */
-  async #call<Reply>(call: Call, timeout: number, repeated?: () => void): Promise<Reply> {
+  #call<Reply>(call: Call, timeout: number, repeated?: () => void): Promise<Reply> {
     const { clock, leader } = this.#c
     const end = clock.monotonic() + timeout
-    const reply = await leader.call(call, () => clock.monotonic() < end, 0, repeated)
-    // The time ran out before the call had its turn.
-    if (reply === false) throw leader.unavailable()
-    return reply as Reply
+    return leader.call(call, { isWanted: () => clock.monotonic() < end, repeated })
   }
 }

@@ -4,14 +4,14 @@ import { isAgent } from '../../../../protocols/replicated-topics/call-codec.ts'
 import type { ConsumerName, DeclareReply, PositionsReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { optionError } from '../../../base/core/option-errors.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
-import { DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
 import { checkWait, checkWaitKeys } from '../../../messaging/options.ts'
 import type { WaitOptions } from '../../../messaging/types.ts'
 import { checkSubscribe } from '../../common/options.ts'
 import type { PositionName, Positions, SubscribeFrom } from '../../common/types.ts'
 import { logStartOf } from '../../log/log-start.ts'
 import { locateFrom } from './log-start.ts'
-import type { CallOptions, TopicClient } from './topic-client.ts'
+import type { TopicClient } from './topic-client.ts'
 
 /** `client` throws unless the node is running. */
 export function positionsOf(client: () => TopicClient): Positions {

@@ -14,7 +14,7 @@ import type { Publication, WayName } from '../../common/publication.ts'
 import { randomId } from '../../common/random-id.ts'
 import type { PublishOptions } from '../../common/types.ts'
 import type { WayContext } from '../../way.ts'
-import { type Stored, type Submission, Submitter } from './submitter.ts'
+import { type Stored, type Submission, TopicSubmitter } from './submitter.ts'
 import type { TopicClient } from './topic-client.ts'
 
 /** Acknowledged subscriptions read the group's log, and so do the queue groups that the leader names. */
@@ -22,7 +22,7 @@ const LIVE_WAYS: readonly WayName[] = ['direct', 'broadcast', 'local', 'queue']
 
 /** At-most-once subscriptions get the message from its publisher, so that they cost the leader nothing. */
 export class ReplicatedPublisher {
-  readonly submitter: Submitter
+  readonly submitter: TopicSubmitter
   readonly #c: WayContext
   readonly #client: TopicClient
   /** The reply whose publications are being dispatched, and the ways that they take. */
@@ -31,7 +31,7 @@ export class ReplicatedPublisher {
   constructor(context: WayContext, client: TopicClient) {
     this.#c = context
     this.#client = client
-    this.submitter = new Submitter(context.clock, client.leader, () => randomId(context.rng))
+    this.submitter = new TopicSubmitter(context.clock, client.leader, () => randomId(context.rng))
   }
 
   publish(message: Message, options: PublishOptions & Pick<MessageOptions, 'id'>): Promise<PublishResult> {
@@ -48,9 +48,10 @@ export class ReplicatedPublisher {
       publication,
       hasOwnId: options.id !== undefined,
       since: timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY,
-      state: 'queued',
+      isQueued: true,
+      gone: false,
       stored: (stored) => resolve(this.#dispatch(message, publication, stored, options)),
-      failed: reject
+      reject
     }
     this.submitter.submit(submission)
     if (timeout === undefined && signal === undefined) return promise

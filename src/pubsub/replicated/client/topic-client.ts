@@ -3,10 +3,10 @@
 import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Call, ConsumerName } from '../../../../protocols/replicated-topics/messages.ts'
 import { backoff } from '../../../base/core/retry.ts'
-import { abortable, withDeadline } from '../../../base/deadline.ts'
+import { abortable } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { CompanionLocator } from '../../../consensus/companion-types.ts'
-import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
+import { type CallOptions, DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
 import type { PubSubEvent } from '../../common/types.ts'
 
 export interface TopicClientComponents {
@@ -14,15 +14,6 @@ export interface TopicClientComponents {
   readonly leader: LeaderClient<Call>
   readonly locator: CompanionLocator
   emit(event: PubSubEvent): void
-}
-
-export interface CallOptions {
-  readonly body?: Uint8Array | undefined
-  /** How long the leader may hold the call, in ms. */
-  readonly wait?: number | undefined
-  /** Without a timeout, the call is repeated until the signal aborts. */
-  readonly timeout?: number | undefined
-  readonly signal?: AbortSignal | undefined
 }
 
 /** How long a closing subscription waits for the leader. It covers an election. */
@@ -53,42 +44,18 @@ export class TopicClient {
     components.locator.onChange(() => this.#review())
   }
 
-  /** Rejects with the leader's refusal, with `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM` at the timeout, or `ERR_ABORTED`. */
+  /** Like `LeaderClient.call`, and reports an outage. A call without a timeout sleeps while there is no group. */
   async call<Reply>(call: Call, options: CallOptions = {}): Promise<Reply> {
-    const { clock } = this.#components
     const { timeout, signal } = options
-    const ended = new AbortController()
-    const last: { refusal?: MeshError | undefined } = {}
-    const late = (): MeshError => last.refusal ?? this.leader.unavailable()
-    try {
-      return (await withDeadline(this.#repeat(call, options, ended, last), clock, { timeout, signal }, late)) as Reply
-    } finally {
-      ended.abort()
+    const repeated = (): Promise<void> | undefined => {
+      const { hasTarget } = this.leader
+      if (hasTarget) this.#failingSince ??= this.#components.clock.monotonic()
+      this.#reportOutage()
+      return hasTarget || timeout !== undefined ? undefined : this.#nextSearch(signal)
     }
-  }
-
-  /** Sets `last.refusal` while a limit refuses this call. The node's other calls may succeed meanwhile. */
-  async #repeat(
-    call: Call,
-    { body, wait, timeout }: CallOptions,
-    ended: AbortController,
-    last: { refusal?: MeshError | undefined }
-  ): Promise<unknown> {
-    const { leader } = this
-    for (let failures = 1; !ended.signal.aborted; failures++) {
-      try {
-        const reply = await leader.attempt(call, body, wait)
-        this.#failingSince = undefined
-        return reply
-      } catch (error) {
-        if (!leader.isTransient(error)) throw error
-        last.refusal = (error as MeshError).code === 'ERR_OVERLOADED' ? (error as MeshError) : undefined
-        if (leader.hasTarget) this.#failingSince ??= this.#components.clock.monotonic()
-        this.#reportOutage()
-        await (leader.hasTarget || timeout !== undefined ? leader.pause(failures) : this.#nextSearch(ended.signal))
-      }
-    }
-    return undefined
+    const reply = await this.leader.call<Reply>(call, { ...options, repeated })
+    this.#failingSince = undefined
+    return reply
   }
 
   /** The first call of a subscription that needs the group. It reports a missing group long before it fails. */
@@ -151,16 +118,15 @@ export class TopicClient {
   }
 
   /** Resolves when a group is announced, at the next search, or when the signal aborts. */
-  #nextSearch(signal: AbortSignal): Promise<void> {
+  #nextSearch(signal: CallOptions['signal']): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    if (signal.aborted) return Promise.resolve()
     const end = (): void => {
-      signal.removeEventListener('abort', end)
+      signal?.removeEventListener('abort', end)
       this.#waiting.delete(end)
       if (this.#waiting.size === 0) this.#cancelSearch()
       resolve()
     }
-    signal.addEventListener('abort', end)
+    signal?.addEventListener('abort', end)
     this.#waiting.add(end)
     this.#scheduleSearch()
     return promise
