@@ -57,10 +57,12 @@ export type {
   CommitOptions,
   Context,
   HandlerOptions,
+  HandlerSubscription,
   MailboxOptions,
   Receiver,
   RequestHandler,
-  StateChange
+  StateChange,
+  SubscribeHandlerOptions
 } from './agent/types.ts'
 export type { LimitOptions, Limits } from './base/limits.ts'
 export type { Reachability } from './base/ports.ts'

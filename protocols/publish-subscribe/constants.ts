@@ -53,8 +53,10 @@ export const HEAD_SLOTS = 256
 export const MAX_BATCH_EXPANSION = 524_288
 /** How many records back a record on disk may find its head. */
 export const MAX_RECORD_DISTANCE = 1_024
-/** The value of the `queue-groups` entry. Publishers from version 2 bound retries and read the state `unread`. */
-export const QUEUE_GROUPS_VERSION = 2
+/** The value of the `queue-groups` entry. */
+export const QUEUE_GROUPS_VERSION = 3
+/** From these versions, a publisher bounds retries and reads the state `unread`, and a member reads any number of redeliveries. */
+export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3 } as const
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */

@@ -199,7 +199,8 @@ export type QueueOutcome = 'done' | 'returned' | 'failed' | 'declined' | 'held' 
 export interface AssignedMessage {
   /** Identifies this assignment. A message that is assigned again gets a new tag. */
   readonly tag: number
-  readonly redelivered: boolean
+  /** The earlier attempts that may have started. A peer before version 3 knows only 0 and 1. */
+  readonly redeliveries: number
   readonly topic: string
   readonly bytes: Uint8Array
 }

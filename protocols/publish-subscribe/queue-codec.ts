@@ -9,10 +9,18 @@ const MODES = ['work', 'empty', 'probe', 'handover'] as const
 const STATES = ['active', 'draining', 'closed', 'unread'] as const
 const OUTCOMES = ['done', 'returned', 'failed', 'declined', 'held', 'interrupted'] as const
 
-export function encodeAssignment({ session, member, round, mode, messages }: QueueAssignment): Uint8Array {
+/** `isCounted` is false for a member that reads the redeliveries as a flag. */
+export function encodeAssignment(
+  { session, member, round, mode, messages }: QueueAssignment,
+  isCounted = true
+): Uint8Array {
   const writer = new ByteWriter(512).number(session).number(member).number(round).number(MODES.indexOf(mode))
-  for (const { tag, redelivered, topic, bytes } of messages) {
-    writer.number(tag).number(Number(redelivered)).text(topic).bytes(bytes)
+  for (const { tag, redeliveries, topic, bytes } of messages) {
+    writer
+      .number(tag)
+      .number(isCounted ? redeliveries : Math.min(redeliveries, 1))
+      .text(topic)
+      .bytes(bytes)
   }
   return writer.finish()
 }
@@ -26,7 +34,7 @@ export function decodeAssignment(body: Uint8Array): QueueAssignment {
   while (!reader.done) {
     messages.push({
       tag: reader.number(),
-      redelivered: reader.number(1) === 1,
+      redeliveries: reader.number(),
       topic: reader.text(MAX_TOPIC_BYTES),
       bytes: new Uint8Array(reader.bytes(body.length))
     })

@@ -6,7 +6,7 @@ import { counts, isCount, isFlag, isText, malformed, optional } from '../paged-g
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { BatchWriter, readBatch } from '../publish-subscribe/codec.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
-import { MAX_ENTRIES, MAX_ITEMS, MAX_WATCHED, REPLICATED_TOPICS } from './constants.ts'
+import { MAX_ENTRIES, MAX_ITEMS, MAX_REASON_LENGTH, MAX_WATCHED, REPLICATED_TOPICS } from './constants.ts'
 import { readChanges, readList, writeChanges, writeList } from './fields.ts'
 import type { Call, Cursor, EntryChange, MemberReport, StoredPublication, WatchedPattern } from './messages.ts'
 
@@ -14,6 +14,7 @@ import type { Call, Cursor, EntryChange, MemberReport, StoredPublication, Watche
 const isName = (value: unknown): boolean => typeof value === 'string' && value.length <= 128
 const isString = (value: unknown): boolean => typeof value === 'string'
 export const isAgent = (value: unknown): boolean => typeof value === 'string' && value.length <= 255
+const isReason = (value: unknown): boolean => typeof value === 'string' && value.length <= MAX_REASON_LENGTH
 const isQueue = (value: unknown): boolean => value !== '' && isName(value)
 
 const CONSUMER = { agent: isAgent, name: isName, pattern: isText, queue: optional(isQueue) }
@@ -29,6 +30,15 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
     publish: { session: isCount, serial: isCount },
     replay: { session: isCount, publisher: isName, queue: isQueue },
     letters: { after: isCount, queue: optional(isString), id: optional(isString) },
+    letter: {
+      ...CONSUMER,
+      member: isCount,
+      after: isCount,
+      run: isCount,
+      code: isName,
+      reason: isReason,
+      attempts: isCount
+    },
     settle: { letter: isCount, replay: isFlag },
     locate: { time: optional(isCount), sequence: optional(isCount), owed: optional(isFlag) },
     fetch: {
@@ -36,6 +46,8 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
       after: isCount,
       run: isCount,
       since: optional(isCount),
+      agent: optional(isAgent),
+      name: optional(isName),
       messages: isCount,
       bytes: isCount
     },

@@ -55,5 +55,8 @@ export const MAX_TOTAL_ENTRY_BYTES = 128 * 2 ** 20
 export const LETTERS = '["letters"]'
 export const MAX_LETTER_BYTES = 64 * 2 ** 20
 
+/** The characters of a dead letter's `reason` in a `letter` call. */
+export const MAX_REASON_LENGTH = 1_024
+
 /** Entries in one call or reply. No more fit in `MAX_ENTRY_BYTES`. */
 export const MAX_ENTRIES = 65_536

@@ -37,6 +37,9 @@ export type Call =
       readonly queue?: string | undefined
       readonly id?: string | undefined
     }
+  /** Keeps the publication at the cursor as a dead letter of the caller's consumer. The reply is the letter's id. */
+  | ({ readonly op: 'letter'; readonly code: string; readonly reason: string; readonly attempts: number } & Cursor &
+      MemberCall)
   /** Deletes the dead letter with this number. With `replay`, its publication is stored again for its queue group. */
   | { readonly op: 'settle'; readonly letter: number; readonly replay: boolean }
   /** Without `time` or `sequence`, it finds the end of the log. With `owed`, an evicted start leads to a gap. */
@@ -46,7 +49,11 @@ export type Call =
       readonly sequence?: number | undefined
       readonly owed?: boolean | undefined
     }
-  | ({ readonly op: 'fetch'; readonly pattern: string; readonly messages: number; readonly bytes: number } & Cursor)
+  /** With `agent` and `name`, it also selects the dead letters that were stored again for that subscription. */
+  | ({ readonly op: 'fetch'; readonly pattern: string; readonly messages: number; readonly bytes: number } & Cursor & {
+        readonly agent?: string | undefined
+        readonly name?: string | undefined
+      })
   /** The body lists `WatchedPattern`s. */
   | { readonly op: 'watch' }
   /** Acquires or renews a subscription's position. `generation` is that of the last reply, if any. */
@@ -140,7 +147,7 @@ export interface HoldReply {
   readonly entries?: Uint8Array | undefined
 }
 
-/** One assignment of publish-subscribe. `tags` has the tag and the redelivery flag of each publication in turn. */
+/** One assignment of publish-subscribe. `tags` has the tag and the number of redeliveries of each publication, alternating. */
 export interface PulledAssignment {
   readonly round: number
   readonly mode: string

@@ -1,4 +1,5 @@
 import type { Message } from '../../protocols/envelope/message.ts'
+import type { Clock } from '../base/ports.ts'
 import type { JobResult } from '../contracts/client.ts'
 import type { Discovery } from '../contracts/discovery.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
@@ -9,6 +10,7 @@ import type { MessageOptions, PublishResult, Receipt, WaitOptions } from '../mes
 import type { PublishOptions, SubscribeOptions } from '../pubsub/common/types.ts'
 import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
+import type { AgentEvent } from './events.ts'
 
 /** A replicated job that a caller waits for. `record` is set once the control plane has answered. */
 export interface AwaitedJob {
@@ -69,6 +71,8 @@ export interface AgentNode {
   /** Returns the given trace, or else that of the message being handled. Throws `ERR_INVALID_MESSAGE`. */
   parent(named: MessageOptions['trace']): Message['trace']
   wallClock(): number
+  readonly clock: Clock
+  emit(event: AgentEvent): void
   readonly discovery: Pick<Discovery, 'discover' | 'onChange'>
   /** Reports a message that a typed subscription skipped. */
   invalidPublication(owner: string, pattern: string, error: Error): void

@@ -20,7 +20,7 @@ import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import { checkMessage, checkProtection, checkRequestOptions, checkWait, checkWaitKeys } from '../messaging/options.ts'
 import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
-import { currentAgent, isThenable } from '../messaging/trace-context.ts'
+import { currentAgent, currentRun, isThenable } from '../messaging/trace-context.ts'
 import type {
   MessageOptions,
   PublishResult,
@@ -35,12 +35,23 @@ import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentNode } from './agent-port.ts'
 import { AgentSender } from './agent-sender.ts'
+import type { ReceiveContext } from './context.ts'
 import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
+import { HandledSubscription } from './handled-subscription.ts'
 import { isExactlyOnce } from './handler-options.ts'
 import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
 import type { Inbox } from './inbox.ts'
 import { overridesOf } from './overrides.ts'
-import type { AgentState, CloseOptions, HandlerOptions, Receiver, RequestHandler } from './types.ts'
+import type {
+  AgentState,
+  CloseOptions,
+  Context,
+  HandlerOptions,
+  HandlerSubscription,
+  Receiver,
+  RequestHandler,
+  SubscribeHandlerOptions
+} from './types.ts'
 
 /**
  * The target for a request that continues work on one node. It stays valid while that node drains, when its agents are
@@ -331,46 +342,71 @@ export class Agent {
 
   /**
    * Subscribes to a topic pattern, in which `*` matches one token and a trailing `>` matches one or more. Await
-   * `subscription.ready` before relying on it. Aborting `signal` closes it.
+   * `subscription.ready` before relying on it. Aborting `signal` closes it. A `durable` subscription resumes where it
+   * stopped, `from` replays earlier messages, and `queue` shares them among a group.
    *
-   * With `delivery: 'at-least-once'`, reading the next message acknowledges the previous one, publishers wait for slow
-   * subscribers, and the loop throws `ERR_GAP` if messages are missing. A `durable` subscription resumes where it
-   * stopped, and `from` replays earlier messages. See `Subscription`.
+   * A handler runs like one of `receive()`. Returning acknowledges the message. Throwing retries it, and after
+   * `limits.maxRetries` retries it becomes a dead letter. Missing messages raise the event `subscription-gap`.
+   *
+   * Without a handler, read the subscription with `for await`. With `delivery: 'at-least-once'`, reading the next message
+   * then acknowledges the previous one, and the loop throws `ERR_GAP` if messages are missing. See `Subscription`.
    *
    * Throws `ERR_CONFIG`, `ERR_INVALID_TOPIC`, `ERR_LIMIT`, `ERR_NO_DATA_DIR` or `ERR_ALREADY_REGISTERED`.
    *
    * @example
-   * await using orders = planner.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 })
+   * await using orders = planner.subscribe('orders.*.created', ({ data }) => book(data), { concurrency: 4 })
    * await orders.ready
+   *
+   * @example
+   * await using orders = planner.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 })
    * for await (const message of orders) …
    */
+  subscribe<T>(
+    topic: TopicContract<unknown, T>,
+    handler: (message: Message<T>, ctx: Context) => Payload,
+    options?: SubscribeHandlerOptions
+  ): HandlerSubscription
+  subscribe(pattern: string, handler: Receiver, options?: SubscribeHandlerOptions): HandlerSubscription
   subscribe<T>(
     topic: TopicContract<unknown, T>,
     options?: SubscribeOptions & { signal?: AbortSignal | undefined }
   ): TypedSubscription<T>
   subscribe(pattern: string, options?: SubscribeOptions & { signal?: AbortSignal | undefined }): Subscription
   subscribe(
-    pattern: string | TopicContract,
-    options: SubscribeOptions & { signal?: AbortSignal | undefined } = {}
-  ): Subscription {
-    if (isTopicContract(pattern)) {
-      const skipped = (error: MeshError): void => this.#node.invalidPublication(this.name, pattern.name, error)
-      return typedSubscription(this.subscribe(pattern.name, options), pattern, skipped)
-    }
+    topic: string | TopicContract,
+    handlerOrOptions: Receiver | SubscribeHandlerOptions = {},
+    handlerOptions?: SubscribeHandlerOptions
+  ): Subscription | HandlerSubscription {
     this.#assertOpen()
-    if (typeof options === 'function')
-      throw new MeshError('ERR_CONFIG', '`subscribe()` takes no callback. Read the result with `for await`.')
+    const hasHandler = typeof handlerOrOptions === 'function'
+    if (!hasHandler && handlerOptions !== undefined)
+      throw new MeshError('ERR_CONFIG', '`subscribe()` needs a handler function before its options.')
+    const options = hasHandler ? (handlerOptions ?? {}) : handlerOrOptions
+    if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object')
     const { signal, ...own } = options
     checkWait({ signal })
-    const open = (this.#subscriptions ??= new Set())
+    const { name: pattern, schema } = isTopicContract(topic) ? topic : { name: topic, schema: undefined }
+    const { clock, emit } = this.#node
+    const invalid = (error: Error): void => this.#node.invalidPublication(this.name, pattern, error)
+    if (hasHandler) {
+      const open = (given: SubscribeOptions, closed: () => void) => this.#subscribe(pattern, given, closed)
+      const components = { owner: this.name, inbox: this.#inbox, clock, emit, schema, invalid, open }
+      return new HandledSubscription(handlerOrOptions, options, components)
+    }
     const leave = (): void => void subscription.close().catch(() => {})
-    const subscription = this.#node.subscribe(this.#sends.source, pattern, own, (closed) => {
-      open.delete(closed)
-      signal?.removeEventListener('abort', leave)
-    })
-    open.add(subscription)
+    const subscription = this.#subscribe(pattern, own, () => signal?.removeEventListener('abort', leave))
     if (signal?.aborted) leave()
     else signal?.addEventListener('abort', leave, { once: true })
+    return isTopicContract(topic) ? typedSubscription(subscription, topic, invalid) : subscription
+  }
+
+  #subscribe(pattern: string, options: SubscribeOptions, closed: () => void): UnsealedSubscription {
+    const open = (this.#subscriptions ??= new Set())
+    const subscription = this.#node.subscribe(this.#sends.source, pattern, options, (one) => {
+      open.delete(one)
+      closed()
+    })
+    open.add(subscription)
     return subscription
   }
 
@@ -448,7 +484,8 @@ export class Agent {
     this.#closing ??= this.#close()
     const announced = this.#node.withDeadline(this.#closing, options)
     // A handler that closes its own agent would wait for itself.
-    if (!drain || this.#inbox.active + members.length === 0 || currentAgent() === this.name) return announced
+    const caller = currentAgent() ?? (currentRun() as ReceiveContext | undefined)?.owner?.agent
+    if (!drain || this.#inbox.active + members.length === 0 || caller === this.name) return announced
     const work = Promise.all([this.#inbox.finished(), ...closing])
     const finished = this.#node.withDeadline(work, { timeout, signal }).catch((error: MeshError) => {
       for (const member of members) member.close().catch(() => {})

@@ -152,6 +152,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
   const node = agentNode({
     discovery: components.discovery,
     reports: components.reports,
+    emit,
     invalidPublication: (owner, pattern, { message }) =>
       coalescer.note(`invalid ${owner} ${pattern}`, 0, (count) =>
         emit({ kind: 'invalid-publication', owner, pattern, count, message })

@@ -26,6 +26,10 @@ export type AgentEvent =
   | { kind: 'reclaimed'; agent: string; messages: number }
   /** A handler on this node threw or rejected. `error` is the original value, which need not be an `Error`. */
   | { kind: 'handler-failed'; agent: string; type: string; id: string; attempt: number; error: unknown }
+  /** A subscription with a handler has missed publications, and continues after them. `details` are those of `ERR_GAP`. */
+  | { kind: 'subscription-gap'; owner: string; pattern: string; message: string; details: Record<string, unknown> }
+  /** A subscription with a handler cannot read. It tries again unless it is `closed`. */
+  | { kind: 'subscription-failed'; owner: string; pattern: string; code: string; message: string; closed: boolean }
   /** A handler is still running after its `ctx.signal` was aborted. `reason` says why it was aborted. */
   | { kind: 'handler-stuck'; agent: string; type: string; id: string; runningMs: number; reason: string }
   /**

@@ -1,5 +1,6 @@
 /** Dispatches the messages and requests of one agent instance to its handlers, by type. */
 
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { MeshError } from '../../protocols/errors.ts'
 import { type HandlerKind, operationId } from '../../protocols/jobs/operations.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
@@ -33,6 +34,8 @@ export class Inbox {
   readonly #defaults: MailboxOptions
   readonly #receivers = new Map<string, ReceiverQueue>()
   readonly #responders = new Map<string, ResponderQueue>()
+  /** The handlers of subscriptions, each with the function that stops it from taking messages. */
+  #subscribers: Map<ReceiverQueue, () => void> | undefined
   /** Handles the types that have no handler of their own. */
   #receiver: ReceiverQueue | undefined
   /**
@@ -103,6 +106,17 @@ export class Inbox {
     if (type === undefined) this.#receiver = queue
     else this.#receivers.set(type, queue)
     this.#open()
+  }
+
+  /** Creates the queue that runs a subscription's handler. Throws `ERR_CONFIG`. */
+  subscriber(handler: Receiver, options: HandlerOptions, schema: StandardSchemaV1 | undefined): ReceiverQueue {
+    return new ReceiverQueue(handler, options, undefined, this.#host, schema)
+  }
+
+  /** Counts and drains the runs of a `subscriber` until the returned function is called. */
+  attach(queue: ReceiverQueue, leave: () => void): () => void {
+    const subscribers = (this.#subscribers ??= new Map()).set(queue, leave)
+    return () => subscribers.delete(queue)
   }
 
   handle(type: string, handler: RequestHandler, options: HandlerOptions): void {
@@ -328,6 +342,7 @@ export class Inbox {
   leave(): void {
     this.#start()
     for (const queue of this.#queues()) queue.leave()
+    for (const leave of this.#subscribers?.values() ?? []) leave()
   }
 
   /** Queues messages without starting them until `resume`. Requests are unaffected. */
@@ -349,6 +364,7 @@ export class Inbox {
   }
 
   close(): void {
+    for (const leave of this.#subscribers?.values() ?? []) leave()
     this.handBack(new MeshError('ERR_NO_RESPONDERS', 'the agent is closed'))
   }
 
@@ -369,6 +385,7 @@ export class Inbox {
   *#queues(): Iterable<ReceiverQueue | ResponderQueue> {
     yield* this.#receiverQueues()
     yield* this.#responders.values()
+    yield* this.#subscribers?.keys() ?? []
   }
 
   *#receiverQueues(): Iterable<ReceiverQueue> {

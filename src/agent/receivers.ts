@@ -138,6 +138,13 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     return this.#hasSlot && this.#byKey.waiting < this.#host.limits.highWatermark
   }
 
+  /** Runs a message for a caller that has its own slots and keys. Resolves when the run has ended or was aborted. */
+  run(inbound: Inbound): Promise<void> {
+    return new Promise((resolve) => {
+      if (this.#invoke(inbound, undefined, resolve)) resolve()
+    })
+  }
+
   /** Queues messages without starting them until `resume`. */
   hold(): void {
     this.#held = true

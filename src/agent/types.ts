@@ -3,6 +3,7 @@
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import type { StepContext } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
+import type { SubscribeOptions, Subscription } from '../pubsub/common/types.ts'
 
 /** Options of `agent.close()`. */
 export interface CloseOptions extends WaitOptions {
@@ -191,6 +192,22 @@ export interface HandlerOptions extends MailboxOptions {
    */
   borrow?: boolean | undefined
 }
+
+/** Options of `subscribe()` with a handler. `delivery` is `'at-least-once'` by default, unless `overflow` may drop messages. */
+export interface SubscribeHandlerOptions extends SubscribeOptions {
+  /** How many messages are handled at once. Default 1. */
+  concurrency?: number | undefined
+  /** How long one run may take, in ms, or `Infinity`. Default 30 minutes. The attempt then fails and frees its slot. */
+  maxDuration?: number | undefined
+  /** Aborting it closes the subscription. */
+  signal?: AbortSignal | undefined
+}
+
+/**
+ * A subscription that is read by a handler. `close()` and `unsubscribe()` first wait up to 25 s for running handlers. If
+ * one of those calls them, they resolve at once and take effect when it has returned.
+ */
+export interface HandlerSubscription extends Omit<Subscription, typeof Symbol.asyncIterator> {}
 
 /**
  * The initial handlers and options of `node.agent()`. Add more handlers later with `receive()` and `handle()`. The

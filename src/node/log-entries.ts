@@ -10,6 +10,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'event-loop-blocked': 'error',
   'duplicate-identity': 'error',
   'filter-error': 'error',
+  'subscription-failed': 'error',
   'pipeline-stopped': 'error',
   'storage-damaged': 'error',
   'record-unreadable': 'error',
@@ -83,7 +84,7 @@ export function messageOf(event: NodeEvent): string {
       return (
         `handler-stuck: agent "${event.agent}" is still handling "${event.type}" (message ${event.id}) after ` +
         `${Math.round(event.runningMs)} ms, although its signal was aborted (${event.reason}). ` +
-        'The handler keeps its slot until it returns. Pass ctx.signal to the calls that it awaits.'
+        'Unless it reads a subscription, it keeps its slot until it returns. Pass ctx.signal to the calls that it awaits.'
       )
     case 'job-step-ambiguous':
       return (
@@ -127,6 +128,13 @@ export function messageOf(event: NodeEvent): string {
       return (
         `publications-skipped: the new position of "${event.owner}" on "${event.pattern}" starts after ${event.messages} ` +
         "retained publications. To read them, delete the position and create it with from: 'start'."
+      )
+    case 'subscription-failing':
+      return (
+        `subscription-failing: the handler of agent "${event.owner}" for "${event.pattern}" ` +
+        (event.released
+          ? 'runs at full speed again.'
+          : 'fails every message, so it gets one a second until it succeeds.')
       )
     case 'subscription-standby':
       return (

@@ -87,8 +87,8 @@ export function createPublishSubscribe(config: Config, components: Components): 
       mayVote: (peer) => components.authority.refusalOfHost('vote', peer, CONTROL_PLANE) === undefined
     },
     published: (message, result) => components.sent.published((message as PublishedMessage).draft, result),
-    deadLetter: (queue, bytes, error, attempts) =>
-      letters.addPublication(queue, decoder.decode(bytes), error, attempts),
+    deadLetter: (reader, bytes, error, attempts) =>
+      letters.addPublication(reader, decoder.decode(bytes), error, attempts),
     overflow: subscriptionOverflow({
       self: host.peer,
       lineage,
@@ -112,7 +112,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
     }
   })
   letters.queueGroups = {
-    replay: (queue, message) => pubsub.replay(queue, message),
+    replay: (reader, message) => pubsub.replay(reader, message),
     replicated: pubsub.replicatedLetters,
     reveal: (message) => components.unsealing().reveal(message)
   }

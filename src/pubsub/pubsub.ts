@@ -2,6 +2,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { PositionRecord } from '../../protocols/replicated-topics/messages.ts'
+import type { LetterReader } from '../delivery/sender/dead-letter-record.ts'
 import type { ReplicatedLetters } from '../delivery/sender/dead-letters.ts'
 import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import { authorOf } from '../messaging/source.ts'
@@ -170,8 +171,10 @@ class MeshPubSub implements PubSub {
     return this.#assembly.replicated.topics.letters
   }
 
-  async replay(queue: string, message: WireMessage): Promise<void> {
+  async replay(reader: LetterReader, message: WireMessage): Promise<void> {
     this.#check()
+    if (reader.subscription !== undefined) return this.#assembly.subscriptions.letters.replay(reader, message)
+    const { agent: queue } = reader
     const {
       queue: { letters },
       replicated

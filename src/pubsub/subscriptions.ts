@@ -6,18 +6,20 @@ import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './common/options.ts'
 import type { SubscribeOptions, Subscription, SubscriptionLag } from './common/types.ts'
+import { HandlerLetters, type HandlerLettersComponents } from './handler-letters.ts'
 import type { Obstacle } from './interest/pinned-publishers.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
+import { HANDLED } from './subscription/handler-loop.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
 import type { Way, WayContext } from './way.ts'
 
 type SubscriptionKind = 'local' | 'reliable' | 'log' | 'queue' | 'replicated'
 
-export interface SubscriptionsComponents extends Pick<WayContext, 'limits' | 'codec' | 'rendezvous'> {
+export interface SubscriptionsComponents extends HandlerLettersComponents, Pick<WayContext, 'codec' | 'rendezvous'> {
   /** The way that opens each kind of subscription. */
   readonly ways: Readonly<Record<SubscriptionKind, Required<Pick<Way, 'subscribe'>>>>
   /** Every subscription also reads the consensus groups, whatever its kind. */
-  readonly groups: Pick<ReplicatedWay, 'join' | 'leave' | 'forget'>
+  readonly groups: Pick<ReplicatedWay, 'join' | 'leave' | 'forget' | 'keepLetter'>
   /** Whether the queue group has a known member on another node. */
   hasRemoteMember(queue: string): boolean
   /** Called after a subscription was opened. */
@@ -26,12 +28,14 @@ export interface SubscriptionsComponents extends Pick<WayContext, 'limits' | 'co
 
 /** Opens subscriptions through their ways, and tracks the open ones. */
 export class Subscriptions {
+  readonly letters: HandlerLetters
   readonly #c: SubscriptionsComponents
   readonly #open = new Map<OpenSubscription, SubscribeOptions>()
   readonly #yielded = new WeakSet<object>()
 
   constructor(components: SubscriptionsComponents) {
     this.#c = components
+    this.letters = new HandlerLetters(components)
   }
 
   /** Throws `ERR_CONFIG`, `ERR_LIMIT` or `ERR_NO_DATA_DIR`. */
@@ -62,6 +66,7 @@ export class Subscriptions {
       forgotten: (closed) => groups.forget(closed, options)
     })
     this.#open.set(subscription, options)
+    if (HANDLED in options) this.letters.attach(subscription, options)
     // Broadcasts reach the other at-most-once subscriptions from outside the view.
     const isListed = kindOf(options) !== 'local' || channelOfPattern(pattern) === undefined
     const announceAll = isListed ? this.#listing(subscription, announce) : announce

@@ -12,6 +12,7 @@ import { deliveryOf } from './common/options.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './common/types.ts'
 import type { QueueIterator } from './queue/queue-subscription.ts'
 import { STORED } from './subscription/backlog.ts'
+import type { HandlerLoop } from './subscription/handler-loop.ts'
 import { KeyGaps } from './subscription/key-gaps.ts'
 import type { Postponement, ReliableIterator } from './subscription/pending-key-queue.ts'
 import type { PollingIterator } from './subscription/subscription.ts'
@@ -129,8 +130,16 @@ export class UnsealedSubscription implements Subscription {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Message> {
+    return this.#loop(this.#inner[Symbol.asyncIterator](), this.#components.reading?.())
+  }
+
+  /** A handler has its own span, so this loop is not traced. */
+  handlerLoop(): HandlerLoop {
     const inner: InnerIterator = this.#inner[Symbol.asyncIterator]()
-    const reading = this.#components.reading?.()
+    return { ...this.#loop(inner, undefined), attempts: inner.attempts }
+  }
+
+  #loop(inner: InnerIterator, reading: ReadObserver | undefined): AsyncIterator<Message> {
     /** Counts the calls of `return`, which gives the current message back even while it is being opened. */
     let returns = 0
     const next = (): Promise<IteratorResult<Message>> => {

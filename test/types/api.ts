@@ -196,6 +196,14 @@ export async function agents(node: Node, data: { total: number }): Promise<void>
   // @ts-expect-error no such priority
   await planner.send('worker', data, { priority: 'urgent' })
   planner.subscribe('orders.>', { overflow: 'spill-to-disk' })
+  const handled = planner.subscribe('orders.>', (message, ctx) => ctx.term(message.data.reason), { concurrency: 4 })
+  is<Promise<void>>(handled.unsubscribe())
+  // @ts-expect-error A handler reads it.
+  for await (const _ of handled);
+  // @ts-expect-error Only a handler has a concurrency.
+  planner.subscribe('orders.>', { concurrency: 4 })
+  // @ts-expect-error There are no exactly-once subscriptions.
+  planner.subscribe('orders.>', () => {}, { delivery: 'exactly-once' })
   // @ts-expect-error no such policy
   planner.subscribe('orders.>', { overflow: 'forget' })
   // @ts-expect-error no such delivery of a subscription yet

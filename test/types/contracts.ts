@@ -82,3 +82,8 @@ await caller.publish(topic, '1')
 // @ts-expect-error The data has the wrong type.
 await caller.publish(topic, 1)
 for await (const { data } of caller.subscribe(topic)) exactly<number>()(data)
+
+await caller.subscribe(topic, ({ data }, ctx) => exactly<number>()(data) ?? ctx.postpone(ctx.attempt), { queue: 'q' })
+  .ready
+// @ts-expect-error The handler gets the validator's output.
+caller.subscribe(topic, ({ data }) => data.length)

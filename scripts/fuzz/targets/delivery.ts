@@ -453,7 +453,7 @@ export const delivery: readonly Target[] = [
         member: 2,
         round: 4,
         mode: 'work',
-        messages: [{ tag: 3, redelivered: false, topic: 'jobs', bytes: bytes(1, 2) }]
+        messages: [{ tag: 3, redeliveries: 0, topic: 'jobs', bytes: bytes(1, 2) }]
       }
     ]
   }),

@@ -41,7 +41,7 @@ export interface ReportFeed {
   close(): void
 }
 
-interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPublication'> {
+interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPublication' | 'emit'> {
   clock: Clock
   resolver: Resolver
   delivery: DeliveryService
@@ -152,7 +152,9 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     parent: parentOf,
     discovery: components.discovery,
     invalidPublication: components.invalidPublication,
-    wallClock: () => clock.now()
+    wallClock: () => clock.now(),
+    clock,
+    emit: components.emit
   }
 }
 

@@ -22,15 +22,20 @@ export interface DeadLetterHeader {
   coordinated?: string | undefined
   /** Set for a failed pipeline item. */
   pipeline?: [id: string, stage: string, sequence: number] | undefined
-  /** Set for a publication that a queue group gave up on. `agent` is then the name of the group. */
+  /** Set for a publication. Without `subscription`, `agent` is then the name of the queue group that gave it up. */
   topic?: string | undefined
-  /** Set if the topics group keeps it: the pattern of the queue group. */
+  /** The name of the subscription, or else its number among the agent's unnamed handlers of the pattern. */
+  subscription?: string | number | undefined
+  /** Set for a subscription, and if the topics group keeps it: the pattern of the subscription or queue group. */
   pattern?: string | undefined
   /** The names of that group's owners, if it has any. */
   owners?: readonly string[] | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
 }
+
+/** The queue group or subscription to which the dead letter of a publication belongs. */
+export type LetterReader = Pick<DeadLetterHeader, 'agent' | 'subscription' | 'pattern'>
 
 /** An encoded dead letter with its decoded header. */
 export interface LetterRecord {

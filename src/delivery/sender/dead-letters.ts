@@ -17,7 +17,7 @@ import type { Store } from '../../storage/types.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import type { DeliveryEvent } from '../events.ts'
-import { type DeadLetterHeader, decodeDeadLetter, type LetterRecord } from './dead-letter-record.ts'
+import { type DeadLetterHeader, decodeDeadLetter, type LetterReader, type LetterRecord } from './dead-letter-record.ts'
 import { type DeadLetterStore, deletionOf, noSuchLetter, type StoredDeadLetter } from './dead-letter-store.ts'
 import type { LostItem } from './lost-item.ts'
 import type { Numbering } from './numbering.ts'
@@ -32,7 +32,7 @@ const PREFETCH_LETTERS = 512
 export interface DeadLetter {
   /** The id to pass to `replay()` or `drop()`: the message id, with a suffix such as `#2` if that is taken. */
   readonly id: string
-  /** The target agent, the agent of the failed pipeline stage, or the name of the queue group. */
+  /** The target agent, the agent of the failed pipeline stage or subscription, or the name of the queue group. */
   readonly agent: string
   readonly type: string
   readonly source: string
@@ -51,6 +51,10 @@ export interface DeadLetter {
   readonly pipeline: { readonly id: string; readonly stage: string; readonly sequence: number } | undefined
   /** Set if a queue group gave up on a publication. */
   readonly queue?: { readonly name: string; readonly topic: string } | undefined
+  /** Set if the handler of a subscription without `queue` gave up on a publication. */
+  readonly subscription?:
+    | { readonly name: string | undefined; readonly pattern: string; readonly topic: string }
+    | undefined
 }
 
 /**
@@ -79,9 +83,8 @@ export interface DeadLetters {
    * the receiver can still detect a duplicate. The send is durable if the node has a `dataDir`.
    *
    * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. A
-   * publication goes to its queue group only, and the call resolves with undefined once a member has processed it,
-   * or once a replicated one is stored again.
-   * For a replicated publication, it resolves once that is stored again for the group.
+   * publication goes to its queue group or subscription only. The call then resolves with undefined once that has
+   * processed it, or once the control plane has stored it again.
    * Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE`, `ERR_NO_QUORUM` or any error of `send()`.
    */
   replay(id: string): Promise<Receipt | undefined>
@@ -114,7 +117,7 @@ export interface ReplicatedLetters {
 /** What the dead letters of publications need from publish-subscribe, which is a higher layer. */
 export interface QueueGroupLetters {
   /** Resolves when a member has processed it. If it became a dead letter again, `details.reason` is `dead-lettered`. */
-  replay(queue: string, message: WireMessage): Promise<void>
+  replay(reader: LetterReader, message: WireMessage): Promise<void>
   readonly replicated: ReplicatedLetters
   /** Decrypts the data in place if this node has encrypted it. */
   reveal(message: WireMessage): void
@@ -213,9 +216,9 @@ export class DeadLetterQueue implements DeadLetters {
     }
   }
 
-  /** Stores a publication that a queue group gave up on. Never rejects. */
-  async addPublication(queue: string, message: WireMessage, error: MeshError, attempts: number): Promise<void> {
-    const letter = { agent: queue, code: error.code, reason: error.message, attempts }
+  /** Stores a publication that a queue group or a subscription's handler gave up on. Never rejects. */
+  async addPublication(reader: LetterReader, message: WireMessage, error: MeshError, attempts: number): Promise<void> {
+    const letter = { ...reader, code: error.code, reason: error.message, attempts }
     try {
       const head = { ...letter, id: message.id, peer: '', number: 0, topic: message.routing!.topic }
       await this.#add(head, Draft.of(message.outgoing()), undefined, [])
@@ -317,13 +320,16 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   #letterOf(head: DeadLetterHeader, message: WireMessage): DeadLetter {
-    const { id, agent, code, reason, attempts, at, topic } = head
+    const { id, agent, code, reason, attempts, at, topic, subscription, pattern = '' } = head
     if (topic !== undefined) this.queueGroups!.reveal(message)
-    const group = topic === undefined ? undefined : { queue: { name: agent, topic } }
+    const name = typeof subscription === 'string' ? subscription : undefined
+    const reader =
+      topic &&
+      (subscription === undefined ? { queue: { name: agent, topic } } : { subscription: { name, pattern, topic } })
     const { type, source, data } = message
     const [pipeline, stage = '', sequence = 0] = head.pipeline ?? []
     const where = pipeline === undefined ? undefined : { id: pipeline, stage, sequence }
-    return { id, agent, type, source, data, message, code, reason, attempts, at, pipeline: where, ...group }
+    return { id, agent, type, source, data, message, code, reason, attempts, at, pipeline: where, ...reader }
   }
 
   /** It names the letter by its number, so that a repeated call cannot hit a later letter with the same id. */
@@ -344,7 +350,7 @@ export class DeadLetterQueue implements DeadLetters {
       const { head, message } = letter
       const { pipeline, topic } = head
       if (pipeline !== undefined) return await this.#feed(entry, () => this.#components.feed(pipeline[0], message.data))
-      if (topic !== undefined) return await this.#feed(entry, () => this.queueGroups!.replay(head.agent, message))
+      if (topic !== undefined) return await this.#feed(entry, () => this.queueGroups!.replay(head, message))
       const draft = Draft.of(message.outgoing())
       draft.extra = { ...draft.extra, deadline: undefined }
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })

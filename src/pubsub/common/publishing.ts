@@ -163,8 +163,8 @@ function overridesOf(
   parent: TraceContext | undefined,
   clock: Pick<Clock, 'now'>
 ): MessageOverrides {
-  if (key !== undefined && attributes.guarantee?.ordering !== 'total') {
-    throw invalidOption('key', "omitted unless ordering is 'total'")
+  if (key !== undefined && attributes.guarantee?.ordering !== 'total' && !attributes.guarantee?.replicated) {
+    throw invalidOption('key', "omitted unless ordering is 'total' or durable is 'replicated'")
   }
   const deadline = ttl === undefined ? undefined : clock.now() + ttl
   const plain = deadline === undefined && key === undefined && extensions === undefined

@@ -13,6 +13,7 @@ import type { Broadcast, Clock, Disk, Host, RandomSource } from '../../base/port
 import type { CausalDriver } from '../../causality/driver.ts'
 import type { Companion, CompanionLocator } from '../../consensus/companion-types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
+import type { LetterReader } from '../../delivery/sender/dead-letter-record.ts'
 import type { DeadLetterQueue, ReplicatedLetters } from '../../delivery/sender/dead-letters.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
@@ -68,8 +69,10 @@ export interface PubSubComponents {
   /** Called after each successful publication. */
   published?: ((message: Message, result: PublishResult) => void) | undefined
   overflow: SubscriptionOverflow
-  /** Stores an encoded publication that a queue group gave up on. Never rejects. */
-  deadLetter?: ((queue: string, bytes: Uint8Array, error: MeshError, attempts: number) => Promise<void>) | undefined
+  /** Stores an encoded publication that a queue group or a handler gave up on. Never rejects. */
+  deadLetter?:
+    | ((reader: LetterReader, bytes: Uint8Array, error: MeshError, attempts: number) => Promise<void>)
+    | undefined
   /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
   prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
   /** Receives reports of damage in the publication log. */
@@ -118,7 +121,8 @@ export interface PublishOptions {
   signal?: AbortSignal | undefined
   /**
    * With `ordering: 'total'`, publications with the same key form one sequence across topics. By default each topic is
-   * a sequence.
+   * a sequence. With that or `durable: 'replicated'`, a subscription's handler gets the publications of one key one at a
+   * time and in order, also across retries. A queue group keeps no order.
    */
   key?: string | undefined
 }
@@ -322,7 +326,9 @@ export type PubSubEvent =
   | { kind: 'unopened'; owner: string; pattern: string; publisher: string; released: boolean }
   /** `messages` expired in the queue since the previous event. Emitted at most once a second per subscription. */
   | { kind: 'expired'; owner: string; pattern: string; messages: number }
-  | Extract<DeliveryEvent, { kind: 'dropped' }>
+  | Extract<DeliveryEvent, { kind: 'dropped' | 'dead-letter' | 'dead-letter-dropped' }>
+  /** A subscription's handler fails every message and gets only probes, until an event with `released`. */
+  | { kind: 'subscription-failing'; owner: string; pattern: string; released: boolean }
   | { kind: 'filter-error'; owner: string; pattern: string; errors: number; error: unknown }
   | { kind: 'undelivered'; peer: string; reason: string; frames: number }
   | { kind: 'refused'; peer: string; reason: RefusalReason; count: number }
@@ -398,8 +404,8 @@ export interface PubSub {
   /** Empty unless this node leads the topics group. */
   ledPositions(): PositionRecord[]
   queueStatuses(): [queue: string, status: QueueGroupStatus][]
-  /** Gives a dead letter to its queue group. Resolves once a member has processed it. */
-  replay(queue: string, message: WireMessage): Promise<void>
+  /** Gives a dead letter to its queue group or subscription. Resolves once that has processed it. */
+  replay(reader: LetterReader, message: WireMessage): Promise<void>
   readonly replicatedLetters: ReplicatedLetters
   stop(): Promise<void>
 }

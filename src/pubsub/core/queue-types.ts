@@ -1,4 +1,14 @@
-/** The types of queue groups that appear in limits, events and statistics. */
+/** The types of queue groups that appear in limits, events and statistics, and the timing that handlers share with them. */
+
+/** How often the judge of a failing pool is asked for a probe. */
+export const FAILING_POLL_MS = 50
+/** A pool that fails for a shorter time has met a few bad publications in a row, and is not reported. */
+export const REPORT_FAILING_MS = 1_000
+
+/** How long last retries wait in a pool that has never succeeded, in ms. A few publications that fail may well be bad. */
+export function lastRetryPatience(backlog: number): number {
+  return backlog <= 5 ? 20_000 : Number.POSITIVE_INFINITY
+}
 
 export interface QueueGroupLimits {
   /** Bounds of one group's backlog at one publisher. */
@@ -12,6 +22,9 @@ export interface QueueGroupLimits {
   readonly maxRetries: number
   readonly maxCrashes: number
 }
+
+/** Tells a replay how its publication ended. `failure` is undefined if it was processed. Only the first call counts. */
+export type Settled = (failure?: 'dead-lettered' | 'closed' | 'dropped') => void
 
 export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed' | 'evicted' | 'filtered' | 'lost'
 

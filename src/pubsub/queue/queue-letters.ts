@@ -5,9 +5,10 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { plural } from '../../base/plural.ts'
 import type { Charges } from '../../delivery/core/failure-policy.ts'
+import type { LetterReader } from '../../delivery/sender/dead-letter-record.ts'
 import { authorOf } from '../../messaging/source.ts'
 import type { PubSubComponents, PubSubEvent } from '../common/types.ts'
-import type { Settled } from './core/queue-backlog.ts'
+import type { Settled } from '../core/queue-types.ts'
 import type { QueueFailure } from './core/queue-group.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import type { QueueMembers } from './queue-members.ts'
@@ -40,7 +41,7 @@ export class QueueLetters {
     const event = poisonedEvent(queue, topic, codec.header(bytes, publisher).id, charges, code)
     overflow.dropped(1)
     emit(event)
-    const stored = deadLetter?.(queue, bytes, new MeshError(code, event.message), event.crashes)
+    const stored = deadLetter?.({ agent: queue }, bytes, new MeshError(code, event.message), event.crashes)
     void stored?.then(() => settled?.('dead-lettered'))
   }
 
@@ -51,7 +52,8 @@ export class QueueLetters {
     const { peer } = authorOf(message.source)
     const bytes = withoutDeadline(message, clock.now())
     const { promise, resolve, reject } = Promise.withResolvers<void>()
-    const settled: Settled = (failure) => (failure === undefined ? resolve() : reject(replayError(queue, failure)))
+    const settled: Settled = (failure) =>
+      failure === undefined ? resolve() : reject(replayError({ agent: queue }, failure))
     // Other nodes accept a publication only from its publisher.
     const isTaken =
       peer === host.peer
@@ -90,18 +92,20 @@ export function poisonedEvent(
   return { kind: 'queue-poisoned', queue, topic, id, crashes: retries + crashes, message }
 }
 
-function replayError(queue: string, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
-  const options = { details: { queue, reason } }
+export function replayError(reader: LetterReader, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
+  const { agent, subscription, pattern } = reader
+  const isGroup = subscription === undefined
+  const what = isGroup ? `queue group "${agent}"` : `the subscription of agent "${agent}" to "${pattern}"`
+  const options = { details: isGroup ? { queue: agent, reason } : { reason } }
   switch (reason) {
     case 'dead-lettered':
-      return new MeshError('ERR_MAX_RETRIES', `Queue group "${queue}" failed again. See the new dead letter.`, options)
+      return new MeshError('ERR_MAX_RETRIES', `The replay to ${what} failed again. See the new dead letter.`, options)
     case 'closed':
-      return new MeshError('ERR_STOPPED', `The replay to queue group "${queue}" was interrupted by a stop.`, options)
-    case 'dropped':
-      return new MeshError(
-        'ERR_NO_RESPONDERS',
-        `No member of queue group "${queue}" took the publication. Start a member, then replay it again.`,
-        options
-      )
+      return new MeshError('ERR_STOPPED', `The replay to ${what} was interrupted by a stop.`, options)
+    case 'dropped': {
+      const remedy = isGroup ? 'Start a member' : 'Subscribe with a handler on this node'
+      const message = `No ${isGroup ? 'member' : 'handler'} of ${what} took the publication. ${remedy}, then replay it again.`
+      return new MeshError('ERR_NO_RESPONDERS', message, options)
+    }
   }
 }

@@ -1,6 +1,6 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
-import { FRAME, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
+import { FRAME, QUEUE_GROUPS_SINCE, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
 import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
@@ -16,10 +16,9 @@ import { randomId } from '../common/random-id.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { PubSubComponents, SubscribeOptions } from '../common/types.ts'
 import type { QueueInterest } from '../core/interest.ts'
-import type { QueueDropReason } from '../core/queue-types.ts'
+import type { QueueDropReason, Settled } from '../core/queue-types.ts'
 import { QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { MessageFilterComponents } from '../subscription/message-filter.ts'
-import type { Settled } from './core/queue-backlog.ts'
 import type { Task } from './core/queue-worker.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import { QueueSubscription } from './queue-subscription.ts'
@@ -123,7 +122,7 @@ export class QueueMembers {
     // Handovers ignore credit, so they need a bound of their own.
     const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
     if (subscription !== undefined && hasCapacity) {
-      subscription.assigned(peer, assignment, this.#countsFailures(peer))
+      subscription.assigned(peer, assignment, this.supports(peer, 'failures'))
       return
     }
     const state = subscription === undefined ? 'closed' : 'draining'
@@ -131,9 +130,9 @@ export class QueueMembers {
     this.#report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
   }
 
-  #countsFailures(peer: string): boolean {
+  supports(peer: string, feature: keyof typeof QUEUE_GROUPS_SINCE): boolean {
     const version = this.#c.membership.member(peer)?.entries.get(QUEUES_KEY)?.value
-    return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_VERSION)
+    return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_SINCE[feature])
   }
 
   /** Reports a loss to one at-least-once member on this node. Returns false if there is none that will read it. */

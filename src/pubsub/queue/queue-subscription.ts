@@ -8,16 +8,17 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { codeOf } from '../../delivery/core/failure-policy.ts'
 import type { GapReason } from '../common/gaps.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
 import type { QueueInterest } from '../core/interest.ts'
-import type { QueueDropReason, QueueGroupLimits } from '../core/queue-types.ts'
+import type { QueueDropReason, QueueGroupLimits, Settled } from '../core/queue-types.ts'
 import { GapNotices } from '../subscription/gap-notices.ts'
+import type { Failure, HandlerLoop, HandlerPolicy } from '../subscription/handler-loop.ts'
 import { MessageFilter, type MessageFilterComponents } from '../subscription/message-filter.ts'
 import type { OrderedSubscription, Settling } from '../subscription/ordered-subscription.ts'
-import type { Settled } from './core/queue-backlog.ts'
 import { QueueWorker, type QueueWorkerPorts, type Task } from './core/queue-worker.ts'
 
 export interface QueueSubscriptionComponents extends MessageFilterComponents, QueueWorkerPorts {
@@ -36,7 +37,7 @@ export interface QueueSubscriptionComponents extends MessageFilterComponents, Qu
   forgotten(): Promise<void>
 }
 
-export interface QueueIterator extends AsyncIterator<Message> {
+export interface QueueIterator extends HandlerLoop {
   /** Passes the current message to the other members, because this member may not read it or filters it out. */
   decline(): void
   /** Returns the current message without a charge, because its keys are out of reach. */
@@ -84,6 +85,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   #ended: Promise<void> = Promise.resolve()
   /** Why the subscription closed, until a loop has thrown it. */
   #failure: MeshError | undefined
+  #policy: HandlerPolicy | undefined
   #scheduled = false
   #timer: Timer | undefined
 
@@ -152,7 +154,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
       topic,
       bytes: new Uint8Array(bytes),
       tag: 0,
-      redelivered: false,
+      redeliveries: 0,
       source: undefined,
       isCommitted
     })
@@ -163,7 +165,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   /** Takes a dead letter that cannot go through its publisher. */
   replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
     this.#stats.received++
-    this.#worker.add({ publisher, topic, bytes, tag: 0, redelivered: true, source: undefined, settled })
+    this.#worker.add({ publisher, topic, bytes, tag: 0, redeliveries: 0, source: undefined, settled })
     this.#serve()
   }
 
@@ -240,12 +242,40 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
         return Promise.resolve({ done: true, value: undefined })
       },
       decline: () => this.#settle(loop, 'declined'),
-      release: () => this.#settle(loop, 'returned')
+      release: () => this.#settle(loop, 'returned'),
+      attempts: this.#policy && {
+        current: () => this.#attemptOf(loop),
+        end: (failure) => this.#end(loop, failure)
+      }
     }
     return loop
   }
 
-  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>): void {
+  handleWith(policy: HandlerPolicy): void {
+    if (this.#redelivers) this.#policy = policy
+  }
+
+  #attemptOf(loop: Loop): number {
+    return (this.#running.get(loop)?.task.redeliveries ?? 0) + 1
+  }
+
+  /** The group's dispatcher counts the failures. Only a message that the handler terminates is given up here. */
+  async #end(loop: Loop, failure: Failure | undefined): Promise<void> {
+    const task = this.#running.get(loop)?.task
+    if (task === undefined) return
+    if (failure === undefined) this.#settle(loop, 'done')
+    else if (failure.outcome === 'refused' && codeOf(failure.error) === 'ERR_TERMINATED') {
+      if (await this.#policy!.giveUp(task, failure.error as MeshError, this.#attemptOf(loop)))
+        task.settled?.('dead-lettered')
+      this.#settle(loop, 'done')
+    } else if (failure.outcome === 'postponed' || failure.outcome === 'interrupted') {
+      this.#running.delete(loop)
+      this.#worker.defer(task, 'interrupted', this.#c.clock.monotonic() + (failure.delay ?? 0))
+    } else this.#settle(loop, 'failed', failure.delay)
+    this.#schedule()
+  }
+
+  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>, delay?: number): void {
     const running = this.#running.get(loop)
     if (running === undefined) return
     this.#running.delete(loop)
@@ -253,7 +283,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     const now = this.#c.clock.monotonic()
     if (outcome !== 'failed' && outcome !== 'returned') this.#worker.settle(task, outcome)
     else if (interrupted) this.#worker.settle(task, 'interrupted')
-    else this.#worker.failed(task, message.id, outcome, now)
+    else this.#worker.failed(task, message.id, outcome, now, delay)
     if (outcome === 'done') this.#worker.measured(now - since)
   }
 
@@ -274,7 +304,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
       if (task === undefined) break
       const message = this.#read(task)
       if (message === undefined) continue
-      this.#stats[task.redelivered ? 'redelivered' : 'delivered']++
+      this.#stats[task.redeliveries > 0 || task.settled ? 'redelivered' : 'delivered']++
       this.#running.set(loop, { task, message, since: now, interrupted: false })
       this.#idle.answer(message)
     }

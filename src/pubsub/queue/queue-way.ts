@@ -34,7 +34,7 @@ export function createQueueWay(context: WayContext, log: RecentPublications): Qu
     announce: vacancyAnnouncer(membership),
     send: (peer, assignment) => {
       if (peer === self) members.assigned(self, assignment)
-      else outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
+      else outbound.send([peer], FRAME.assign, encodeAssignment(assignment, members.supports(peer, 'redeliveries')))
     },
     log,
     learnsLate: (peer, created) => context.view.learnsLate(peer, created),

@@ -3,7 +3,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import { TOPIC_CALLS } from '../../../protocols/replicated-topics/call-codec.ts'
 import { READER_KEY, TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
-import type { Call, MemberCall, PositionRecord } from '../../../protocols/replicated-topics/messages.ts'
+import type { Call, Cursor, MemberCall, PositionRecord } from '../../../protocols/replicated-topics/messages.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { PagedClient } from '../../consensus/paged/paged-client.ts'
 import { randomId } from '../common/random-id.ts'
@@ -25,7 +25,7 @@ import { ReplicatedPublisher } from './client/replicated-publisher.ts'
 import { TopicClient } from './client/topic-client.ts'
 import { OrderedCursors } from './cursors.ts'
 import type { TopicReplica } from './leader/topic-replica.ts'
-import type { LeaderComponents } from './leader/types.ts'
+import type { LeaderComponents, LetterFailure } from './leader/types.ts'
 
 export class ReplicatedTopics {
   readonly publisher: ReplicatedPublisher
@@ -158,6 +158,17 @@ export class ReplicatedTopics {
   async forget(subscription: OpenSubscription): Promise<void> {
     const caller = this.#callers.get(subscription)!
     await this.client.call({ op: 'release', ...caller, forget: true }, { timeout: DEFAULT_TIMEOUT_MS })
+  }
+
+  /** Resolves with the id of the new dead letter, or with undefined if the group cannot keep it. Never rejects. */
+  async keepLetter(
+    subscription: OpenSubscription,
+    { after, run }: Cursor,
+    failure: LetterFailure
+  ): Promise<string | undefined> {
+    const caller = this.#callers.get(subscription)
+    const call = caller && ({ op: 'letter', ...caller, after, run, ...failure } as const)
+    return call && this.client.call<string>(call, { signal: subscription.signal }).catch(() => undefined)
   }
 
   /** The unfinished publications of each queue group, if this node leads. */

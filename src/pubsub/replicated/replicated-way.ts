@@ -118,6 +118,11 @@ export class ReplicatedWay implements Way {
     else if (durable) await new OrderedCursors(this.#store!, subscription.owner, name!).forget()
   }
 
+  /** See `ReplicatedTopics.keepLetter`. */
+  keepLetter(...letter: Parameters<ReplicatedTopics['keepLetter']>): Promise<string | undefined> {
+    return this.topics.keepLetter(...letter)
+  }
+
   /** Whether a publication or a handler's work would be lost with this process. */
   get busy(): boolean {
     return (this.#topics?.publisher.submitter.pending ?? 0) > 0 || this.#held.values().some(({ busy }) => busy)

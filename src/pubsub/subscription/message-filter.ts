@@ -8,7 +8,7 @@ import type { MessageCodec, PubSubEvent, SubscribeOptions } from '../common/type
 export interface MessageFilterComponents {
   codec: MessageCodec
   coalescer: Coalescer
-  clock: Pick<Clock, 'now'>
+  clock: Clock
   emit(event: PubSubEvent): void
 }
 

@@ -1,6 +1,8 @@
 import type { GapReason } from '../common/gaps.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { Subscription } from '../common/types.ts'
+import type { Settled } from '../core/queue-types.ts'
+import type { HandlerPolicy } from './handler-loop.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
 
 /** A subscription of any way, as the node tracks it. */
@@ -12,6 +14,10 @@ export interface OpenSubscription extends Subscription, OrderedSubscription {
   unfetched?(): number
   /** Fails a loop with `ERR_GAP` if the subscription acknowledges its messages. */
   gap?(publisher: string, reason: GapReason): void
+  /** Prepares it for a handler, if it can deliver a message again. Call it before the first loop. */
+  handleWith?(policy: HandlerPolicy): void
+  /** Takes one of its dead letters. */
+  replay?(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void
   /** The unread messages in memory. */
   buffered(): Iterable<QueuedPublication>
 }

@@ -8,6 +8,7 @@ import type { BacklogIterator } from './backlog.ts'
 import type { Lease, LeaseQueue } from './core/lease-queue.ts'
 import { PostponedQueue } from './core/postponed-queue.ts'
 import type { Shed } from './core/shedding.ts'
+import type { HandlerLoop } from './handler-loop.ts'
 
 /** Holds back a publisher's messages until `end` is called. */
 export interface Postponement {
@@ -16,7 +17,7 @@ export interface Postponement {
   end(): void
 }
 
-export interface ReliableIterator extends BacklogIterator {
+export interface ReliableIterator extends BacklogIterator, HandlerLoop {
   /** Acknowledges the current message without starting the next. */
   decline(): void
   /**

@@ -1,20 +1,26 @@
 /** An at-least-once subscription, fed by publishers' streams or by logs. */
 
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { MeshError } from '../../../protocols/errors.ts'
+import { describeThrown, MeshError } from '../../../protocols/errors.ts'
 import { BoundedSet } from '../../base/core/bounded-map.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
+import { plural } from '../../base/plural.ts'
+import type { Timer } from '../../base/ports.ts'
 import { type GapReason, missing, missingFor } from '../common/gaps.ts'
+import { isOrdered } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
+import { REPORT_FAILING_MS, type Settled } from '../core/queue-types.ts'
 import { STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { type Lease, LeaseQueue } from './core/lease-queue.ts'
+import { RetrySchedule } from './core/retry-schedule.ts'
 import { type Shed, SheddingPolicy } from './core/shedding.ts'
 import type { Feed } from './feed.ts'
 import { GapNotices } from './gap-notices.ts'
+import type { Failure, HandlerPolicy } from './handler-loop.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription, Settling } from './ordered-subscription.ts'
 import { PendingKeyQueue, type Postponement, type ReliableIterator } from './pending-key-queue.ts'
@@ -54,6 +60,8 @@ type Item = (QueuedPublication | Gap) & {
   backlogSince?: number
   /** Notified when the item is settled. */
   feed?: Settling | undefined
+  /** Set if it replays a dead letter. */
+  settled?: Settled
 }
 
 /** The item that an iterator returned last. */
@@ -89,6 +97,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   #finishing: PromiseWithResolvers<void> | undefined
   readonly #gaps = new GapNotices()
   readonly #publishers = new BoundedSet<string>(MAX_PUBLISHERS)
+  /** Both are set if a handler reads the subscription. */
+  #policy: HandlerPolicy | undefined
+  #retries: RetrySchedule<Item> | undefined
+  #retryTimer: Timer | undefined
+  #isFailing = false
   #latestPublisher = ''
   #queuedGaps = 0
   #closed = false
@@ -233,9 +246,9 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     return { messages: Math.max(1, messages - this.#queue.length), bytes: Math.max(1, bytes - this.#queue.bytes) }
   }
 
-  /** Whether a loop is working on a message that the position's next holder would otherwise repeat. */
+  /** Whether a loop is working on a message that a graceful stop should wait for. */
   get busy(): boolean {
-    return this.#working > 0 && !this.#closed && this.#components.release !== undefined
+    return this.#working > 0 && !this.#closed && (this.#components.release ?? this.#retries) !== undefined
   }
 
   /** Starts no further message, and closes once the loops have finished their current ones. */
@@ -305,7 +318,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   /** Acknowledges the loop's previous message and returns its next message or gap error. */
   #next(loop: Loop): Message | MeshError | undefined {
     this.#acknowledge(loop)
-    for (let lease = this.#queue.lease(); lease !== undefined; lease = this.#queue.lease()) {
+    for (let lease = this.#lease(); lease !== undefined; lease = this.#lease()) {
       const { item, attempts } = lease
       if (this.#unopened.takes(lease)) continue
       const next = 'gap' in item ? item.gap() : this.#read(item)
@@ -314,7 +327,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
         loop.held = lease
         this.#working++
         if (item.feed === this.feed || (item.feed === this.replicated && this.feed !== undefined))
-          this.position = item.offset
+          this.position = item.offset ?? this.position
         if (attempts > 1) this.#stats.redelivered++
         else this.#stats.delivered++
       }
@@ -323,12 +336,83 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     return undefined
   }
 
+  #lease(): Lease<Item> | undefined {
+    if (this.#retries === undefined) return this.#queue.lease()
+    const { clock } = this.#components
+    const now = clock.monotonic()
+    const lease = this.#retries.lease(now)
+    if (lease !== undefined) return lease
+    const due = this.#retries.due(now)
+    this.#retryTimer?.cancel()
+    if (Number.isFinite(due)) this.#retryTimer = clock.after(Math.max(1, due - now), () => this.#serve())
+    return undefined
+  }
+
+  handleWith(policy: HandlerPolicy): void {
+    this.#policy = policy
+    this.#retries = new RetrySchedule(this.#queue, (item) => this.#keyOf(item), policy.maxRetries)
+  }
+
+  /** In total order, a topic without a key is one sequence. */
+  #keyOf(item: Item): string | undefined {
+    try {
+      const message = 'gap' in item ? undefined : this.#components.codec.header(item.bytes, item.publisher)
+      return message?.routing?.key ?? (message && isOrdered(message) ? message.routing?.topic : undefined)
+    } catch {
+      // It is counted as malformed when it is read.
+      return undefined
+    }
+  }
+
+  replay(publisher: string, topic: string, bytes: Uint8Array, settled: Settled): void {
+    this.#stats.received++
+    this.#queue.push({ publisher, topic, bytes, offset: undefined, feed: this.feed, settled }, bytes.length)
+    this.#serve()
+  }
+
+  /** Ends a handler's attempt. A message that is given up stays unacknowledged until its dead letter is stored. */
+  async #end(loop: Loop, failure: Failure | undefined): Promise<void> {
+    const lease = loop.held
+    if (lease === undefined || this.#closed) return
+    const { bytes, offset, feed, settled } = lease.item as Item & QueuedPublication
+    const now = this.#components.clock.monotonic()
+    if (this.#retries!.ended(lease, failure?.outcome ?? 'done', failure?.delay, now)) this.#release(loop)
+    else {
+      if (failure !== undefined) {
+        const cursor = offset && feed === this.replicated ? { after: offset.sequence, run: offset.epoch } : undefined
+        if (!(await this.#policy!.giveUp({ bytes, cursor }, this.#finalError(failure), lease.attempts))) return
+      }
+      settled?.(failure && 'dead-lettered')
+      this.#acknowledge(loop)
+    }
+    if (this.#closed) return
+    this.#reportFailing(now)
+    this.#serve()
+  }
+
+  #finalError({ outcome, error }: Failure): MeshError {
+    if (outcome !== 'failed') return error as MeshError
+    const problem = `The handler of "${this.pattern}" failed ${plural(this.#policy!.maxRetries + 1, 'time')}`
+    return new MeshError(
+      'ERR_MAX_RETRIES',
+      `${problem} (limits.maxRetries). The last error was: ${describeThrown(error)}`
+    )
+  }
+
+  #reportFailing(now: number): void {
+    const isFailing = this.#retries!.failingFor(now) >= REPORT_FAILING_MS
+    if (isFailing === this.#isFailing) return
+    this.#isFailing = isFailing
+    const { owner, pattern } = this
+    this.#components.emit({ kind: 'subscription-failing', owner, pattern, released: !isFailing })
+  }
+
   /** A publisher sends copies of replicated publications for the sake of older nodes. */
   #read(item: Item & QueuedPublication): Message | MeshError | undefined {
     const message = this.#messageFilter.read(item)
     const failure = message === undefined ? this.#messageFilter.takeFailure() : undefined
     if (failure !== undefined) return missingFor(item.publisher, failure, 1)
-    if (message?.guarantee?.replicated !== true || item.feed === this.replicated) return message
+    if (message?.guarantee?.replicated !== true || item.feed === this.replicated || item.settled) return message
     this.#stats.received--
     return undefined
   }
@@ -348,7 +432,9 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   #settle(lease: Lease<Item>): void {
     this.#queue.acknowledge(lease)
+    this.#retries?.finished(lease)
     const { item } = lease
+    item.settled?.('dropped')
     if ('gap' in item) this.#queuedGaps--
     if (item.offset !== undefined) item.feed?.settled(item.offset, 'gap' in item ? item.size : item.bytes.length)
     this.#shedding.settled()
@@ -370,7 +456,11 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
       return: () => this.#leave(loop),
       postpone: () => this.#postpone(loop),
       decline: () => this.#acknowledge(loop),
-      backlogSince: () => loop.held?.item.backlogSince ?? STORED
+      backlogSince: () => loop.held?.item.backlogSince ?? STORED,
+      attempts: this.#retries && {
+        current: () => loop.held?.attempts ?? 1,
+        end: (failure) => this.#end(loop, failure)
+      }
     }
   }
 
@@ -424,6 +514,13 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   async #close(reason: MeshError): Promise<void> {
     this.#closed = true
+    const { queued: count } = this.stats()
+    if (this.#retries !== undefined && this.feed === undefined && count > 0) {
+      const message = `The subscription to "${this.pattern}" closed before its handler had finished them. Use "durable" to keep them.`
+      this.#components.emit({ kind: 'dropped', agent: this.owner, peer: '', code: reason.code, message, count })
+    }
+    this.#retryTimer?.cancel()
+    this.#retries = undefined
     this.#queue.clear()
     this.#queuedGaps = 0
     this.#components.closed(this)

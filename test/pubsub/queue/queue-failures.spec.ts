@@ -267,7 +267,7 @@ describe('a member of a queue group with an older publisher', () => {
       })
       const outcomes = range(attempts, 1).flatMap((tag) => {
         const now = tag * 60_000
-        const messages = [{ tag, redelivered: tag > 1, topic: 'jobs', bytes: new Uint8Array(1) }]
+        const messages = [{ tag, redeliveries: tag - 1, topic: 'jobs', bytes: new Uint8Array(1) }]
         worker.assigned('old', { session: 1, member: 1, round: tag, mode: 'work', messages }, false, now)
         worker.failed(worker.start(now)!, 'id', 'failed', now)
         const reports = worker.flush(1, 0, now).map(([, report]) => report)

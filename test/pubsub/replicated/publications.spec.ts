@@ -166,12 +166,11 @@ describe('replicated publications', () => {
     )
   })
 
-  it('refuse a misspelt `durable`, and a callback in place of the options', async () => {
+  it('refuse a misspelt `durable`', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const agent = await mesh.nodes[0]!.agent('shop')
     const misspelt = agent.publish('news', 0, { durable: 'replicate' as never })
     await assert.rejects(misspelt, { code: 'ERR_CONFIG', message: /'replicated'/ })
-    assert.throws(() => agent.subscribe('news', (() => {}) as never), { code: 'ERR_CONFIG', message: /for await/ })
   })
 
   it('reach a subscription that was opened before the control plane formed', async () => {

@@ -2,9 +2,7 @@
 
 import { RemovableQueue } from '../../../base/core/removable-queue.ts'
 import type { Charges } from '../../../delivery/core/failure-policy.ts'
-
-/** Tells a replay how its publication ended. `failure` is undefined if a member has processed it. */
-export type Settled = (failure?: 'dead-lettered' | 'closed' | 'dropped') => void
+import type { Settled } from '../../core/queue-types.ts'
 
 /** A publication that a queue group has not finished. */
 export interface Job {
@@ -13,7 +11,8 @@ export interface Job {
   readonly bytes: Uint8Array
   /** Set if the job replays a dead letter. */
   readonly settled: Settled | undefined
-  redelivered: boolean
+  /** The earlier attempts that may have started. */
+  redeliveries: number
   /** Keys of the members whose filter or rules rejected it. */
   declined: string[] | undefined
   /** Set once all members have declined it soon after another has left: how long it waits for a new member. */

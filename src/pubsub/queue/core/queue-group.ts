@@ -8,7 +8,15 @@ import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/fa
 import type { ProbeCandidate } from '../../../routing/core/failure-streak.ts'
 import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
 import type { QueueInterest } from '../../core/interest.ts'
-import type { QueueDropReason, QueueGroupLimits, QueueGroupStatus, QueueWaitReason } from '../../core/queue-types.ts'
+import {
+  FAILING_POLL_MS,
+  lastRetryPatience,
+  type QueueDropReason,
+  type QueueGroupLimits,
+  type QueueGroupStatus,
+  type QueueWaitReason,
+  REPORT_FAILING_MS
+} from '../../core/queue-types.ts'
 import { type Job, QueueBacklog } from './queue-backlog.ts'
 import { WorkerIdentities } from './worker-identities.ts'
 
@@ -72,13 +80,7 @@ interface Vacancy {
 
 /** How often a member is asked what it holds. This frame is unrelated to the probes of a failing pool. */
 const PROBE_INTERVAL_MS = 5_000
-/** How often the judge of a failing pool is asked for a probe. */
-const FAILING_POLL_MS = 50
-/** A pool that fails for a shorter time has met a few bad jobs in a row, and is not reported. */
-const REPORT_FAILING_MS = 1_000
 const NEVER = Number.POSITIVE_INFINITY
-/** A few publications that fail may well be bad, so their last retries wait less long for a healthy member. */
-const SMALL_BACKLOG = { jobs: 5, patienceMs: 20_000 }
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
@@ -235,7 +237,7 @@ export class QueueGroup {
       topic,
       bytes,
       settled,
-      redelivered: charges !== undefined,
+      redeliveries: charges === undefined ? 0 : Math.max(1, charges.retries + charges.crashes),
       declined: undefined,
       charges,
       assignedAt: 0,
@@ -414,7 +416,7 @@ export class QueueGroup {
 
   /** Charges an attempt that may have started. Returns whether the job runs again. */
   #judge(job: Job, outcome: Outcome, { key, worker }: MemberState, now: number): boolean {
-    job.redelivered = true
+    job.redeliveries++
     const { maxRetries, maxCrashes } = this.#limits
     // The free losses bound an assignment that never arrives. Crashes have their own limit, and may be taken back.
     const limits = { maxRetries, maxCrashes, durable: outcome === 'crashed', repeatable: true }
@@ -447,7 +449,7 @@ export class QueueGroup {
 
   /** A probe comes from its member's own lanes, so it follows the rules for retries. */
   #probePools(members: MemberState[], now: number): void {
-    const patience = this.#backlog.length <= SMALL_BACKLOG.jobs ? SMALL_BACKLOG.patienceMs : NEVER
+    const patience = lastRetryPatience(this.#backlog.length)
     const describe = ({ charges }: Job): ProbeCandidate => ({
       retriesLeft: Math.max(0, this.#limits.maxRetries - (charges?.retries ?? 0)),
       isOrdered: false,
@@ -522,7 +524,7 @@ export class QueueGroup {
   /** Ends the group because its publisher stops. */
   close(): void {
     for (const job of this.#backlog.clear()) this.#ports.dropped(job, 'closed')
-    for (const job of this.#release()) this.#ports.dropped(job, job.redelivered ? 'closed' : 'filtered')
+    for (const job of this.#release()) this.#ports.dropped(job, job.redeliveries > 0 ? 'closed' : 'filtered')
     for (const { inFlight, handedOver, removeAt } of this.#members.values()) {
       for (const job of inFlight.values()) {
         if (removeAt !== undefined && !handedOver) this.#ports.dropped(job, 'closed')
@@ -602,7 +604,7 @@ export class QueueGroup {
     member.inFlight.set(tag, job)
     job.assignedAt = now
     job.alone = false
-    return { tag, redelivered: job.redelivered, topic: job.topic, bytes: job.bytes }
+    return { tag, redeliveries: job.redeliveries, topic: job.topic, bytes: job.bytes }
   }
 
   #send(member: MemberState, mode: QueueAssignment['mode'], messages: AssignedMessage[], now: number): void {
@@ -659,7 +661,7 @@ export class QueueGroup {
 
   /** `takers` are the members that share a handover. */
   #enqueue(job: Job, end: 'front' | 'back', now: number, takers?: MemberState[]): void {
-    const { topic, declined, charges, redelivered, settled } = job
+    const { topic, declined, charges, redeliveries, settled } = job
     const isMatch = (pattern: string): boolean => matches(pattern, topic)
     const hasFailed = charges !== undefined && charges.failedOn.length > 0
     const lanes =
@@ -668,7 +670,7 @@ export class QueueGroup {
     else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(job, [VACANT_LANE], end)
     else if (this.#hold(job, now)) return
     else if (hasFailed) this.#ports.gaveUp(job, 'ERR_NO_RESPONDERS')
-    else if (declined === undefined || redelivered || settled !== undefined) this.#ports.dropped(job, 'no-members')
+    else if (declined === undefined || redeliveries > 0 || settled !== undefined) this.#ports.dropped(job, 'no-members')
     // A new job that every member declined is not a loss, unless a member that has left may have wanted it.
     else if (job.heldUntil !== undefined) this.#ports.dropped(job, 'filtered')
   }

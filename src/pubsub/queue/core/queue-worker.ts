@@ -6,11 +6,11 @@ import type {
   QueueOutcome,
   QueueReport
 } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { Cursor } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
 import { Charges, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
-import type { QueueGroupLimits } from '../../core/queue-types.ts'
-import type { Settled } from './queue-backlog.ts'
+import type { QueueGroupLimits, Settled } from '../../core/queue-types.ts'
 
 /** ms after which a prefetched message that no loop has started goes back to its publisher. */
 const HOLD_MS = 50
@@ -58,6 +58,8 @@ export interface Task extends AssignedMessage {
   readonly source: Source | undefined
   /** Set if the task comes from the log of a consensus group. */
   readonly isCommitted?: boolean
+  /** Set if that is the topics group. `after` is its sequence number. */
+  readonly cursor?: Cursor | undefined
   /** Set if the task replays a dead letter. */
   readonly settled?: Settled | undefined
   /** Set if the task stays in a replicated log, so that it can always be given up. Called when it leaves this member. */
@@ -88,8 +90,8 @@ export class QueueWorker {
   readonly #ports: QueueWorkerPorts
   /** By publisher and message id. */
   readonly #charges = new BoundedMap<string, Charges>(MAX_CHARGED)
-  /** Failed tasks that cannot go back to a publisher, during their retry delay. */
-  #delayed: { task: Task; until: number }[] = []
+  /** Tasks during a delay that a handler has asked for, and failed ones that cannot go back to a publisher. */
+  #delayed: { task: Task; outcome: Exclude<QueueOutcome, 'held'>; until: number }[] = []
   #hasSucceeded = false
   /** Pauses since the last success. */
   #pauses = 0
@@ -194,7 +196,7 @@ export class QueueWorker {
     const isUnfinished = outcome !== 'done' && outcome !== 'declined'
     task.ended?.(outcome)
     if (isUnfinished && task.ended === undefined && !this.#hasPublisher(task)) {
-      this.#tasks.unshift({ ...task, redelivered: true })
+      this.#tasks.unshift(again(task))
       this.bytes += task.bytes.length
     } else if (source === undefined) task.settled?.(outcome === 'done' ? undefined : 'dropped')
     else {
@@ -205,11 +207,17 @@ export class QueueWorker {
     }
   }
 
-  /** A loop threw on the task, or could not open it (`returned`). `id` is the message's. */
-  failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number): void {
+  /** Keeps the task until then without a loop, and then settles it. */
+  defer(task: Task, outcome: Exclude<QueueOutcome, 'held'>, until: number): void {
+    this.#delayed.push({ task, outcome, until })
+  }
+
+  /** A loop threw on the task, or could not open it (`returned`). `id` is the message's, and `delay` the handler's. */
+  failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number, delay?: number): void {
+    const giveBack = (): void => (delay ? this.defer(task, outcome, now + delay) : this.settle(task, outcome))
     const hasPublisher = this.#hasPublisher(task)
     if (task.ended !== undefined || (hasPublisher && (task.source!.countsFailures || outcome === 'returned'))) {
-      this.settle(task, outcome)
+      giveBack()
       return
     }
     const key = `${task.publisher} ${id}`
@@ -226,8 +234,8 @@ export class QueueWorker {
       this.#charges.delete(key)
       this.#ports.gaveUp(task, charges)
       if (task.source !== undefined) this.settle(task, 'done')
-    } else if (hasPublisher) this.settle(task, 'failed')
-    else this.#delayed.push({ task, until: now + backoff(RETRY_BASE, charges.retries - 1, STALL_LIMIT_MS) })
+    } else if (hasPublisher) giveBack()
+    else this.defer(task, 'failed', now + (delay ?? backoff(RETRY_BASE, charges.retries - 1, STALL_LIMIT_MS)))
   }
 
   /** Ends the retry delays, pauses and waits for dead publishers that are over by `now`. */
@@ -241,7 +249,7 @@ export class QueueWorker {
 
   #release(now: number): void {
     if (this.#delayed.length === 0) return
-    for (const { task, until } of this.#delayed) if (now >= until) this.settle(task, 'failed')
+    for (const { task, outcome, until } of this.#delayed) if (now >= until) this.settle(task, outcome)
     this.#delayed = this.#delayed.filter(({ until }) => now < until)
   }
 
@@ -287,7 +295,7 @@ export class QueueWorker {
   /** The publisher is gone. Its unfinished tasks stay here. */
   forget(peer: string): void {
     this.unlinked(peer)
-    for (const task of this.#sources.get(peer)?.unreturned ?? []) this.add({ ...task, redelivered: true })
+    for (const task of this.#sources.get(peer)?.unreturned ?? []) this.add(again(task))
     this.#sources.delete(peer)
   }
 
@@ -297,10 +305,16 @@ export class QueueWorker {
     const isSlow = now - this.#lastStart > HOLD_MS
     if (now >= this.#returnAt || isSlow || this.#tasks.length === 0) this.returnUnstarted()
     if (this.#pull !== undefined && now >= this.#pull.until) this.#pull = undefined
-    if (idle > 0 && this.#pull === undefined) this.#ask(idle, now)
+    if (idle > 0 && this.#pull === undefined && this.#mayDefer) this.#ask(idle, now)
     const sources = [...this.#unreported].filter(({ connected }) => connected)
     this.#unreported.clear()
     return sources.map((source) => [source.peer, this.#report(source, now)])
+  }
+
+  /** A handler that postpones every message must not move the whole backlog into this member's memory. */
+  get #mayDefer(): boolean {
+    const bytes = this.#delayed.reduce((sum, { task }) => sum + task.bytes.length, 0)
+    return this.#delayed.length < MAX_PREFETCH && bytes < this.#limits.bytes
   }
 
   #ask(idle: number, now: number): void {
@@ -366,4 +380,8 @@ export class QueueWorker {
     this.#sources.set(peer, source)
     return source
   }
+}
+
+function again(task: Task): Task {
+  return { ...task, redeliveries: task.redeliveries + 1 }
 }

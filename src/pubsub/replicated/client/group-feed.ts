@@ -102,14 +102,15 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   }
 
   async #follow(): Promise<void> {
-    const { client, watch, subscription } = this.#c
+    const { client, watch, subscription, consumer } = this.#c
     const { pattern, signal } = subscription
+    const fetch = { op: 'fetch', pattern, agent: consumer?.agent, name: consumer?.name } as const
     while (!signal.aborted) {
       if (subscription.full) {
         await this.#awaitCapacity()
         continue
       }
-      const call = { op: 'fetch', pattern, ...this.#cursor, since: this.#since, ...subscription.room } as const
+      const call = { ...fetch, ...this.#cursor, since: this.#since, ...subscription.room }
       const reply = await client.insist<FetchReply>(call, { wait: FETCH_POLL_MS, signal })
       if (signal.aborted) return
       this.#deliver(reply)

@@ -118,11 +118,12 @@ export class QueueFeed {
         this.#held.add(received)
         return {
           tag: tags[2 * i]!,
-          redelivered: tags[2 * i + 1] === 1,
+          redeliveries: tags[2 * i + 1]!,
           topic,
           bytes,
           publisher,
           isCommitted: true,
+          cursor: received,
           ended
         }
       })

@@ -274,6 +274,12 @@ export class Consumers {
     if (!this.#isAttached(caller)) return this.#fenced(call)
   }
 
+  /** Returns the consumer of which the caller is a member. Throws `ERR_FENCED` if there is none. */
+  async heldBy(peer: string, call: MemberCall): Promise<Consumer> {
+    const caller = this.#identify(peer, call)
+    return this.#isAttached(caller) ? this.#consumers.get(caller.key)! : this.#fenced(call)
+  }
+
   async pull(peer: string, call: CallOf<'pull'>, isWanted: () => boolean): Promise<PullReply> {
     const caller = this.#identify(peer, call)
     const { key, member } = caller

@@ -1,4 +1,4 @@
-/** Keeps the dead letters of all queue groups in the topic table, and serves the calls about them. */
+/** Keeps the dead letters of all queue groups and subscriptions in the topic table, and serves the calls about them. */
 
 import { StandaloneDecoder } from '../../../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts'
@@ -13,6 +13,7 @@ import type {
   SettleReply,
   StoredPublication
 } from '../../../../protocols/replicated-topics/messages.ts'
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
 import { matches } from '../../../base/core/topic-pattern.ts'
 import {
   type DeadLetterHeader,
@@ -22,10 +23,12 @@ import {
 } from '../../../delivery/sender/dead-letter-record.ts'
 import { Draft } from '../../../messaging/message-builder.ts'
 import { withoutDeadline } from '../../queue/queue-letters.ts'
+import { selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Intake } from './intake.ts'
 import { LetterIndex } from './letter-index.ts'
 import { type Ownership, ownershipOf } from './position-owners.ts'
+import { agentOf, replayNameOf } from './positions.ts'
 import type { LetterFailure, Term } from './types.ts'
 
 /** A reply ends with the letter that takes it past one of these. */
@@ -45,6 +48,8 @@ export class GroupLetters {
   readonly #decoder = new StandaloneDecoder()
   /** Includes the changes that are not committed yet. If one of them fails, the leadership ends. */
   readonly #index: LetterIndex
+  /** The numbers of the letters that `keep` has added, so that a repeated call adds none. */
+  readonly #kept = new BoundedMap<string, number>(MAX_REPLY.letters)
 
   constructor(term: Term, intake: Intake) {
     const { letters, messageBytes } = term.limits
@@ -69,20 +74,48 @@ export class GroupLetters {
       yield { head: this.#index.get(Number(key)) ?? this.#decode(bytes).head, bytes }
   }
 
-  add(consumer: Consumer, { publisher: peer, topic, bytes }: StoredPublication, failure: LetterFailure): Section[] {
-    const { clock, logTime, letterKept } = this.#term
+  add(consumer: Consumer, publication: StoredPublication, failure: LetterFailure): Section[] {
+    const { head, draft, evicted, sections } = this.#add(consumer, publication, failure)
+    this.#term.letterKept(head, draft, evicted)
+    return sections
+  }
+
+  /** Stores the letter of a publication that a handler has given up, and resolves with its id. The caller reports it. */
+  async keep(consumer: Consumer, call: Extract<Call, { op: 'letter' }>): Promise<string> {
+    const { state, reading, commit, emit, checkLeading } = this.#term
+    const { after: sequence, code, reason, attempts } = call
+    const wants = selectorOf(consumer.pattern, replayNameOf(consumer))
+    const { publications } = await reading.run(() => state.read(sequence - 1, wants, { messages: 1, bytes: 1 }))
+    checkLeading()
+    if (publications[0]?.sequence !== sequence || !state.table.log.continues(call))
+      throw new MeshError('ERR_GAP', `The voters no longer have the publication ${sequence}.`)
+    const key = `${sequence} ${consumer.key}`
+    let head = this.#index.get(this.#kept.get(key) ?? 0)
+    if (head === undefined) {
+      const added = this.#add(consumer, publications[0], { code, reason, attempts })
+      for (const { id, agent } of added.evicted) emit({ kind: 'dead-letter-dropped', id, agent, reason: 'full' })
+      head = added.head
+      this.#kept.touch(key, head.number)
+      await commit(...added.sections)
+    } else await commit()
+    return head.id
+  }
+
+  #add(consumer: Consumer, { publisher: peer, topic, bytes }: StoredPublication, failure: LetterFailure) {
+    const { clock, logTime } = this.#term
     const message = this.#decoder.decode(bytes)
     const draft = Draft.of(message.outgoing())
     const names = this.#index.next(message.id, logTime())
-    const { queue: agent, pattern } = consumer
+    const { queue, name, pattern } = consumer
+    const reader = queue === '' ? { agent: agentOf(consumer), subscription: name } : { agent: queue }
     const { names: owners } = ownershipOf(consumer)
-    const head = { ...failure, ...names, agent, pattern, owners, peer, topic, at: clock.now() }
+    const head: DeadLetterHeader = { ...failure, ...names, ...reader, pattern, owners, peer, topic, at: clock.now() }
     const value = encodeDeadLetter(head, draft)
     this.#index.add(head, value.length)
     const evicted = this.#index.evict(this.#term.letterRoom())
-    letterKept(head, draft, evicted)
     const changes = [{ key: String(head.number), value }, ...evicted.map(deletionOf)]
-    return [...(this.#entries === undefined ? [ATTACH] : []), { ...HOLDER, kind: 'save', changes }]
+    const sections: Section[] = [...(this.#entries === undefined ? [ATTACH] : []), { ...HOLDER, kind: 'save', changes }]
+    return { head, draft, evicted, sections }
   }
 
   /** A peer has access to the letters of the groups that it owns and may read. Voters have them all on their disks. */
@@ -142,16 +175,20 @@ export class GroupLetters {
     message: WireMessage,
     remove: () => Section[]
   ): Promise<SettleReply['refusal']> {
-    const { agent: queue, peer: publisher, number: session, topic = '', owners = [] } = head
+    const { agent, subscription, peer: publisher, number: session, topic = '', owners = [] } = head
     const { state, clock } = this.#term
     const isForeign = ({ state, names }: Ownership): boolean =>
       state === 'owned' && owners.length > 0 && !names.some((name) => owners.includes(name))
-    const reads = (one: Consumer): boolean => one.queue === queue && matches(one.pattern, topic)
-    if (!state.table.consumers.values().some((one) => reads(one) && !isForeign(ownershipOf(one))))
-      throw new MeshError(
-        'ERR_NO_RESPONDERS',
-        `Queue group "${queue}" has no position. Declare it or start a member, then replay again.`
-      )
+    const isNamed = (one: Consumer): boolean =>
+      subscription === undefined ? one.queue === agent : agentOf(one) === agent && one.name === subscription
+    const reads = (one: Consumer): boolean => isNamed(one) && matches(one.pattern, topic)
+    const consumer = state.table.consumers.values().find((one) => reads(one) && !isForeign(ownershipOf(one)))
+    if (consumer === undefined) {
+      const reader = subscription === undefined ? 'Queue group' : `The subscription "${subscription}" of agent`
+      const remedy = 'Declare it or start a member, then replay again.'
+      throw new MeshError('ERR_NO_RESPONDERS', `${reader} "${agent}" has no position. ${remedy}`)
+    }
+    const queue = replayNameOf(consumer)
     const batch = new BatchWriter()
     batch.add(topic, withoutDeadline(message, clock.now()))
     const { exceptions } = await this.#intake.publish({ publisher, session, serial: 1, queue }, batch.finish(), remove)

@@ -12,8 +12,10 @@ import type {
 import { fitsShare } from '../../../base/core/fair-share.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, type StoredBatch, selectorOf } from '../core/topic-log.ts'
+import { consumerKey } from '../core/topic-table.ts'
 import { HeldCalls } from './held-calls.ts'
 import { PatternWatch } from './pattern-watch.ts'
+import { replayNameOf } from './positions.ts'
 import type { Term } from './types.ts'
 
 /** A reply ends with the publication that takes it past this size. */
@@ -46,7 +48,9 @@ export class LogReads {
   async fetch(peer: string, call: Extract<Call, { op: 'fetch' }>): Promise<FetchReply> {
     const { state, confirm, checkReader, checkLeading } = this.#term
     checkReader(peer, call.pattern)
-    const wants = selectorOf(call.pattern, undefined, call.since)
+    const { pattern, agent = '', name } = call
+    const replays = name && replayNameOf({ key: consumerKey({ agent, name, pattern }), queue: '' })
+    const wants = selectorOf(pattern, replays, call.since)
     const limit = { messages: clamp(call.messages, MAX_ITEMS), bytes: clamp(call.bytes, MAX_REPLY_BYTES) }
     // A leader that has been replaced does not know the later runs.
     if (!state.table.log.continues(call)) await confirm()

@@ -6,7 +6,7 @@ import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { MAX_COMPARED, sumOf } from '../core/fair-cuts.ts'
 import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey } from '../core/topic-log.ts'
 import type { Consumer, TopicTable } from '../core/topic-table.ts'
-import { positionOf } from './positions.ts'
+import { positionOf, replayNameOf } from './positions.ts'
 
 /** The bytes under each name. A publication is `read` if no position needs it. */
 export interface Census extends Readonly<Record<'read' | 'unread', Map<string, number>>> {
@@ -38,7 +38,7 @@ export class LogUsage {
       const after = positionOf(consumer)
       if (after < (this.#seen.get(consumer) ?? Infinity)) this.#read = Math.min(this.#read, after)
       this.#seen.set(consumer, after)
-      return { after, wants: selectorOf(consumer.pattern, consumer.queue) }
+      return { after, wants: selectorOf(consumer.pattern, replayNameOf(consumer)) }
     })
     for (const batch of log.batchesAfter(this.#read)) {
       if (readers.some(({ after, wants }) => hasWanted(batch, after, wants))) return log.addedBytes - batch.offset
@@ -81,7 +81,7 @@ export class LogUsage {
     for (const consumer of consumers.values()) {
       const lowest = patterns.get(consumer.pattern) ?? new Map<string, number>()
       patterns.set(consumer.pattern, lowest)
-      for (const queue of ['', consumer.queue])
+      for (const queue of ['', replayNameOf(consumer)])
         lowest.set(queue, Math.min(positionOf(consumer), lowest.get(queue) ?? Infinity))
     }
     const positions = new Map<string, number>()

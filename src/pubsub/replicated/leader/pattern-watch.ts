@@ -3,7 +3,7 @@
 import type { WatchedPattern, WatchReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
-import type { TopicLog } from '../core/topic-log.ts'
+import { splitKey, type TopicLog } from '../core/topic-log.ts'
 
 /** A scan ends with the batch that takes it past this many steps. The next call continues from there. */
 const MAX_STEPS = 65_536
@@ -27,7 +27,7 @@ export class PatternWatch {
   }
 
   wants(key: string): boolean {
-    return this.#patterns.match(key, []).length > 0
+    return this.#patterns.match(splitKey(key)[0], []).length > 0
   }
 
   /** A pattern that is in doubt is due, and its `fetch` finds out what is wrong. */
@@ -40,7 +40,7 @@ export class PatternWatch {
     for (const { first, count, spans } of log.batchesAfter(after)) {
       after = first + count - 1
       for (const { key, last } of spans) {
-        const matching = patterns.match(key, [])
+        const matching = patterns.match(splitKey(key)[0], [])
         for (const pattern of matching) pattern.newest = Math.max(pattern.newest, first + last)
         steps += 1 + matching.length
       }

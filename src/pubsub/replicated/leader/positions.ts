@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../../protocols/envelope/bytes.ts'
 import { REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
+import { digestOf } from '../../../delivery/sender/digest.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { cursorKey } from '../cursors.ts'
 
@@ -22,6 +23,11 @@ export function sinceOf(consumer: Consumer): number {
 /** Empty for a queue group. */
 export function agentOf({ key, queue }: Consumer): string {
   return queue === '' ? (JSON.parse(key) as string[])[1]! : ''
+}
+
+/** Marks the dead letters that are stored again for a consumer. A subscription's own names could exceed a span's key. */
+export function replayNameOf({ key, queue }: Pick<Consumer, 'key' | 'queue'>): string {
+  return queue || digestOf(key).toString('base64')
 }
 
 /** The sequence number up to which the consumer needs no publication. */

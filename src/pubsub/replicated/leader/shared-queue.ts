@@ -360,7 +360,7 @@ export class SharedQueue {
   #send(member: string, { round, mode, messages }: Omit<QueueAssignment, 'session'>): void {
     const assignments = this.#outboxes.get(member)?.assignments
     if (assignments === undefined || (mode === 'empty' && assignments.at(-1)?.mode === mode)) return
-    const tags = messages.flatMap(({ tag, redelivered }) => [tag, Number(redelivered)])
+    const tags = messages.flatMap(({ tag, redeliveries }) => [tag, redeliveries])
     const publications = encodePublications(messages.map(({ bytes }) => this.#jobs.get(bytes)!))
     assignments.push({ round, mode, tags, publications })
     this.#replies.add(publications.length)

@@ -187,6 +187,8 @@ class Leadership implements Leader<Call> {
         )
       case 'letters':
         return this.letters.list(peer, call)
+      case 'letter':
+        return this.letters.keep(await this.consumers.heldBy(peer, call), call)
       case 'settle':
         return this.letters.settle(peer, call)
       case 'locate':

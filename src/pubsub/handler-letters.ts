@@ -1,0 +1,79 @@
+/** Stores the publications that a subscription's handler gives up as dead letters, and replays them. */
+
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { MeshError } from '../../protocols/errors.ts'
+import { MAX_REASON_LENGTH } from '../../protocols/replicated-topics/constants.ts'
+import type { LetterReader } from '../delivery/sender/dead-letter-record.ts'
+import { authorOf } from '../messaging/source.ts'
+import type { SubscribeOptions } from './common/types.ts'
+import type { Settled } from './core/queue-types.ts'
+import { replayError, withoutDeadline } from './queue/queue-letters.ts'
+import type { ReplicatedWay } from './replicated/replicated-way.ts'
+import type { FailedPublication } from './subscription/handler-loop.ts'
+import type { OpenSubscription } from './subscription/open-subscription.ts'
+import type { WayContext } from './way.ts'
+
+export interface HandlerLettersComponents extends Pick<WayContext, 'limits' | 'clock' | 'emit' | 'deadLetter'> {
+  readonly groups: Pick<ReplicatedWay, 'keepLetter'>
+}
+
+/** The topics group keeps a letter if it keeps both the publication and the reader's position. This node keeps the others. */
+export class HandlerLetters {
+  readonly #c: HandlerLettersComponents
+  /** The open subscriptions that have a handler. */
+  readonly #readers = new Map<OpenSubscription, LetterReader>()
+
+  constructor(components: HandlerLettersComponents) {
+    this.#c = components
+  }
+
+  attach(subscription: OpenSubscription, { queue, name }: SubscribeOptions): void {
+    const { owner: agent, pattern, signal } = subscription
+    // The lowest free number is the same after a restart, if the program subscribes in the same order.
+    const used = new Set(this.#named({ agent, pattern }).map(([, reader]) => reader.subscription))
+    let number = 0
+    while (used.has(number)) number++
+    const reader = queue === undefined ? { agent, pattern, subscription: name ?? number } : { agent: queue }
+    this.#readers.set(subscription, reader)
+    signal.addEventListener('abort', () => this.#readers.delete(subscription))
+    subscription.handleWith?.({
+      maxRetries: this.#c.limits.queue.maxRetries,
+      giveUp: (...failure) => this.#keep(subscription, reader, ...failure)
+    })
+  }
+
+  #named({ agent, pattern }: LetterReader): IteratorObject<[OpenSubscription, LetterReader]> {
+    return this.#readers.entries().filter(([, one]) => one.agent === agent && one.pattern === pattern)
+  }
+
+  async #keep(
+    subscription: OpenSubscription,
+    reader: LetterReader,
+    { bytes, cursor }: FailedPublication,
+    error: MeshError,
+    attempts: number
+  ): Promise<boolean> {
+    const { groups, deadLetter, emit } = this.#c
+    const { code, message } = error
+    const reason = message.slice(0, MAX_REASON_LENGTH).toWellFormed()
+    const id = cursor && (await groups.keepLetter(subscription, cursor, { code, reason, attempts }))
+    if (id !== undefined) emit({ kind: 'dead-letter', id, agent: reader.agent, code, message, attempts, kept: true })
+    else if (subscription.signal.aborted) return false
+    else await deadLetter?.(reader, bytes, error, attempts)
+    return true
+  }
+
+  /** Resolves once the subscription's handler has processed the publication. */
+  async replay(reader: LetterReader, message: WireMessage): Promise<void> {
+    const [subscription] = this.#named(reader).find(([, one]) => one.subscription === reader.subscription) ?? []
+    if (subscription?.replay === undefined) throw replayError(reader, 'dropped')
+    const bytes = withoutDeadline(message, this.#c.clock.now())
+    const { promise, resolve } = Promise.withResolvers<Parameters<Settled>[0]>()
+    const closed = (): void => resolve('closed')
+    subscription.signal.addEventListener('abort', closed)
+    subscription.replay(authorOf(message.source).peer, message.routing!.topic!, bytes, resolve)
+    const failure = await promise
+    subscription.signal.removeEventListener('abort', closed)
+    if (failure !== undefined) throw replayError(reader, failure)
+  }
+}

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { importFrom } from '../../scripts/upgrade/fixtures.ts'
+import * as current from '../../src/index.ts'
+import { temporaryFolder } from '../kit/folder.ts'
+import { needs } from '../kit/programs.ts'
+import { until } from '../kit/until.ts'
+
+const lettersOf = (node: current.Node) => Array.fromAsync(node.deadLetters.list())
+
+needs('git', 'tar').describe('subscription handlers and queue groups beside the latest release [slow]', () => {
+  it('keep a letter that the leader cannot keep, and retry on an older member', async function () {
+    this.timeout(240_000)
+    const released = await importFrom(releaseRoot(LATEST_RELEASE))
+    await using folder = await temporaryFolder()
+    const options = { dataDir: folder.path, controlPlane: { expect: 1 }, logger: false }
+    await using older: current.Node = await released.createNode(options)
+    await using node = await current.createNode({ bootstrap: older.multiaddrs.map(String), logger: false })
+    const agent = await node.agent('ledger')
+    let runs = 0
+    const named = { durable: 'replicated', name: 'audit' } as const
+    await using orders = agent.subscribe('orders', (_, ctx) => (++runs === 1 ? ctx.term() : undefined), named)
+    await orders.ready
+    await agent.publish('orders', 1, { durable: 'replicated', timeout: 60_000 })
+    await until('the dead letter', async () => (await lettersOf(node)).length > 0)
+    await node.deadLetters.replay((await lettersOf(node))[0]!.id)
+    assert.equal(runs, 2)
+
+    await using member = (await older.agent('worker')).subscribe('work', { queue: 'pool', delivery: 'at-least-once' })
+    await member.ready
+    await agent.publish('work', 2)
+    for (let attempt = 1; attempt <= 4; attempt++) for await (const _ of member) break
+    await until('the dead letter of the group', async () => (await lettersOf(node))[0]?.attempts === 4)
+  })
+})
