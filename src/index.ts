@@ -306,11 +306,11 @@ export type { HyParViewOptions } from './overlay/core/hyparview/options.ts'
 export type { TreeOptions } from './overlay/core/tree.ts'
 export type { OverlayEvent } from './overlay/types.ts'
 export type { OnError as StageErrorPolicy } from './pipeline/core/types.ts'
+export type { PipelineWaitOptions } from './pipeline/options.ts'
 export type { CloseOptions as PipelineCloseOptions } from './pipeline/pipeline.ts'
 export type { PipelineEvent } from './pipeline/port.ts'
 export type { PipelineSource } from './pipeline/process.ts'
 export type { ItemOptions } from './pipeline/submission.ts'
-export type { WaitOptions as PipelineWaitOptions } from './pipeline/wait.ts'
 export type { OrderedEvent } from './pubsub/common/ordered-types.ts'
 export type {
   /** @deprecated Use `LogOffset`. */

@@ -53,18 +53,11 @@ export class AgentSender {
     const template = this.#templates.for(target, rest)
     if (template.group === undefined) {
       const send = (member: Target): Promise<Receipt> => this.one(member, data, rest)
-      return awaitedTogether(() => fanOut(this.#node, target, template, options, send))
+      return awaitedTogether(() => fanOut(this.#node, template, options, send))
     }
     const kept = cloneData(data)
     const sequence = (): Promise<number> => this.#sequenceForAll(template, options)
-    return fanOut(
-      this.#node,
-      target,
-      template,
-      options,
-      (member, number) => this.one(member, kept, rest, number),
-      sequence
-    )
+    return fanOut(this.#node, template, options, (member, number) => this.one(member, kept, rest, number), sequence)
   }
 
   /** Obtains one sequence number for all copies. */

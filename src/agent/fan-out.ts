@@ -1,16 +1,10 @@
 /** Implements `send()` with `to: 'all'`. */
 
 import { isErrorCode, MeshError } from '../../protocols/errors.ts'
-import { copyTargets } from '../delivery/sender/copy-targets.ts'
-import { partsOf } from '../messaging/options.ts'
+import { type CopyTarget, copyTargets, matchingMembers } from '../delivery/sender/copy-targets.ts'
 import type { Template } from '../messaging/templates.ts'
 import type { Receipt, Target, WaitOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
-
-interface Instance {
-  readonly peer: string
-  readonly instance?: string | undefined
-}
 
 /**
  * Sends to every known instance. `nextSequence` obtains the total-order number that all copies share. Rejects with
@@ -18,47 +12,28 @@ interface Instance {
  */
 export async function fanOut(
   node: Pick<AgentNode, 'members' | 'resolve'>,
-  target: Target,
   template: Template,
   wait: WaitOptions,
   send: (member: Target, number: number | undefined) => Promise<Receipt>,
   nextSequence?: () => Promise<number>
 ): Promise<Receipt[]> {
-  const { name } = partsOf(target)
+  const { name } = template
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
   if (node.members(name).length === 0) await node.resolve(name, wait)
-  const members = copyTargets(matchingMembers(node, target), template)
+  const members = copyTargets(matchingMembers(node.members(name), template), template)
   const number = nextSequence === undefined ? undefined : await nextSequence()
   // `async` keeps a synchronous throw from preventing the other sends.
   const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))
   return receiptsOf(members, await Promise.allSettled(results))
 }
 
-/** The known instances that match the target. Throws `ERR_NO_RESPONDERS` if there are none. */
-export function matchingMembers(node: Pick<AgentNode, 'members'>, target: Target): Instance[] {
-  const { name, peer, instance } = partsOf(target)
-  const members = node
-    .members(name)
-    .filter((one) => (peer ?? one.peer) === one.peer && (instance ?? one.instance) === one.instance)
-  if (members.length === 0) {
-    throw new MeshError(
-      'ERR_NO_RESPONDERS',
-      `No known instance of agent "${name}" matches the target. Check its "peer" and "instance".`,
-      {
-        details: { agent: name }
-      }
-    )
-  }
-  return members
-}
-
 /**
  * Returns the receipts if every send succeeded, and throws the first error if none did. After a partial failure, the
  * error lists `details.receipts` and `details.refused`, so the caller can retry only the failures.
  */
-function receiptsOf(members: readonly Instance[], results: readonly PromiseSettledResult<Receipt>[]): Receipt[] {
+function receiptsOf(members: readonly CopyTarget[], results: readonly PromiseSettledResult<Receipt>[]): Receipt[] {
   const receipts: Receipt[] = []
-  const refused: (Instance & { code: string; message: string })[] = []
+  const refused: (CopyTarget & { code: string; message: string })[] = []
   let first: { error: unknown; code: string; message: string } | undefined
   for (const [i, end] of results.entries()) {
     if (end.status === 'fulfilled') receipts.push(end.value)

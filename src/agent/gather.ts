@@ -4,11 +4,12 @@ import { setMaxListeners } from 'node:events'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { cancellableIterable } from '../base/cancellable-iterable.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import { aborted } from '../base/deadline.ts'
+import { matchingMembers } from '../delivery/sender/copy-targets.ts'
 import { checkMessage, checkRequestOptions, partsOf } from '../messaging/options.ts'
 import type { MessageOptions, Target } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
-import { matchingMembers } from './fan-out.ts'
 
 /** `timeout` applies to each instance. Its default is that of `request()`. */
 export type GatherOptions = MessageOptions
@@ -21,17 +22,14 @@ export type GatherResult = { readonly peer: string; readonly instance: string | 
 
 /** Throws `ERR_CONFIG` naming the option. */
 export function checkGatherOptions(options: GatherOptions): void {
-  if (typeof options !== 'object' || options === null) {
-    throw new MeshError('ERR_CONFIG', 'The options of gather() must be an object.', { details: { key: 'options' } })
-  }
+  if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object')
   const key = ['key', 'idempotent', 'to'].find((name) => name in options)
   if (key !== undefined) {
     const message = `gather() has no option "${key}": it asks every instance once.`
     throw new MeshError('ERR_CONFIG', message, { details: { key } })
   }
-  if (options.type !== undefined && (typeof options.type !== 'string' || options.type === '')) {
-    throw new MeshError('ERR_CONFIG', 'type must be a non-empty string', { details: { key: 'type' } })
-  }
+  if (options.type !== undefined && (typeof options.type !== 'string' || options.type === ''))
+    throw invalidOption('type', 'a non-empty string')
   checkRequestOptions(options)
   checkMessage(options)
 }
@@ -47,7 +45,7 @@ export function gather(
   return cancellableIterable(callerSignal, async function* (signal) {
     if (signal.aborted) throw aborted(signal)
     if (node.members(name).length === 0) await node.resolve(name, { signal, timeout })
-    const members = matchingMembers(node, target)
+    const members = matchingMembers(node.members(name), { ...partsOf(target), name })
     // Every request listens to this signal.
     setMaxListeners(0, signal)
     const arrivals = members.map(() => Promise.withResolvers<GatherResult>())

@@ -164,7 +164,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#next.push(this.#exclusive!)
       this.#exclusive = undefined
     }
-    for (const inbound of this.#byKey.clear()) this.#refuse(inbound, reason)
+    for (const inbound of this.#byKey.extract(() => true)) this.#refuse(inbound, reason)
     for (const inbound of this.#next.splice(0)) {
       this.#nextForKey(inbound.message.routing?.key)
       this.#refuse(inbound, reason)

@@ -10,6 +10,7 @@ import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import { Interner } from '../base/interner.ts'
 import type { Clock, Host, Timer } from '../base/ports.ts'
+import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Links } from '../links/types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
@@ -239,20 +240,13 @@ export class Discovery {
 
   /** The providers of a directory key that are outside the view. */
   async #providers(key: string): Promise<string[]> {
-    const { clock, directory, host, membership } = this.#components
-    const deadline = new AbortController()
-    const timer = clock.after(LOOKUP_TIMEOUT_MS, () => deadline.abort())
+    const { host, membership } = this.#components
     const peers: string[] = []
-    try {
-      for await (const { peer, addresses } of directory.find(key, { signal: deadline.signal })) {
-        if (membership.member(peer) !== undefined) continue
-        host.learn(peer, addresses)
-        peers.push(peer)
-      }
-    } catch {
-      // A lookup that is cut short still contributes the providers found so far.
-    }
-    timer.cancel()
+    await visitHosts(this.#components, key, LOOKUP_TIMEOUT_MS, ({ peer, addresses }) => {
+      if (membership.member(peer) !== undefined) return
+      host.learn(peer, addresses)
+      peers.push(peer)
+    })
     return peers
   }
 

@@ -62,12 +62,11 @@ interface ReceivingServices {
 
 /** Registers the link protocols. A numbered message passes deduplication, then total order, then reaches its agent. */
 export function createReceiving({ limits }: { limits: Limits }, components: ReceivingComponents): ReceivingServices {
-  const { clock, rng, counters, emit, links, order, messageBuilder, registry, handling, store } = components
+  const { clock, rng, counters, emit, links, order, messageBuilder, registry, handling, decoding } = components
   const { turn } = links
-  const { decoding } = components
   const sequencer = new Sequencer({ clock, gapTimeout: limits.totalGapTimeout, emit, deliver: registry.deliver })
   const entropy = Buffer.from(rng.bytes(4)).readInt32LE()
-  const receiver = new IdempotentReceiver({ store, clock, emit, turn, deliver: sequencer.deliver, entropy })
+  const receiver = new IdempotentReceiver({ ...components, turn, deliver: sequencer.deliver, entropy })
   const losses = lossesOf(counters, emit)
   const orphaned = (reason: MeshError): void => handling.orphaned(reason)
   const pointToPoint = new PointToPoint({
@@ -114,38 +113,26 @@ interface SendingServices {
 
 /** Creates the services that send messages and requests to local and remote agents. */
 export function createSending({ limits }: { limits: Limits }, components: SenderComponents): SendingServices {
-  const { host, clock, rng, tracer, emit, links, datagrams, router, resolver, foreign, paths, order } = components
-  const { messageBuilder, pointToPoint, requests, registry, receiver, consensus, store, feed, work } = components
+  const { host, clock, rng, router, foreign, pointToPoint, registry, receiver, consensus, work } = components
   const protect = protectBy(components.policy)
   const sent = new SentLog((peer) =>
     peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
   )
   const pools = new PoolBacklogs({
-    clock,
-    router,
-    resolver,
-    emit,
-    reserve: (peer, template, reservation) => caller.reserve(peer, template, reservation)
+    ...components,
+    reserve: (peer, template, data) => caller.reserve(peer, template, data)
   })
-  const stalls = new StalledItems({ clock, router, resolver, emit })
+  const stalls = new StalledItems(components)
   router.onChange = (agent, peer) => {
     pools.changed(agent, peer)
     stalls.changed(agent)
     pointToPoint.paused.changed(agent)
   }
-  const shared = {
+  const sending = {
+    ...components,
     self: host.peer,
-    clock,
-    tracer,
-    links,
-    datagrams,
-    router,
-    resolver,
-    foreign,
-    paths,
-    order,
-    messageBuilder,
-    pointToPoint,
+    deliver: registry.deliver,
+    protect,
     pools,
     sent,
     stalls,
@@ -155,20 +142,16 @@ export function createSending({ limits }: { limits: Limits }, components: Sender
     lost: (inbound: Inbound, error: unknown) => lost(components, inbound.target, inbound, error)
   }
   const vacatedAt = (agent: string): number | undefined => components.routeSync.vacatedAt(agent)
-  const caller: Caller = new Caller({ ...shared, requests, asked: work.asked, vacatedAt, serve: registry.serve })
-  const forwarder = new Forwarder({ ...shared, deliver: registry.accept, protect })
+  const caller: Caller = new Caller({ ...sending, asked: work.asked, vacatedAt, serve: registry.serve })
+  const forwarder = new Forwarder({ ...sending, deliver: registry.accept })
   const delivery = new DeliveryService({
-    ...shared,
-    emit,
-    store,
+    ...sending,
     groups: consensus,
-    protect,
-    feed,
     deliver: (inbound) => {
       if (inbound.position === undefined) registry.deliver(inbound)
       else receiver.receive(inbound)
     },
     nonce: () => Buffer.from(rng.bytes(16)).toString('base64url')
   })
-  return { delivery, caller, forwarder, pools, stalls, sent, sending: { ...shared, deliver: registry.deliver } }
+  return { delivery, caller, forwarder, pools, stalls, sent, sending }
 }

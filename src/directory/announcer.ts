@@ -1,13 +1,17 @@
 /** Publishes this node's host record and agent names in the DHT, following the announcement schedule. */
 
+import { PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, Timer } from '../base/ports.ts'
-import { AnnouncementSchedule } from './core/schedule.ts'
-import type { DirectoryInit, DirectoryOptions, ProviderTable } from './types.ts'
+import { stoppedError } from '../base/stopped-error.ts'
+import { AnnouncementSchedule, type ScheduleOptions } from './core/schedule.ts'
+import type { DirectoryInit, ProviderTable } from './types.ts'
 
 /** How often to check whether the host record has been renewed or has new addresses. */
 const RECORD_CHECK_MS = 60_000
+/** At 20 announcements a second, 10,000 agents take about 8 minutes. */
+const SCHEDULE: ScheduleOptions = { renewAfter: PROVIDER_LIFETIME / 2, retryAfter: 5_000, gap: 50, concurrency: 4 }
 
 export class DirectoryAnnouncer {
   readonly #peer: string
@@ -16,8 +20,8 @@ export class DirectoryAnnouncer {
   readonly #ownRecord: DirectoryInit['ownRecord']
   readonly #schedule: AnnouncementSchedule
   readonly #renewAfter: number
-  /** For each provided name, the callbacks that await its first announcement. */
-  readonly #known = new Map<string, Array<(error?: MeshError) => void> | 'announced'>()
+  /** The state of each provided name. It has a promise only while its first announcement is awaited. */
+  readonly #known = new Map<string, 'pending' | PromiseWithResolvers<void> | 'announced'>()
   readonly #ending = new AbortController()
   #stored: { blob: Uint8Array; at: number } | undefined
   #storing: Promise<void> | undefined
@@ -25,18 +29,14 @@ export class DirectoryAnnouncer {
   #checkTimer: Timer | undefined
   #running = false
 
-  constructor({ host, routing, clock, ownRecord }: DirectoryInit, options: DirectoryOptions) {
+  constructor({ host, routing, clock, ownRecord, schedule }: DirectoryInit) {
+    const options = { ...SCHEDULE, ...schedule }
     this.#peer = host.peer
     this.#routing = routing
     this.#clock = clock
     this.#ownRecord = ownRecord
     this.#renewAfter = options.renewAfter
-    this.#schedule = new AnnouncementSchedule({
-      renewAfter: options.renewAfter,
-      retryAfter: options.retryAfter,
-      gap: 1_000 / options.announcementsPerSecond,
-      concurrency: options.concurrency
-    })
+    this.#schedule = new AnnouncementSchedule(options)
   }
 
   start(): void {
@@ -51,30 +51,28 @@ export class DirectoryAnnouncer {
     this.#timer?.cancel()
     this.#checkTimer?.cancel()
     this.#ending.abort()
-    for (const name of this.#known.keys()) this.#giveUp(name, stopped())
+    for (const name of this.#known.keys()) this.#giveUp(name, stoppedError())
   }
 
   provide(name: string): void {
     agentKey(name)
-    if (!this.#known.has(name)) this.#known.set(name, [])
+    if (!this.#known.has(name)) this.#known.set(name, 'pending')
     this.#schedule.add(name, this.#clock.monotonic())
     this.#pump()
   }
 
   withdraw(name: string): void {
-    this.#giveUp(name, new MeshError('ERR_NO_RESPONDERS', `Agent '${name}' is no longer provided by this node.`))
+    this.#giveUp(name, notProvided(name))
     this.#schedule.remove(name)
     if (this.#running) this.#routing.withdraw?.(agentKey(name)).catch(() => {})
   }
 
-  /** Calls `fn` when the name is announced or abandoned. Returns false if the name is not provided. */
-  whenAnnounced(name: string, fn: (error?: MeshError) => void): boolean {
-    const waiting = this.#known.get(name)
-    if (this.#ending.signal.aborted) fn(stopped())
-    else if (waiting === undefined) return false
-    else if (waiting === 'announced') fn()
-    else waiting.push(fn)
-    return true
+  async provided(name: string): Promise<void> {
+    if (this.#ending.signal.aborted) throw stoppedError()
+    let state = this.#known.get(name)
+    if (state === undefined) throw notProvided(name)
+    if (state === 'pending') this.#known.set(name, (state = Promise.withResolvers()))
+    if (state !== 'announced') await state.promise
   }
 
   #pump(): void {
@@ -103,16 +101,15 @@ export class DirectoryAnnouncer {
   }
 
   #notify(name: string): void {
-    const waiting = this.#known.get(name)
-    if (waiting === undefined) return
-    this.#known.set(name, 'announced')
-    if (waiting !== 'announced') for (const fn of waiting) fn()
+    const state = this.#known.get(name)
+    if (state !== undefined) this.#known.set(name, 'announced')
+    if (typeof state === 'object') state.resolve()
   }
 
   #giveUp(name: string, error: MeshError): void {
-    const waiting = this.#known.get(name)
+    const state = this.#known.get(name)
     this.#known.delete(name)
-    if (Array.isArray(waiting)) for (const fn of waiting) fn(error)
+    if (typeof state === 'object') state.reject(error)
   }
 
   #scheduleCheck(): void {
@@ -144,6 +141,6 @@ export class DirectoryAnnouncer {
   }
 }
 
-function stopped(): MeshError {
-  return new MeshError('ERR_STOPPED', 'the node is stopped')
+function notProvided(agent: string): MeshError {
+  return new MeshError('ERR_NO_RESPONDERS', `Agent '${agent}' is not provided by this node.`, { details: { agent } })
 }

@@ -8,10 +8,6 @@ export class ExpiringCache<Value> {
     this.#entries = new BoundedMap(capacity)
   }
 
-  get size(): number {
-    return this.#entries.size
-  }
-
   get(key: string, now: number): Value | undefined {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined

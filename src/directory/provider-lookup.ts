@@ -5,28 +5,28 @@ import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, Host, WaitOptions } from '../base/ports.ts'
 import { ExpiringCache } from './cache.ts'
-import type { DirectoryInit, DirectoryOptions, Location, ProviderTable } from './types.ts'
+import type { DirectoryInit, Location, ProviderTable } from './types.ts'
 
 /** Concurrent host-record fetches per lookup, so that one slow record does not delay the others. */
 const MAX_CONCURRENT_FETCHES = 4
 /** Maximum hosts per name. Equals Kademlia's k, the limit of one response. */
 const MAX_LOCATIONS = 20
+const CACHE_ENTRIES = 4_096
+/** How long found hosts are cached, and how long an empty result is. The latter limits lookups for a wrong name. */
+const POSITIVE_TTL_MS = 30_000
+const NEGATIVE_TTL_MS = 2_000
 
 export class ProviderLookup {
   readonly #host: Host
   readonly #routing: ProviderTable
   readonly #clock: Clock
-  readonly #options: DirectoryOptions
-  readonly #names: ExpiringCache<readonly Location[]>
-  readonly #hosts: ExpiringCache<Location>
+  readonly #names = new ExpiringCache<readonly Location[]>(CACHE_ENTRIES)
+  readonly #hosts = new ExpiringCache<Location>(CACHE_ENTRIES)
 
-  constructor({ host, routing, clock }: DirectoryInit, options: DirectoryOptions) {
+  constructor({ host, routing, clock }: DirectoryInit) {
     this.#host = host
     this.#routing = routing
     this.#clock = clock
-    this.#options = options
-    this.#names = new ExpiringCache(options.cacheEntries)
-    this.#hosts = new ExpiringCache(options.cacheEntries)
   }
 
   async *find(name: string, options: WaitOptions): AsyncIterable<Location> {
@@ -46,17 +46,12 @@ export class ProviderLookup {
       if (found.length === 0 || options.signal?.aborted === true) throw error
     }
     // Cache only searches that ran to the end. A partial result might contain just one dead host.
-    this.#remember(name, found)
+    this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? POSITIVE_TTL_MS : NEGATIVE_TTL_MS))
   }
 
   forget(name: string, peer: string): void {
     this.#names.delete(name)
     this.#hosts.delete(peer)
-  }
-
-  #remember(name: string, found: readonly Location[]): void {
-    const { positiveTtl, negativeTtl } = this.#options
-    this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? positiveTtl : negativeTtl))
   }
 
   /** Yields each location as soon as its host record arrives. */
@@ -109,7 +104,7 @@ export class ProviderLookup {
         if (!(await this.#host.admits(peer))) return undefined
       }
       const location = { peer, addresses: record.addresses }
-      const cacheTtl = Math.min(this.#options.positiveTtl, record.expires - now)
+      const cacheTtl = Math.min(POSITIVE_TTL_MS, record.expires - now)
       this.#hosts.set(peer, location, this.#clock.monotonic() + cacheTtl)
       return location
     } catch (error) {

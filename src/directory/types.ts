@@ -1,6 +1,7 @@
 /** Types of the agent directory. */
 
 import type { Clock, ContentRouting, Host, WaitOptions } from '../base/ports.ts'
+import type { ScheduleOptions } from './core/schedule.ts'
 
 /** A host that claims to run an agent, with the addresses from its signed record. */
 export interface Location {
@@ -19,7 +20,7 @@ export interface Directory {
    * Resolves once the name and the host record are published. Rejects with `ERR_NO_RESPONDERS` if the name is not
    * provided or is withdrawn, and with `ERR_STOPPED`.
    */
-  provided(name: string, options?: WaitOptions): Promise<void>
+  provided(name: string): Promise<void>
   /** Stops announcing a name. Records on other nodes remain until they expire. */
   withdraw(name: string): void
   /**
@@ -38,28 +39,12 @@ export interface ProviderTable extends ContentRouting {
   withdraw?(key: string): Promise<void>
 }
 
-export interface DirectoryOptions {
-  /** Default 20, at which 10,000 agents take about 8 minutes. */
-  announcementsPerSecond: number
-  /** Maximum announcements in flight. Default 4. */
-  concurrency: number
-  /** Renewal interval in ms. Default: half of a provider record's lifetime. */
-  renewAfter: number
-  /** Delay in ms after a failed announcement. Default 5,000. */
-  retryAfter: number
-  /** Capacity of the name cache and of the host cache. Default 4,096 each. */
-  cacheEntries: number
-  /** How long found hosts are cached, in ms. Default 30,000. */
-  positiveTtl: number
-  /** How long an empty result is cached, in ms. This limits lookups for a wrong name. Default 2,000. */
-  negativeTtl: number
-}
-
 export interface DirectoryInit {
   host: Host
   routing: ProviderTable
   clock: Clock
   /** This node's signed member record: `membership.signedRecord(host.peer)`. */
   ownRecord: () => { readonly blob: Uint8Array } | undefined
-  options?: Partial<DirectoryOptions>
+  /** Overrides the pace of announcements. */
+  schedule?: Partial<ScheduleOptions>
 }

@@ -19,7 +19,7 @@ import type { LinkEvent } from '../links/link-table.ts'
 import type { Departures } from '../membership/departures.ts'
 import type { Origin } from '../messaging/source.ts'
 import type { AgentChange } from '../routing/events.ts'
-import type { ForeignHosts } from '../routing/foreign-types.ts'
+import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
 import type { Store } from '../storage/types.ts'
 import type { CertificateEvent } from '../system/tls/certificates.ts'
@@ -61,7 +61,7 @@ export interface GatewayComponents {
   /** Connection admission. Undefined if the network has no external access. */
   readonly gate: Gatekeeper | undefined
   /** Registry of external hosts that local agents can send to. */
-  readonly hosts: ForeignHosts
+  readonly hosts: ForeignTable
   /** Creates an unlisted proxy agent for an external caller, under the caller's authenticated name. */
   proxyAgent(name: string, origin?: Origin): Agent
   /** Registers an agent on this node, like `node.agent()`. With `slots`, jobs start only while one is free. */

@@ -289,15 +289,8 @@ export class Services {
     this.agents = hosting.agents
     this.cycles = hosting.cycles
     this.localState = hosting.localState
-    this.load =
-      platform.busy &&
-      new LoadReporter(
-        membership,
-        clock,
-        platform.busy,
-        () => rng.random(),
-        () => this.registry.size > 0
-      )
+    const { busy } = platform
+    this.load = busy && new LoadReporter({ membership, clock, rng, busy, hasAgents: () => this.registry.size > 0 })
     this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
 
     security.authority.onChange(routing.reviewRoutes)

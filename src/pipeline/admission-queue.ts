@@ -1,4 +1,5 @@
 import type { MeshError } from '../../protocols/errors.ts'
+import type { Cancellable } from '../base/cancellation.ts'
 
 /** A FIFO queue of producers waiting for pipeline capacity. New producers never overtake waiting ones. */
 export class AdmissionQueue {
@@ -26,7 +27,7 @@ export class AdmissionQueue {
   /**
    * Calls `enter` as soon as there is capacity. Rejects with the signal's reason or the error that closed the queue.
    */
-  pass<T>(enter: () => T, signal?: AbortSignal): Promise<T> {
+  pass<T>(enter: () => T, signal?: Cancellable): Promise<T> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (signal?.aborted === true) return Promise.reject(signal.reason)
     if (this.free) return Promise.resolve(enter())

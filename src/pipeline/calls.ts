@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
+import { BoundedMap } from '../base/core/bounded-map.ts'
 import { abortable } from '../base/deadline.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Clock } from '../base/ports.ts'
@@ -19,7 +20,7 @@ export interface PipelineCallsComponents {
   lineage: string
   limits: Limits
   router: Pick<Router, 'has' | 'group' | 'jobSucceeded' | 'jobFailed'>
-  held: HeldItems
+  stalls: { readonly held: HeldItems }
   clock: Clock
   agents: Pick<AgentManager, 'register'>
   caller: Pick<Caller, 'request'>
@@ -32,28 +33,16 @@ const MAX_REMOTE_ITEMS = 65_536
 const MAX_CACHED = 1_024
 
 /** A pipeline calls its stages with ordinary requests, under its own identity. */
-export function pipelineCalls({
-  self,
-  lineage,
-  limits,
-  router,
-  held,
-  clock,
-  agents,
-  caller,
-  protect
-}: PipelineCallsComponents): PipelinePort {
-  const templates = new Map<string, Templates>()
+export function pipelineCalls(components: PipelineCallsComponents): PipelinePort {
+  const { self, lineage, limits, router, stalls, clock, agents, caller, protect } = components
+  // Programs that create a pipeline per batch would grow an unbounded cache.
+  const templates = new BoundedMap<string, Templates>(MAX_CACHED)
   const templatesOf = (pipeline: string): Templates => {
-    let own = templates.get(pipeline)
-    if (own === undefined) {
-      // Programs that create a pipeline per batch would otherwise grow this cache without bound.
-      if (templates.size >= MAX_CACHED) templates.clear()
+    if (!templates.has(pipeline)) {
       const source = sourceOf(self, `pipeline/${pipeline}`)
-      own = new Templates(source, lineage, 'pipeline', limits, { pipeline }, undefined, protect)
-      templates.set(pipeline, own)
+      templates.set(pipeline, new Templates(source, lineage, 'pipeline', limits, { pipeline }, undefined, protect))
     }
-    return own
+    return templates.get(pipeline)!
   }
   let tickets = 0
   return {
@@ -70,9 +59,9 @@ export function pipelineCalls({
     },
     hold: (pipeline, { agent, name: type }, probe, signal) => {
       const template = templatesOf(pipeline).for(agent, { type })
-      if (!held.applies(template)) return undefined
+      if (!stalls.held.applies(template)) return undefined
       const released = Promise.withResolvers<void>()
-      held.add(template, {
+      stalls.held.add(template, {
         ticket: ++tickets,
         get gone(): boolean {
           return signal.aborted
@@ -93,13 +82,8 @@ export function pipelineCalls({
     wasGone: (member, ms) => wasAlreadyGone(member, ms, limits.failureTimeout),
     host: async (name, handlers, wait = {}) => {
       if (router.has(name)) {
-        throw new MeshError(
-          'ERR_ALREADY_REGISTERED',
-          `"${name}" is already hosted in the mesh. Use node.pipelines.get() to send to it, or choose another id.`,
-          {
-            details: { agent: name }
-          }
-        )
+        const message = `"${name}" is already hosted in the mesh. Use node.pipelines.get() to send to it, or choose another id.`
+        throw new MeshError('ERR_ALREADY_REGISTERED', message, { details: { agent: name } })
       }
       const agent = await agents.register(name, {}, wait)
       // Leave queueing and rejection to the pipeline's own limits.

@@ -1,45 +1,35 @@
-import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { Limits } from '../base/limits.ts'
-import type { Caller } from '../delivery/requests/caller.ts'
 import { tracedRequest } from '../delivery/requests/traced-request.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
-import type { StalledItems } from '../delivery/sender/stalled-items.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { SentLog } from '../messaging/sent-log.ts'
-import type { Router } from '../routing/core/router.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
 import { protectBy } from '../security/protection-gate.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
-import { pipelineCalls } from './calls.ts'
+import { type PipelineCallsComponents, pipelineCalls } from './calls.ts'
 import { ItemTracer } from './item-tracer.ts'
 import { Pipelines } from './pipelines.ts'
 import type { PipelineEvent } from './port.ts'
 
-interface Components extends FeatureContext<PipelineEvent> {
+interface Components
+  extends FeatureContext<PipelineEvent>,
+    Pick<PipelineCallsComponents, 'router' | 'agents' | 'caller' | 'stalls'> {
   messageBuilder: MessageBuilder
-  router: Router
-  agents: AgentManager
-  caller: Caller
   delivery: DeliveryService
-  stalls: Pick<StalledItems, 'held'>
   policy: ProtectionPolicy
   sent: Pick<SentLog, 'transportTo'>
 }
 
 /** Creates the node's pipelines: stages are called as agents, and failed items become dead letters. */
 export function createPipelines({ limits }: { limits: Limits }, components: Components): Pipelines {
-  const { host, clock, rng, tracer, emit, messageBuilder, router, agents, caller, delivery, policy, sent } = components
-  const { lineage } = messageBuilder
-  const request: Caller['request'] = (...given) => caller.request(...given)
+  const { host, clock, rng, tracer, emit, messageBuilder, caller, delivery, policy, sent } = components
+  const request: typeof caller.request = (...given) => caller.request(...given)
   const items = new ItemTracer(tracer, clock)
   const port = pipelineCalls({
+    ...components,
     self: host.peer,
-    lineage,
+    lineage: messageBuilder.lineage,
     limits,
-    router,
-    held: components.stalls.held,
-    clock,
-    agents,
     protect: protectBy(policy),
     caller: { request: tracedRequest(request, tracer, sent.transportTo, (call, item) => items.startCall(call, item)) }
   })

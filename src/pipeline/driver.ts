@@ -10,6 +10,7 @@ import type { Clock, RandomSource, Timer } from '../base/ports.ts'
 import type { Charges, Outcome } from '../delivery/core/failure-policy.ts'
 import { lossOf } from '../delivery/core/worker-loss.ts'
 import { outcomeOfRequest } from '../delivery/requests/failover.ts'
+import type { StageFailure } from '../delivery/sender/lost-item.ts'
 import type { Member } from '../routing/core/target-group.ts'
 import { AdmissionQueue } from './admission-queue.ts'
 import { PipelineMachine } from './core/machine.ts'
@@ -31,11 +32,11 @@ export interface ItemOwner {
   withdrawn?(): void
 }
 
-export interface DriverOptions extends PipelinePlan {
-  id: string
+export interface DriverComponents {
   port: PipelinePort
   clock: Clock
   rng: RandomSource
+  /** Emits a node event. Must not throw. */
   events: (event: PipelineEvent) => void
   /** Wraps an item's owner with a span when tracing is enabled. */
   record?: ((owner: ItemOwner, pipeline: string) => ItemOwner) | undefined
@@ -56,7 +57,7 @@ export class PipelineDriver {
   readonly #port: PipelinePort
   readonly #clock: Clock
   readonly #events: (event: PipelineEvent) => void
-  readonly #record: DriverOptions['record']
+  readonly #record: DriverComponents['record']
   readonly #latencies = new Latencies()
   /** Distinguishes this run of the pipeline from earlier ones. See protocols/pipeline. */
   readonly #run: string
@@ -73,8 +74,8 @@ export class PipelineDriver {
   #onIdle: (() => void)[] = []
   #onReconfigured: (() => void)[] = []
 
-  constructor(options: DriverOptions) {
-    const { id, stages, highWatermark, port, clock, rng, events, record } = options
+  constructor(id: string, { stages, highWatermark }: PipelinePlan, components: DriverComponents) {
+    const { port, clock, rng, events, record } = components
     this.id = id
     this.highWatermark = highWatermark
     this.#port = port
@@ -211,14 +212,8 @@ export class PipelineDriver {
     }
   }
 
-  async #call({
-    sequence,
-    attempt,
-    stage,
-    value,
-    charges,
-    established
-  }: PipelineEffect & { kind: 'call' }): Promise<void> {
+  async #call(effect: PipelineEffect & { kind: 'call' }): Promise<void> {
+    const { sequence, attempt, stage, value, charges, established } = effect
     const cancellation = new Cancellation()
     this.#calls.set(sequence, cancellation)
     this.#suspects.delete(sequence)
@@ -302,25 +297,20 @@ export class PipelineDriver {
   }
 
   #report(reason: 'skipped' | 'dead-lettered', loss: Loss): void {
-    const { sequence, stage, error, attempts, item, input } = loss
-    const failure = { pipeline: this.id, stage: stage.name, sequence, error, attempts }
+    const { stage, item, input } = loss
+    const failure = this.#failureOf(loss)
     if (reason === 'skipped') this.#events({ kind: 'pipeline-skipped', ...failure })
     else this.#events({ kind: 'pipeline-dead-letter', ...failure, agent: stage.agent, item, input })
   }
 
   #stop(loss: Loss, unfinished: readonly number[]): void {
-    const { sequence, stage, error, attempts } = loss
-    this.#events({
-      kind: 'pipeline-stopped',
-      pipeline: this.id,
-      stage: stage.name,
-      sequence,
-      error,
-      attempts,
-      unfinished
-    })
+    this.#events({ kind: 'pipeline-stopped', ...this.#failureOf(loss), unfinished })
     const failure = lossError(this.id, 'stopped', loss, unfinished)
     for (const one of unfinished) this.#disown(one)?.stopped(one, loss, failure)
+  }
+
+  #failureOf({ sequence, stage, error, attempts }: Loss): StageFailure {
+    return { pipeline: this.id, stage: stage.name, sequence, error, attempts }
   }
 
   #disown(sequence: number): ItemOwner | undefined {

@@ -4,9 +4,9 @@ import { PIPELINE_TYPE, pipelineAgent } from '../../protocols/pipeline/constants
 import { type PipelineStats, parsePipelineStats, parseProcessReply } from '../../protocols/pipeline/messages.ts'
 import { checkWait } from '../messaging/options.ts'
 import { parentOf } from '../messaging/trace-context.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import type { PipelinePort, StageCall } from './port.ts'
 import type { ItemOptions } from './submission.ts'
-import type { WaitOptions } from './wait.ts'
 
 /** A handle for sending items to a pipeline by id, whichever node coordinates it. */
 export interface PipelineFeed {
@@ -31,20 +31,17 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
   }
 
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
+    const { timeout = Number.POSITIVE_INFINITY } = options
     const reply = await port
-      .request(
-        agent,
-        item,
-        call(PIPELINE_TYPE.process, { ...options, timeout: options.timeout ?? Number.POSITIVE_INFINITY })
-      )
-      .catch((error: unknown) => {
+      .request(agent, item, call(PIPELINE_TYPE.process, { ...options, timeout }))
+      .catch((error) => {
         throw isLost(error) ? coordinatorLost(id, item, error) : error
       })
     const outcome = parseProcessReply(reply.data)
     if (outcome.status === 'done') return outcome.result
     const { sequence, reason, stage, attempts } = outcome
     const cause = new RemoteError(outcome.error)
-    // A stop ends every item in flight, and the reply does not say which one failed.
+    // A stop ends other items in flight too, and the reply does not say which one failed.
     const failed = reason === 'stopped' ? `item ${sequence} or another item in flight` : `item ${sequence}`
     throw new MeshError(
       'ERR_PIPELINE',
@@ -67,12 +64,7 @@ function isLost(error: unknown): boolean {
 }
 
 function coordinatorLost(id: string, item: unknown, cause: unknown): MeshError {
-  return new MeshError(
-    'ERR_PIPELINE',
-    `The coordinator of pipeline '${id}' was lost before the item finished. Some stages may have processed it.`,
-    {
-      cause,
-      details: { pipeline: id, reason: 'coordinator-lost', unfinished: [item] }
-    }
-  )
+  const message = `The coordinator of pipeline '${id}' was lost before the item finished. Some stages may have processed it.`
+  const details = { pipeline: id, reason: 'coordinator-lost', unfinished: [item] }
+  return new MeshError('ERR_PIPELINE', message, { cause, details })
 }

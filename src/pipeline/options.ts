@@ -4,9 +4,12 @@ import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_NAME_CHARS, MAX_STAGES } from '../../protocols/pipeline/constants.ts'
 import { MAX_NAME_BYTES } from '../../protocols/point-to-point/constants.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import { DEFAULT_MAX_RETRIES } from '../base/core/retry.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import type { OnError, StagePlan } from './core/types.ts'
-import type { WaitOptions } from './wait.ts'
+
+export type PipelineWaitOptions = WaitOptions
 
 export interface StageOptions {
   /** The request type that the stage's agent handles with `handle(name, …)`. Unique within the pipeline. */
@@ -131,13 +134,7 @@ export function parseReconfiguration(given: unknown): { stages: StagePlan[] } & 
 /** Throws `ERR_CONFIG` for an invalid id. */
 export function checkPipelineId(id: unknown): asserts id is string {
   if (typeof id !== 'string' || !/^[\w.-]+$/.test(id) || id.length > MAX_NAME_CHARS) {
-    throw new MeshError(
-      'ERR_CONFIG',
-      `a pipeline's id must be 1 to ${MAX_NAME_CHARS} of the characters A-Z a-z 0-9 . _ -`,
-      {
-        details: { key: 'id' }
-      }
-    )
+    throw invalidOption('id', `1 to ${MAX_NAME_CHARS} of the characters A-Z a-z 0-9 . _ -`)
   }
 }
 

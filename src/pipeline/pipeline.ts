@@ -1,18 +1,20 @@
 /** The public `Pipeline` handle. */
 
-import type { Payload } from '../../protocols/envelope/message.ts'
+import type { Payload, TraceContext } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { DRAIN_TIMEOUT_MS } from '../agent/handler-queue.ts'
+import { Cancellation } from '../base/cancellation.ts'
+import { aborted, withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { LostItem } from '../delivery/sender/lost-item.ts'
 import { checkWait } from '../messaging/options.ts'
 import { parentOf } from '../messaging/trace-context.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import { lossError, type PipelineDriver } from './driver.ts'
 import { parseReconfiguration, type StageOptions } from './options.ts'
 import { checkSource, type PipelineSource, processSource } from './process.ts'
-import { type ItemOptions, submit } from './submission.ts'
-import { type WaitOptions, withBoundedSignal } from './wait.ts'
+import { type ItemOptions, type Outcome, submit } from './submission.ts'
 
 export interface CloseOptions {
   /** Whether items in flight may finish first. Default true. */
@@ -71,12 +73,32 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
   const { id } = driver
   let closing: Promise<void> | undefined
 
+  /** Calls `start`, unless the wait is invalid or already aborted, and bounds the wait for its result. */
+  function bounded<T>(what: string, wait: WaitOptions, start: () => Promise<T>): Promise<T> {
+    checkWait(wait)
+    const { signal, timeout } = wait
+    if (signal?.aborted) throw aborted(signal)
+    const late = (): MeshError =>
+      new MeshError('ERR_TIMEOUT', `${what} pipeline '${id}' took longer than ${timeout} ms`, { details: { timeout } })
+    return withDeadline(start(), clock, wait, late)
+  }
+
+  async function submitWithin(item: unknown, wait: WaitOptions, trace: TraceContext | undefined): Promise<Outcome> {
+    const cancellation = new Cancellation()
+    try {
+      return await bounded('send to', wait, () => submit(driver, item, overflow, cancellation, trace))
+    } catch (error) {
+      cancellation.abort(error)
+      throw error
+    }
+  }
+
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const trace = parentOf(options.trace)
-    const run = (signal?: AbortSignal) => submit(driver, item, overflow, signal, trace)
-    // Creating a signal costs as much as a call to a stage.
     const isBounded = options.signal !== undefined || options.timeout !== undefined
-    const outcome = await (isBounded ? withBoundedSignal(clock, `send to pipeline '${id}'`, options, run) : run())
+    const outcome = await (isBounded
+      ? submitWithin(item, options, trace)
+      : submit(driver, item, overflow, undefined, trace))
     if (outcome.status === 'done') return outcome.result
     throw lossError(id, outcome.reason, outcome.loss, [outcome.sequence])
   }
@@ -87,16 +109,14 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
   ): Promise<void> {
     const { stages, ...wait } = parseReconfiguration(change)
     if (driver.admission.closed !== undefined) throw driver.admission.closed
-    await withBoundedSignal(clock, `reconfiguration of pipeline '${id}'`, { ...wait, ...options }, () =>
-      driver.reconfigure(stages)
-    )
+    await bounded('reconfiguration of', { ...wait, ...options }, () => driver.reconfigure(stages))
   }
 
   async function end({ drain = true, timeout = DRAIN_TIMEOUT_MS }: CloseOptions): Promise<void> {
     const error = new MeshError('ERR_STOPPED', `pipeline '${id}' is closed`, { details: { pipeline: id } })
     driver.admission.close(error)
     // A drain timeout cancels the remaining items but does not fail `close`.
-    if (drain) await withBoundedSignal(clock, 'close', { timeout }, () => driver.idle()).catch(() => {})
+    if (drain) await withDeadline(driver.idle(), clock, { timeout }).catch(() => {})
     driver.abort(error)
     await closed()
   }

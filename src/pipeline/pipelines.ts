@@ -3,36 +3,26 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineAgent } from '../../protocols/pipeline/constants.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
-import type { Clock, RandomSource } from '../base/ports.ts'
 import type { LostItem } from '../delivery/sender/lost-item.ts'
-import { type DriverOptions, PipelineDriver } from './driver.ts'
+import type { WaitOptions } from '../messaging/types.ts'
+import { type DriverComponents, PipelineDriver } from './driver.ts'
 import { createFeed, type PipelineFeed } from './feed.ts'
 import { checkPipelineId, type PipelineOptions, parsePipelineOptions } from './options.ts'
 import { type CloseOptions, createPipeline, type Pipeline } from './pipeline.ts'
-import type { PipelineEvent, PipelinePort } from './port.ts'
+import type { PipelineEvent } from './port.ts'
 import { pipelineHandlers } from './service.ts'
-import type { WaitOptions } from './wait.ts'
 
 /** Dead letters kept in memory per pipeline. The oldest is evicted; each is also emitted as an event. */
 const MAX_DEAD_LETTERS = 1_000
 
-export interface PipelinesOptions {
-  port: PipelinePort
-  clock: Clock
-  rng: RandomSource
-  /** Emits a node event. Must not throw. */
-  events: (event: PipelineEvent) => void
-  record?: DriverOptions['record']
-}
-
 export class Pipelines {
-  readonly #options: PipelinesOptions
+  readonly #components: DriverComponents
   /** The value is undefined while the pipeline is being announced. */
   readonly #local = new Map<string, Pipeline | undefined>()
   readonly #drivers = new Set<PipelineDriver>()
 
-  constructor(options: PipelinesOptions) {
-    this.#options = options
+  constructor(components: DriverComponents) {
+    this.#components = components
   }
 
   /** Ids that this node coordinates. */
@@ -49,32 +39,19 @@ export class Pipelines {
     checkPipelineId(id)
     const { signal, timeout, ...plan } = parsePipelineOptions(given)
     if (this.#local.has(id)) {
-      throw new MeshError(
-        'ERR_ALREADY_REGISTERED',
-        `This node already coordinates pipeline '${id}'. Close it first, or choose another id.`,
-        {
-          details: { id }
-        }
-      )
+      const message = `This node already coordinates pipeline '${id}'. Close it first, or choose another id.`
+      throw new MeshError('ERR_ALREADY_REGISTERED', message, { details: { id } })
     }
     this.#local.set(id, undefined)
-    const { port, clock, rng, record } = this.#options
+    const { port, clock } = this.#components
     const letters: LostItem[] = []
-    const driver = new PipelineDriver({
-      ...plan,
-      id,
-      port,
-      clock,
-      rng,
-      record,
+    const driver = new PipelineDriver(id, plan, {
+      ...this.#components,
       events: (event) => this.#report(event, letters)
     })
     try {
-      const agent = await port.host(pipelineAgent(id), pipelineHandlers(driver, plan.overflow), {
-        signal,
-        timeout,
-        ...wait
-      })
+      const handlers = pipelineHandlers(driver, plan.overflow)
+      const agent = await port.host(pipelineAgent(id), handlers, { signal, timeout, ...wait })
       const closed = async () => {
         this.#local.delete(id)
         this.#drivers.delete(driver)
@@ -97,7 +74,7 @@ export class Pipelines {
   get(id: string): PipelineFeed {
     checkPipelineId(id)
     const local = this.#local.get(id)
-    if (local === undefined) return createFeed(id, this.#options.port)
+    if (local === undefined) return createFeed(id, this.#components.port)
     return { id, send: local.send, stats: async () => local.stats() }
   }
 
@@ -117,6 +94,6 @@ export class Pipelines {
       letters.push(letter)
       if (letters.length > MAX_DEAD_LETTERS) letters.shift()
     }
-    this.#options.events(event)
+    this.#components.events(event)
   }
 }

@@ -6,9 +6,9 @@ import type { Cancellable } from '../base/cancellation.ts'
 import type { Charges } from '../delivery/core/failure-policy.ts'
 import type { StageCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import type { ProbeCandidate } from '../routing/core/failure-streak.ts'
 import type { Member } from '../routing/core/target-group.ts'
-import type { WaitOptions } from './wait.ts'
 
 export interface StageCall {
   /** The message's type. */

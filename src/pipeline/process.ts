@@ -2,10 +2,11 @@
 
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { Clock } from '../base/ports.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import type { ItemOwner, PipelineDriver } from './driver.ts'
 import { itemOf } from './submission.ts'
-import type { WaitOptions } from './wait.ts'
 
 /** The input of `process` and `pipe`. */
 export type PipelineSource<T = unknown> = AsyncIterable<T> | Iterable<T>
@@ -14,13 +15,7 @@ export type PipelineSource<T = unknown> = AsyncIterable<T> | Iterable<T>
 export function checkSource(source: unknown): void {
   const given: object = Object(source)
   if (Symbol.asyncIterator in given || Symbol.iterator in given) return
-  throw new MeshError(
-    'ERR_CONFIG',
-    "A pipeline's source must be an iterable or an async iterable. For a single item, use send().",
-    {
-      details: { key: 'source' }
-    }
-  )
+  throw invalidOption('source', 'an iterable or an async iterable. For a single item, use send().')
 }
 
 /**

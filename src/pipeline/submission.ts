@@ -2,11 +2,12 @@
 
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
-import { MeshError } from '../../protocols/errors.ts'
-import type { MessageOptions } from '../messaging/types.ts'
+import { type ErrorCode, MeshError } from '../../protocols/errors.ts'
+import type { Cancellable } from '../base/cancellation.ts'
+import { abortable } from '../base/deadline.ts'
+import type { MessageOptions, WaitOptions } from '../messaging/types.ts'
 import type { Loss } from './core/types.ts'
 import type { ItemOwner, PipelineDriver } from './driver.ts'
-import type { WaitOptions } from './wait.ts'
 
 export interface ItemOptions extends WaitOptions {
   /** The parent trace of every stage call, as for `agent.send`. Default: the trace of the message being handled. */
@@ -37,27 +38,19 @@ export async function submit(
   driver: PipelineDriver,
   item: unknown,
   overflow: 'buffer' | 'reject',
-  signal: AbortSignal | undefined,
+  signal: Cancellable | undefined,
   trace: TraceContext | undefined,
   submitter?: string
 ): Promise<Outcome> {
   const { id, admission, highWatermark } = driver
   if (!admission.free && admission.closed === undefined) {
-    const details = { pipeline: id, highWatermark }
-    if (overflow === 'reject') {
-      throw new MeshError(
-        'ERR_BACKPRESSURE',
-        `Pipeline '${id}' is full with ${highWatermark} items. Retry later or raise highWatermark.`,
-        { details }
-      )
-    }
-    if (admission.waiting >= highWatermark) {
-      throw new MeshError(
-        'ERR_QUEUE_FULL',
-        `Pipeline '${id}' is full and ${admission.waiting} more items are waiting. Retry later or raise highWatermark.`,
-        { details }
-      )
-    }
+    const full = (code: ErrorCode, state: string): MeshError =>
+      new MeshError(code, `Pipeline '${id}' is full ${state}. Retry later or raise highWatermark.`, {
+        details: { pipeline: id, highWatermark }
+      })
+    if (overflow === 'reject') throw full('ERR_BACKPRESSURE', `with ${highWatermark} items`)
+    if (admission.waiting >= highWatermark)
+      throw full('ERR_QUEUE_FULL', `and ${admission.waiting} more items are waiting`)
   }
   const own = itemOf(item)
   const { promise, resolve, reject } = Promise.withResolvers<Outcome>()
@@ -74,16 +67,10 @@ export async function submit(
     }
   }
   const sequence = await admission.pass(() => driver.enter(own, owner, submitter), signal)
-  if (signal === undefined) return await promise
-  const withdraw = () => {
-    driver.withdraw(sequence)
-    reject(signal.reason)
-  }
-  if (signal.aborted) withdraw()
-  signal.addEventListener('abort', withdraw, { once: true })
   try {
-    return await promise
-  } finally {
-    signal.removeEventListener('abort', withdraw)
+    return await abortable(promise, signal, ({ reason }) => reason)
+  } catch (error) {
+    driver.withdraw(sequence)
+    throw error
   }
 }

@@ -36,19 +36,15 @@ interface RoutingServices {
 
 /** Creates the routing table, the services that fill it, and the resolver of agent names. */
 export function createRouting({ region, zone, limits }: Config, components: Components): RoutingServices {
-  const { host, clock, rng, counters, emit, membership, directory, claims } = components
+  const { host, clock, rng, counters, emit, membership, claims } = components
   const self = { peer: host.peer, region, zone }
   const router = new Router({ self, random: () => rng.random(), events: { push: emit }, defer: queueMicrotask })
   const routeSync = new RouteSync(membership, router, clock, emit, claims)
   const foreign = new ForeignTable(router, emit, claims)
   const resolver = new Resolver({
-    host,
-    clock,
+    ...components,
     router,
-    membership,
-    directory,
     foreign,
-    claims,
     resolveTimeout: limits.resolveTimeout,
     unauthorizedHosts: (name) => routeSync.unauthorizedHosts(name),
     throttled: () => void counters.throttled++

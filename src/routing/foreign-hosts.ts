@@ -2,7 +2,7 @@
 
 import type { Router } from './core/router.ts'
 import type { AgentChange } from './events.ts'
-import type { ForeignHost, ForeignHosts } from './foreign-types.ts'
+import type { ForeignHost } from './foreign-types.ts'
 import type { AgentLocation, Claims } from './route-sync.ts'
 
 /** An external host has one placeholder instance per agent, and picks the real instance itself. */
@@ -13,8 +13,8 @@ interface ForeignEntry {
   readonly agents: Set<string>
 }
 
-/** An agent that a host has not announced is reachable only by naming that host. */
-export class ForeignTable implements ForeignHosts {
+/** Gateways report their hosts here. An agent that a host has not announced is reachable only by naming that host. */
+export class ForeignTable {
   readonly #hosts = new Map<string, ForeignEntry>()
   readonly #router: Router
   readonly #emit: (event: AgentChange) => void
@@ -31,6 +31,7 @@ export class ForeignTable implements ForeignHosts {
     return this.#hosts.size === 0 ? undefined : this.#hosts.get(peer)?.host
   }
 
+  /** Makes the host reachable by name. A second call replaces it and keeps its announcements. */
   up(host: ForeignHost): void {
     const { peer, region, zone } = host
     const known = this.#hosts.get(peer)
@@ -39,6 +40,7 @@ export class ForeignTable implements ForeignHosts {
     this.#router.locate({ peer, region, zone, foreign: true })
   }
 
+  /** Makes the agent routable without naming its host. */
   announce(peer: string, agent: string): void {
     const known = this.#hosts.get(peer)
     if (known === undefined || known.agents.has(agent)) return
@@ -63,6 +65,7 @@ export class ForeignTable implements ForeignHosts {
     if (this.#hosts.get(peer)?.agents.delete(agent) === true) this.#settle(peer, agent)
   }
 
+  /** Reports a round-trip time in ms, for load balancing. */
   measured(peer: string, rtt: number): void {
     const host = this.at(peer)
     if (host !== undefined) this.#router.locate({ ...host, foreign: true }).rtt = rtt

@@ -18,15 +18,3 @@ export interface ForeignHost {
   readonly deliver: Deliver
   readonly serve: Serve
 }
-
-/** How a gateway reports its hosts to the router. */
-export interface ForeignHosts {
-  /** Makes the host reachable by name. A second call replaces it and keeps its announcements. */
-  up(host: ForeignHost): void
-  /** Makes the agent routable without naming its host. */
-  announce(peer: string, agent: string): void
-  withdraw(peer: string, agent: string): void
-  /** Reports a round-trip time in ms, for load balancing. */
-  measured(peer: string, rtt: number): void
-  down(peer: string): void
-}

@@ -5,6 +5,7 @@ import { type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
 import type { Directory } from '../directory/types.ts'
+import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Membership } from '../membership/types.ts'
 import { fits, type RouteConstraints } from './core/route-constraints.ts'
 import type { Router } from './core/router.ts'
@@ -100,16 +101,12 @@ export class Resolver {
    * rejects, and returns undefined if the view has room for the whole mesh.
    */
   widen(name: string): Promise<void> | undefined {
-    const { membership, clock, resolveTimeout } = this.#components
+    const { membership, clock } = this.#components
     if (!membership.crowded) return undefined
     const now = clock.monotonic()
     let search = this.#widenings.get(name, now)
     if (search === undefined) {
-      const deadline = new AbortController()
-      const timer = clock.after(resolveTimeout, () => deadline.abort())
-      search = this.#queryDirectory(name, undefined, deadline.signal, () => false)
-        .catch(() => {})
-        .finally(() => timer.cancel())
+      search = this.#queryDirectory(name, undefined, () => false)
       this.#widenings.set(name, search, now + WIDEN_INTERVAL_MS)
     }
     return search
@@ -117,27 +114,23 @@ export class Resolver {
 
   #found(name: string, constraints: RouteConstraints | undefined): Promise<void> {
     const { router, membership, foreign } = this.#components
-    if (
-      constraints?.peer !== undefined &&
-      constraints.instance === undefined &&
-      foreign.at(constraints.peer) !== undefined
-    ) {
-      return this.#addExternalRoute(name, constraints.peer)
-    }
+    const { peer, instance, key } = constraints ?? {}
+    if (peer !== undefined && instance === undefined && foreign.at(peer) !== undefined)
+      return this.#addExternalRoute(name, peer)
     const members = router.group(name)?.members() ?? []
     const known = [...members].some((member) => fits(member, constraints))
     const otherwise = known ? circuitOpenError(name) : noAgentError(name, this.#components.unauthorizedHosts(name))
     // A lookup cannot help: the directory lists no instances, and a key stays with a failing owner.
-    const settled = constraints?.instance !== undefined || (known && constraints?.key !== undefined)
+    const settled = instance !== undefined || (known && key !== undefined)
     if (settled || !membership.partial || (known && !membership.crowded)) return Promise.reject(otherwise)
-    const key = `${constraints?.peer ?? ''}/${name}`
-    let asking = this.#lookups.get(key)
+    const id = `${peer ?? ''}/${name}`
+    let asking = this.#lookups.get(id)
     if (asking === undefined) {
       const found = membership.crowded
         ? this.#lookUp(name, constraints, otherwise)
-        : this.#awaitAnnouncement(name, constraints?.peer, otherwise)
-      asking = found.finally(() => this.#lookups.delete(key))
-      this.#lookups.set(key, asking)
+        : this.#awaitAnnouncement(name, peer, otherwise)
+      asking = found.finally(() => this.#lookups.delete(id))
+      this.#lookups.set(id, asking)
     }
     return asking
   }
@@ -147,8 +140,7 @@ export class Resolver {
     const { router, claims } = this.#components
     if (!claims.mayHost(name, peer)) return Promise.reject(noAgentError(name, 1))
     if (router.group(name)?.targets.has(peer)) return Promise.reject(circuitOpenError(name))
-    router.add(name, peer, ANY_INSTANCE, undefined, false)
-    this.#expireLater(name, peer)
+    this.#addTemporaryRoute(name, peer, false)
     return Promise.resolve()
   }
 
@@ -156,14 +148,12 @@ export class Resolver {
   routeToUnlisted(name: string, peer: string): void {
     const { router, claims, membership, host } = this.#components
     if (peer === host.peer || router.group(name)?.targets.has(peer)) return
-    if (membership.member(peer) === undefined || !claims.mayHost(name, peer)) return
-    router.add(name, peer, ANY_INSTANCE)
-    this.#expireLater(name, peer)
+    if (membership.member(peer) !== undefined && claims.mayHost(name, peer)) this.#addTemporaryRoute(name, peer, true)
   }
 
-  /** Schedules the expiry of a temporary route. */
-  #expireLater(name: string, peer: string): void {
+  #addTemporaryRoute(name: string, peer: string, listed: boolean): void {
     const { router, clock } = this.#components
+    router.add(name, peer, ANY_INSTANCE, undefined, listed)
     const supposed = { name, peer }
     this.#temporaryRoutes.add(supposed)
     clock.after(ROUTE_TTL_MS, () => {
@@ -231,41 +221,29 @@ export class Resolver {
 
   /** Resolves at the directory's first result, and collects a few more in the background. */
   #lookUp(name: string, constraints: RouteConstraints | undefined, otherwise: MeshError): Promise<void> {
-    const { clock, resolveTimeout } = this.#components
     const found = Promise.withResolvers<void>()
-    const deadline = new AbortController()
-    const timer = clock.after(resolveTimeout, () => deadline.abort(otherwise))
     let count = 0
     const onResult = (): boolean => {
       found.resolve()
       return ++count >= MAX_RESULTS
     }
-    void this.#queryDirectory(name, constraints, deadline.signal, onResult)
-      .catch(() => {})
-      .finally(() => {
-        timer.cancel()
-        found.reject(otherwise)
-      })
+    void this.#queryDirectory(name, constraints, onResult).then(() => found.reject(otherwise))
     return found.promise
   }
 
-  /** `onResult` is called for each usable host, and ends the search by returning true. */
+  /** `onResult` is called for each usable host, and ends the search by returning true. Never rejects. */
   async #queryDirectory(
     name: string,
     constraints: RouteConstraints | undefined,
-    signal: AbortSignal,
     onResult: () => boolean
   ): Promise<void> {
-    const { host, directory, router, clock } = this.#components
-    for await (const { peer, addresses } of directory.find(name, { signal })) {
-      if (peer === host.peer || (constraints?.peer ?? peer) !== peer || !this.#mayUse(name, peer)) continue
+    const { host, router, clock, resolveTimeout } = this.#components
+    await visitHosts(this.#components, name, resolveTimeout, ({ peer, addresses }) => {
+      if (peer === host.peer || (constraints?.peer ?? peer) !== peer || !this.#mayUse(name, peer)) return false
       host.learn(peer, addresses)
-      if (!router.group(name)?.targets.has(peer)) {
-        router.add(name, peer, ANY_INSTANCE)
-        this.#expireLater(name, peer)
-      }
-      if (router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()) return
-    }
+      if (!router.group(name)?.targets.has(peer)) this.#addTemporaryRoute(name, peer, true)
+      return router.reachable(name, clock.monotonic(), { ...constraints, peer }) && onResult()
+    })
   }
 
   #mayUse(name: string, peer: string): boolean {

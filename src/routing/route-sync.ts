@@ -1,5 +1,6 @@
 /** Keeps the router in step with the membership view, and emits peer and agent events. */
 
+import { propertyOf } from '../../protocols/errors.ts'
 import { parseDurations, parseOperations } from '../../protocols/jobs/operations.ts'
 import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
@@ -30,8 +31,6 @@ export interface Claims {
 
 type MeasuredMembership = Membership & Pick<MembershipDriver, 'rtt' | 'contacts'>
 
-const ALLOW_ALL: Claims = { mayHost: () => true, refuses: () => false }
-
 const PREFIX = 'agent/'
 /** Maximum names whose last node is remembered. */
 const MAX_LAST_PEERS = 10_000
@@ -60,7 +59,7 @@ export class RouteSync {
     router: Router,
     clock: Clock,
     emit: (event: AgentChange | PeerEvent) => void,
-    claims: Claims = ALLOW_ALL
+    claims: Claims
   ) {
     this.#claims = claims
     this.#membership = membership
@@ -149,8 +148,7 @@ export class RouteSync {
       return
     }
     const agent = parse(entry.key)
-    if (agent === undefined) return
-    this.#settle(member, agent, entry.value)
+    if (agent !== undefined) this.#settle(member, agent, entry.value)
   }
 
   /** Rechecks all announcements after the access rules have changed. */
@@ -172,7 +170,7 @@ export class RouteSync {
       this.#router.remove(name, peer, instance)
       if (known) this.#down(name, instance, peer)
     } else {
-      this.#router.locate(record).ephemeral = (value as { ephemeral?: unknown } | null)?.ephemeral === true
+      this.#router.locate(record).ephemeral = propertyOf(value, 'ephemeral') === true
       this.#add(name, instance, peer, value)
     }
   }
@@ -219,7 +217,7 @@ export class RouteSync {
 
 /** The consensus group named in an announcement, if any. */
 function coordinatedBy(value: unknown): string | undefined {
-  const group = typeof value === 'object' && value !== null && 'coordinated' in value ? value.coordinated : undefined
+  const group = propertyOf(value, 'coordinated')
   return typeof group === 'string' ? group : undefined
 }
 

@@ -158,12 +158,8 @@ export class PeerPaths {
     try {
       const link = this.#link(transport, 'bulk')
       if (!link.attached) await link.echo()
-      this.#selector.recordProbe(
-        transport,
-        BURST_BYTES / 2,
-        await probeBandwidth(link, BURST_BYTES / 2),
-        clock.monotonic()
-      )
+      const ms = await probeBandwidth(link, BURST_BYTES / 2)
+      this.#selector.recordProbe(transport, BURST_BYTES / 2, ms, clock.monotonic())
     } catch {
       this.#selector.failed(transport, clock.monotonic())
     } finally {

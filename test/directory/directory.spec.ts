@@ -104,13 +104,8 @@ describe('the directory', () => {
       )
     })
 
-    it('rejects when the name is not provided or the caller aborts', async () => {
+    it('rejects when the name is not provided or is invalid', async () => {
       await assert.rejects(directory.provided('nobody'), { code: 'ERR_NO_RESPONDERS' })
-      directory.provide('worker')
-      const waiting = new AbortController()
-      const wait = directory.provided('worker', { signal: waiting.signal })
-      waiting.abort()
-      await assert.rejects(wait, { code: 'ERR_ABORTED' })
       assert.throws(() => directory.provide(''), { code: 'ERR_LIMIT' })
     })
 

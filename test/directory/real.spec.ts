@@ -33,8 +33,8 @@ describe('the directory on a real DHT', () => {
   async function directoryOf(network: Libp2pNetwork, signed = recordOf(network)): Promise<Directory> {
     const record = await signed
     const { host, routing } = network
-    const options = { retryAfter: 200, renewAfter: HOUR, announcementsPerSecond: 200 }
-    const directory = createDirectory({ host, routing, clock: systemClock, ownRecord: () => record, options })
+    const schedule = { retryAfter: 200, renewAfter: HOUR, gap: 5 }
+    const directory = createDirectory({ host, routing, clock: systemClock, ownRecord: () => record, schedule })
     directory.start()
     return directory
   }

@@ -12,7 +12,7 @@ describe('LoadReporter', () => {
         let now = 0, busy = 0, timer
         const clock = { monotonic: () => now, after: (ms, run) => (timer = { ms, run }) }
         const membership = { partial, members: () => [], set: (_, value) => values.push(value) }
-        new LoadReporter(membership, clock, () => busy, () => 0.5, () => hasAgents).start()
+        new LoadReporter({ membership, clock, busy: () => busy, rng: { random: () => 0.5 }, hasAgents: () => hasAgents }).start()
         for (const load of [0.3, 0.1, 0.9, 0.2, 0.4]) {
           now += timer.ms
           busy += load * timer.ms

@@ -3,7 +3,7 @@
  */
 
 import type { Receipt, SendOptions } from '../../../src/messaging/types.ts'
-import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
+import { CIRCUIT } from '../../../src/routing/core/circuit-breaker.ts'
 import type { MeshOptions } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SeededRandom } from '../seeded-random.ts'
@@ -72,7 +72,7 @@ async function deliver(sim: SimulationRun, more: Partial<MeshOptions>, common: S
   }
   await storm.rage(chance.between(5_000, 25_000), () => send(anyOptions(chance)))
   failing = 0
-  await mesh.advance(ROUTING_DEFAULTS.circuit.maxCoolDown)
+  await mesh.advance(CIRCUIT.maxCoolDown)
   for (let i = 0; i < 10; i++) send({}, true)
   const all = sends.map(({ watched }) => watched)
   await sim.ended(mesh, all, 'every send settles after the faults end')

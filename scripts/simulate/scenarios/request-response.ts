@@ -1,5 +1,5 @@
 import type { Latency } from '../../../protocols/envelope/message.ts'
-import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
+import { CIRCUIT } from '../../../src/routing/core/circuit-breaker.ts'
 import type { Mesh, MeshOptions } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'
@@ -49,7 +49,7 @@ async function oneDies(
 ): Promise<void> {
   const { chance } = sim
   const patient = { idempotent: true, timeout: 60_000 }
-  await mesh.advance(ROUTING_DEFAULTS.circuit.maxCoolDown)
+  await mesh.advance(CIRCUIT.maxCoolDown)
   for (const i of servers) {
     asker.ask({ type: 'echo', ...patient }, patient.timeout, { peer: mesh.nodes[i]!.peerId })
     await asker.ended()

@@ -46,12 +46,4 @@ export class KeyedSerialQueue<T> {
     this.#waiting -= taken.length
     return taken
   }
-
-  /** Removes and returns all waiting items. */
-  clear(): T[] {
-    const all = [...this.#behind.values()].flat()
-    this.#behind.clear()
-    this.#waiting = 0
-    return all
-  }
 }

@@ -41,14 +41,10 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   readonly entropy: number
   readonly deliver: Deliver
   failing = false
-  readonly #clock: Pick<Clock, 'after'>
-  readonly #emit: (event: WriteFailedEvent) => void
+  readonly #components: IdempotentReceiverComponents
   /** Producers with handled messages whose record failed to be written. */
   readonly #unrecorded = new Set<Producer>()
   #retryTimer: Timer | undefined
-  readonly #store: () => Store
-  readonly #turn: Pick<FlushScheduler, 'schedule' | 'number'>
-  readonly #maxProducers: number
   readonly #producers = new Map<string, Producer>()
   #gathering: Producer[] = []
   #flushedIn = -1
@@ -56,26 +52,14 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   #writes = 0
   #quiet: PromiseWithResolvers<void> | undefined
 
-  constructor({
-    store,
-    clock,
-    emit,
-    turn,
-    deliver,
-    entropy,
-    maxProducers = MAX_PRODUCERS
-  }: IdempotentReceiverComponents) {
-    this.#store = store
-    this.#clock = clock
-    this.#emit = emit
-    this.entropy = entropy
-    this.deliver = deliver
-    this.#turn = turn
-    this.#maxProducers = maxProducers
+  constructor(components: IdempotentReceiverComponents) {
+    this.#components = components
+    this.entropy = components.entropy
+    this.deliver = components.deliver
   }
 
   get store(): Store {
-    return this.#store()
+    return this.#components.store()
   }
 
   /** The number of cached senders. */
@@ -88,7 +72,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     const { peer } = inbound
     let producer = this.#producers.get(peer)
     if (producer === undefined) {
-      if (this.#producers.size >= this.#maxProducers) this.#evict()
+      if (this.#producers.size >= (this.#components.maxProducers ?? MAX_PRODUCERS)) this.#evict()
       producer = new Producer(peer, this)
       this.#producers.set(peer, producer)
     }
@@ -122,12 +106,12 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   // ---- ProducerHost ------------------------------------------------------------------------------------------------
 
   gathered(producer: Producer): void {
-    if (this.#gathering.push(producer) === 1) this.#turn.schedule(this, this.#flushedIn)
+    if (this.#gathering.push(producer) === 1) this.#components.turn.schedule(this, this.#flushedIn)
   }
 
   retryLater(producer: Producer): void {
     this.#unrecorded.add(producer)
-    this.#retryTimer ??= this.#clock.after(WRITE_RETRY_MS, () => this.#retry())
+    this.#retryTimer ??= this.#components.clock.after(WRITE_RETRY_MS, () => this.#retry())
   }
 
   #retry(): void {
@@ -147,7 +131,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   }
 
   flush(): void {
-    this.#flushedIn = this.#turn.number
+    this.#flushedIn = this.#components.turn.number
     const producers = this.#gathering
     this.#gathering = []
     // Each producer deals with its own failure.
@@ -189,7 +173,8 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
       return undefined
     } catch (error) {
       const { code, message } = error as MeshError
-      if (!this.failing && isRetryableWrite(error)) this.#emit({ kind: 'storage-write-failed', code, message })
+      if (!this.failing && isRetryableWrite(error))
+        this.#components.emit({ kind: 'storage-write-failed', code, message })
       this.failing = true
       return error as MeshError
     }

@@ -113,22 +113,15 @@ export class Producer implements DeliveryRecorder {
       case 'done':
         inbound.again()
         break
-      case 'fenced':
-        inbound.refuse(
-          new MeshError(
-            'ERR_FENCED',
-            `Epoch ${position.epoch} of sender ${inbound.peer} has been replaced by a newer one.`
-          )
-        )
+      case 'fenced': {
+        const message = `Epoch ${position.epoch} of sender ${inbound.peer} has been replaced by a newer one.`
+        inbound.refuse(new MeshError('ERR_FENCED', message))
         break
-      case 'full':
-        inbound.refuse(
-          new MeshError(
-            'ERR_LIMIT',
-            `Sender ${inbound.peer} has too many unsettled sequence numbers. Replay or drop its dead letters.`
-          )
-        )
-        break
+      }
+      case 'full': {
+        const message = `Sender ${inbound.peer} has too many unsettled sequence numbers. Replay or drop its dead letters.`
+        inbound.refuse(new MeshError('ERR_LIMIT', message))
+      }
     }
   }
 

@@ -6,7 +6,6 @@ import { cancellableIterable } from '../../base/cancellable-iterable.ts'
 import { aborted } from '../../base/deadline.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Requester } from '../../messaging/client-call.ts'
-import type { Serve } from '../../messaging/served-call.ts'
 import type { Template } from '../../messaging/templates.ts'
 import { type CallOutcome, callOutcomeOf } from '../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
@@ -331,29 +330,21 @@ export class Caller {
     const { template } = request
     const { type } = template.attributes
     const { peer } = member.target.locality
-    const { router, links } = this.#components
+    const { router, links, self, serve, foreign } = this.#components
     router.began(member, type)
     if (member.target.timeoutCircuits?.size)
       router.timeouts.of(member.target, timedCallOf(request))?.enter(links.turn.monotonic)
     if (request.options.stage !== undefined) this.#router.stageSentTo(request, member)
     try {
-      const serve = this.#served(member)
-      if (serve !== undefined) {
-        if (peer !== this.#components.self) checkWithin(template, peer)
-        return this.#local.send(peer, serve, request, asker)
-      }
-      return this.#remote.send(peer, request, asker)
+      if (peer === self) return this.#local.send(peer, serve, request, asker)
+      const outside = foreign.at(peer)
+      if (outside === undefined) return this.#remote.send(peer, request, asker)
+      checkWithin(template, peer)
+      return this.#local.send(peer, outside.serve, request, asker)
     } catch (error) {
       this.#ended(request, member, type, error, links.turn.monotonic, undefined)
       throw error
     }
-  }
-
-  /** The handler for calls that use no link: those to local agents and external hosts. */
-  #served({ target }: Member): Serve | undefined {
-    const { self, serve, foreign } = this.#components
-    const { peer } = target.locality
-    return peer === self ? serve : foreign.at(peer)?.serve
   }
 
   #nextAttempt(
@@ -384,12 +375,8 @@ export class Caller {
       return new MeshError('ERR_LINK_CLOSED', message, { cause: error, details: { started: true, interrupted: true } })
     }
     if (!(error instanceof MeshError) || !isSilence(error)) return error
-    if (error.code === 'ERR_LINK_CLOSED') {
-      return new MeshError('ERR_LINK_CLOSED', error.message, {
-        cause: error.cause,
-        details: { ...error.details, started }
-      })
-    }
+    const { code, message, cause, details } = error
+    if (code === 'ERR_LINK_CLOSED') return new MeshError(code, message, { cause, details: { ...details, started } })
     const expired = this.#components.clock.monotonic() + TIMER_SLACK_MS >= (request.deadline ?? Infinity)
     return expired ? requestTimedOut(request, started) : error
   }

@@ -2,12 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cancellable } from '../../base/cancellation.ts'
-import type { Limits } from '../../base/limits.ts'
-import type { Clock } from '../../base/ports.ts'
-import type { DatagramTransport } from '../../datagram/types.ts'
-import type { LinkTable } from '../../links/link-table.ts'
-import type { LocalBus } from '../../messaging/local-bus.ts'
-import type { MessageBuilder, MessageOverrides } from '../../messaging/message-builder.ts'
+import type { MessageOverrides } from '../../messaging/message-builder.ts'
 import type { PartReader } from '../../messaging/part-reader.ts'
 import type { RequestResponse } from '../../messaging/request-response.ts'
 import type { SentLog } from '../../messaging/sent-log.ts'
@@ -15,37 +10,17 @@ import type { Serve } from '../../messaging/served-call.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
-import type { Router } from '../../routing/core/router.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import type { ForeignTable } from '../../routing/foreign-hosts.ts'
-import type { Resolver } from '../../routing/resolver.ts'
-import type { PathMonitor } from '../../selection/path-monitor.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
-import type { Tracer } from '../../telemetry/types.ts'
 import type { Charges } from '../core/failure-policy.ts'
-import type { PoolBacklogs } from '../sender/pool-backlogs.ts'
-import type { StalledItems } from '../sender/stalled-items.ts'
+import type { SendingComponents } from '../sender/send-policy.ts'
 
-export interface CallerComponents {
-  self: string
-  clock: Clock
-  links: LinkTable
-  datagrams: DatagramTransport | undefined
-  router: Router
-  resolver: Resolver
-  messageBuilder: MessageBuilder
+export interface CallerComponents extends SendingComponents {
   requests: RequestResponse
-  bus: LocalBus
   serve: Serve
-  foreign: ForeignTable
-  paths: Pick<PathMonitor, 'transport' | 'isRealTime'>
-  sent: Pick<SentLog, 'asked'>
-  pools: PoolBacklogs
-  stalls: StalledItems
-  limits: Limits
+  sent: SentLog
   /** When a name lost its last instance, in monotonic ms. */
   vacatedAt: (name: string) => number | undefined
-  tracer?: Pick<Tracer, 'failed' | 'failedUnsampled'> | undefined
   /** Client-side request metrics. */
   asked: OperationStats
 }

@@ -111,15 +111,8 @@ export class RequestRouter {
     enter: (item: WaitingItem, outcome: PromiseWithResolvers<T>) => void
   ): Promise<T> {
     const { template, ticket, attempt: attempts, options } = request
-    const item = {
-      template,
-      ticket,
-      since,
-      attempts,
-      wanted: options.constraints,
-      failedOn: failedOnOf(request),
-      gone: false
-    }
+    const wanted = options.constraints
+    const item = { template, ticket, since, attempts, wanted, failedOn: failedOnOf(request), gone: false }
     const outcome = Promise.withResolvers<T>()
     enter(item, outcome)
     try {

@@ -19,6 +19,9 @@ import {
   type SendOverrides
 } from './send-policy.ts'
 
+/** Maximum messages in flight to local agents: a default link queue's worth at 256 bytes each. */
+const LOCAL_MESSAGES = 32_768
+
 interface Drainable {
   drained(): Promise<void>
 }
@@ -26,29 +29,21 @@ interface Drainable {
 /** Keeps no per-message state. Losses after the hand-off are counted, but not reported to the caller. */
 export class AtMostOnce {
   readonly #components: SendingComponents
-  readonly #timeout: number
-  readonly #local: LocalWindow
+  readonly #local = new LocalWindow(LOCAL_MESSAGES)
 
-  /** `timeout` is the default wait for capacity, in ms. `localMessages` limits messages in flight to local agents. */
-  constructor(components: SendingComponents, timeout: number, localMessages: number) {
+  constructor(components: SendingComponents) {
     this.#components = components
-    this.#timeout = timeout
-    this.#local = new LocalWindow(localMessages)
   }
 
   /**
    * Resolves once the link has accepted the message and is writable again, or the timeout has passed. Rejects with
-   * `ERR_BACKPRESSURE` or `ERR_TTL` only if the message was not sent.
+   * `ERR_BACKPRESSURE` or `ERR_TTL` only if the message was not sent. `deadlines` is set once the send has waited.
    */
-  post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
-    return this.#post(template, data, overrides, undefined)
-  }
-
-  #post(
+  post(
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
-    deadlines: SendDeadlines | undefined
+    deadlines?: SendDeadlines
   ): Promise<Receipt> {
     const { router, links, datagrams, self, pointToPoint, order, messageBuilder, sent, foreign, paths } =
       this.#components
@@ -92,7 +87,7 @@ export class AtMostOnce {
     const { router, resolver, clock } = this.#components
     const route = router.narrow(template, clock.monotonic(), overrides?.constraints)
     await resolver.resolve(template.name, undefined, route, overrides)
-    return this.#post(template, data, overrides, deadlines)
+    return this.post(template, data, overrides, deadlines)
   }
 
   async #postAfter(
@@ -103,7 +98,7 @@ export class AtMostOnce {
     deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
     await this.#awaitCapacity(wait, overrides, deadlines)
-    return this.#post(template, data, overrides, deadlines)
+    return this.post(template, data, overrides, deadlines)
   }
 
   /**
@@ -139,7 +134,7 @@ export class AtMostOnce {
   #deadlines(overrides: SendOverrides | undefined): SendDeadlines {
     const now = this.#components.clock.monotonic()
     const ttl = overrides?.ttl ?? Number.POSITIVE_INFINITY
-    return { until: now + (overrides?.timeout ?? this.#timeout), expires: now + ttl }
+    return { until: now + (overrides?.timeout ?? this.#components.limits.atMostOnceTimeout), expires: now + ttl }
   }
 
   /** Waits until the caller's timeout or the message's expiry, whichever is first. */

@@ -412,12 +412,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     // Silence may be this node's own outage, so `WorkerLoss` has to confirm that crash.
     else if (verdict === 'poison' && attempt?.loss !== 'silent') this.#poison(send)
     else if (verdict === 'retry' || outcome === 'postponed') this.#retry(send, error, delay)
-    else
-      this.#tryAgain(
-        send,
-        error,
-        outcome !== 'not-started' || (attempt?.loss !== undefined && attempt.run !== 'unsent')
-      )
+    else this.#tryAgain(send, error, outcome !== 'not-started' || mayHaveArrived(attempt))
   }
 
   #retry(send: S, error: unknown, requested: number | undefined): void {
@@ -439,7 +434,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const isDefault =
       strategy === 'exponential' && (retryDelay ?? maxRetryDelay ?? draft?.extra?.deadline) === undefined
     const isLast = history.charges.retries === maxRetries
-    return mayBeHeld && isDefault && isLast ? this.#components.router.lastRetryDelay(template) : 0
+    return mayBeHeld && isDefault && isLast ? (this.#components.router.outliersOf(template)?.lastRetryDelay ?? 0) : 0
   }
 
   /** Follows a setback that was not the item's own. The attempt is `counted` if a handler may have seen it. */
@@ -474,6 +469,10 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 }
 
 const SHED_CODES: readonly ErrorCode[] = ['ERR_QUEUE_FULL', 'ERR_OVERLOADED', 'ERR_BACKPRESSURE']
+
+function mayHaveArrived(attempt: JudgedAttempt<PendingSend> | undefined): boolean {
+  return attempt?.loss !== undefined && attempt.run !== 'unsent'
+}
 
 function isRepeatable({ durable, policy }: PendingSend['template']): boolean {
   return durable || policy.maxRetries > 0

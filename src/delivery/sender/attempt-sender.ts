@@ -73,14 +73,8 @@ export class AttemptSender<S extends PendingSend> {
     if (send.mark !== undefined && answered) order.settle(send.mark, true)
     pools.ended(template, send.ticket, member)
     if (takenBack) pools.returned(send, member, attempt.previousMark)
-    router.ended(
-      member,
-      attempt.isLimited ? limitTypeOf(template) : undefined,
-      outcome ?? this.#outcomeOf(attempt, error),
-      now,
-      began,
-      error
-    )
+    const type = attempt.isLimited ? limitTypeOf(template) : undefined
+    router.ended(member, type, outcome ?? this.#outcomeOf(attempt, error), now, began, error)
     const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
     if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)
@@ -195,16 +189,8 @@ export class AttemptSender<S extends PendingSend> {
     this.withdraw(send)
     const message = messageBuilder.copied(send.draft!)
     const tracked = send.template.acknowledged ? attempt : undefined
-    const inbound = new LocalInbound(
-      message,
-      peer,
-      send.attempts,
-      tracked,
-      pointToPoint.paused,
-      position,
-      undefined,
-      self
-    )
+    const { paused } = pointToPoint
+    const inbound = new LocalInbound(message, peer, send.attempts, tracked, paused, position, undefined, self)
     attempt.run = peer === self ? 'sent' : 'unreported'
     bus.post(() => deliver(inbound))
   }

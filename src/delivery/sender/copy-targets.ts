@@ -1,10 +1,25 @@
 /** Addresses the copies of a `to: 'all'` send. */
 
+import { MeshError } from '../../../protocols/errors.ts'
 import type { Template } from '../../messaging/templates.ts'
 
-interface CopyTarget {
+export interface CopyTarget {
   readonly peer: string
   readonly instance?: string | undefined
+}
+
+/** The instances that match a target. Throws `ERR_NO_RESPONDERS` if there are none. */
+export function matchingMembers(
+  members: readonly CopyTarget[],
+  target: Pick<Template, 'name' | 'peer' | 'instance'>
+): CopyTarget[] {
+  const { name, peer, instance } = target
+  const matching = members.filter(
+    (one) => (peer ?? one.peer) === one.peer && (instance ?? one.instance) === one.instance
+  )
+  if (matching.length > 0) return matching
+  const message = `No known instance of agent "${name}" matches the target. Check its "peer" and "instance".`
+  throw new MeshError('ERR_NO_RESPONDERS', message, { details: { agent: name } })
 }
 
 /**

@@ -10,7 +10,7 @@ import type { Store } from '../../storage/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import { budgetOwnerOf } from './budget-owner.ts'
 import { type DeadLetterHeader, decodeDeadLetter, encodeDeadLetter } from './dead-letter-record.ts'
-import { idDigestOf } from './idempotent-sends.ts'
+import { idDigestOf } from './digest.ts'
 import { decodeRecord } from './outbox-record.ts'
 import type { ProducerSequences } from './producer-sequences.ts'
 

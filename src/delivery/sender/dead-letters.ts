@@ -363,22 +363,6 @@ export class DeadLetterQueue implements DeadLetters {
     }
   }
 
-  /** Finds a dead letter by the digest of its caller-supplied id. */
-  named(name: string): Promise<{ id: string; draft: Draft } | undefined> | undefined {
-    const entry = this.#components.letterStore.named(name)
-    return entry && this.#draftOf(entry)
-  }
-
-  /** If that dead letter is being replayed or dropped, resolves when that is decided. */
-  taken(name: string): Promise<void> | undefined {
-    return this.#components.letterStore.taken(name)
-  }
-
-  async #draftOf(entry: StoredDeadLetter): Promise<{ id: string; draft: Draft } | undefined> {
-    const letter = await this.#components.letterStore.read(entry)
-    return letter && { id: entry.id, draft: Draft.of(letter.message.outgoing()) }
-  }
-
   async drop(id: string): Promise<void> {
     const { letterStore } = this.#components
     await (letterStore.find(id) === undefined ? this.#settleReplicated(id, false) : letterStore.drop(id))

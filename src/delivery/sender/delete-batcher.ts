@@ -1,6 +1,7 @@
 /** Deletes the outbox records of settled messages in batches. */
 
 import type { Change } from '../../base/core/change.ts'
+import { handled } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { attemptKey } from './outbox-store.ts'
@@ -68,8 +69,6 @@ export class DeleteBatcher {
   readonly #sync = (): void => {
     this.#timer = undefined
     this.#retry()
-    this.#store()
-      .sync()
-      .catch(() => {})
+    void handled(this.#store().sync())
   }
 }

@@ -21,7 +21,7 @@ import { DeadLetterQueue } from './dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { IdempotentActions } from './idempotent-actions.ts'
 import { IdempotentSends } from './idempotent-sends.ts'
-import { LocalOutbox, restoreSends } from './local-outbox.ts'
+import { restoreSends } from './local-outbox.ts'
 import type { LostItem } from './lost-item.ts'
 import { OutboxStore } from './outbox-store.ts'
 import type { PendingSend } from './pending-send.ts'
@@ -30,7 +30,6 @@ import { Scheduler } from './scheduler.ts'
 import type { SendingComponents, SendOverrides } from './send-policy.ts'
 import { SentIds } from './sent-ids.ts'
 import { SequencerClient } from './sequencer-client.ts'
-import type { TrackedSend } from './tracked-send.ts'
 import { TrackedSendFactory } from './tracked-send-factory.ts'
 
 export interface DeliveryServiceComponents extends SendingComponents {
@@ -44,9 +43,6 @@ export interface DeliveryServiceComponents extends SendingComponents {
   /** Feeds a pipeline. */
   feed: (pipeline: string, item: unknown) => Promise<unknown>
 }
-
-/** Maximum local at-most-once messages in flight: a default link queue's worth at 256 bytes each. */
-const LOCAL_MESSAGES = 32_768
 
 export class DeliveryService {
   readonly letters: DeadLetterQueue
@@ -65,49 +61,40 @@ export class DeliveryService {
   readonly #sequencer: SequencerClient
 
   constructor(components: DeliveryServiceComponents) {
-    const { store, clock, emit, limits, feed } = components
+    const { store, limits } = components
     this.#components = components
     this.#factory = new TrackedSendFactory(components)
     this.#numbers = new ProducerSequences(components)
     this.#outboxStore = new OutboxStore(store)
     this.#deadLetterStore = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
     this.letters = new DeadLetterQueue({
+      ...components,
       letterStore: this.#deadLetterStore,
-      clock,
-      store,
-      emit,
-      limits,
-      feed,
-      protect: components.protect,
-      tracer: components.tracer,
       load: (record) => this.#outboxStore.load(record),
       restore: (template, draft, accepted) => this.#factory.restore(template, draft, accepted),
       sendReliably: (send) => this.#dispatcher.sendReliably(send),
       itemDraft: (item) => this.#itemDraft(item)
     })
-    this.#atMostOnce = new AtMostOnce(components, limits.atMostOnceTimeout, LOCAL_MESSAGES)
+    this.#atMostOnce = new AtMostOnce(components)
     this.#atLeastOnce = new AtLeastOnce(components, (lost, code, error) => this.letters.addMessage(lost, code, error))
-    this.#ids = new SentIds({ store, clock, emit, limits })
+    this.#ids = new SentIds(components)
     this.actions = new IdempotentActions(this.#ids, components)
     this.#idempotent = new IdempotentSends({
+      ...components,
       ids: this.#ids,
-      clock,
-      sent: components.sent,
-      sendReliably: (send) => this.#dispatcher.sendReliably(send),
-      letter: (name) => this.letters.named(name),
-      taken: (name) => this.letters.taken(name),
-      replay: (id) => this.letters.replay(id)
+      letters: this.letters,
+      letterStore: this.#deadLetterStore,
+      sendReliably: (send) => this.#dispatcher.sendReliably(send)
     })
     this.#sequencer = new SequencerClient(components.groups, components.nonce)
-    const local = {
-      ...components,
+    const tracking = { ...components, ids: this.#idempotent, totalOrder: this.#sequencer }
+    this.#dispatcher = new Dispatcher({
+      ...tracking,
       numbers: this.#numbers,
       outboxStore: this.#outboxStore,
       deadLetter: this.letters.addMessage.bind(this.letters),
-      rememberId: (send: TrackedSend) => this.#idempotent.remember(send)
-    }
-    const tracking = { ...components, ids: this.#idempotent, totalOrder: this.#sequencer }
-    this.#dispatcher = new Dispatcher({ ...tracking, storage: (listener) => new LocalOutbox(local, listener) })
+      rememberId: (send) => this.#idempotent.remember(send)
+    })
     this.scheduler = new Scheduler({
       ...tracking,
       atMostOnce: this.#atMostOnce,

@@ -14,16 +14,14 @@ import { cancelled, hasCode } from '../failures.ts'
 import type { Attempt } from './attempt.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from './attempt-runner.ts'
 import { budgetOwnerOf } from './budget-owner.ts'
-import { collision } from './collisions.ts'
+import { Collisions, collision } from './collisions.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
+import { LocalOutbox, type LocalOutboxComponents, type OutboxListener } from './local-outbox.ts'
 import { OutboxLoader } from './outbox-loader.ts'
-import type { OutboxStorage, OutboxStorageListener } from './outbox-storage.ts'
-import type { SendingComponents } from './send-policy.ts'
 import type { SequencerClient } from './sequencer-client.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
-export interface DispatcherComponents extends SendingComponents {
-  storage: (listener: OutboxStorageListener) => OutboxStorage
+export interface DispatcherComponents extends LocalOutboxComponents {
   /** Deduplicates sends by caller-supplied id. */
   ids: Pick<IdempotentSends, 'register' | 'unregister'>
   totalOrder: SequencerClient
@@ -40,13 +38,14 @@ const UNLOAD_AFTER_MS = 100
 const PRECHARGE_INTERVAL_MS = 250
 const PRECHARGE_BURST = 8
 
-/** Admits messages to `AttemptRunner` through `SendScheduler`, and keeps `OutboxStorage` in step with their attempts. */
-export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorageListener {
+/** Admits messages to `AttemptRunner` through `SendScheduler`, and keeps `LocalOutbox` in step with their attempts. */
+export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListener {
   readonly runner: AttemptRunner<TrackedSend>
   /** The unsettled messages, by `budgetOwnerOf`. */
   readonly shares: Shares = new Shares()
   readonly #components: DispatcherComponents
-  readonly #storage: OutboxStorage
+  readonly #storage: LocalOutbox
+  readonly #collisions: Collisions
   readonly #scheduler: SendScheduler<TrackedSend>
   readonly #loader: OutboxLoader
   readonly #precharges = new TokenBucket(PRECHARGE_BURST, 0)
@@ -59,9 +58,10 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     this.#components = components
     this.#scheduler = new SendScheduler(WINDOW, components.links.budget)
     this.runner = new AttemptRunner(components, this)
-    this.#storage = components.storage(this)
+    this.#storage = new LocalOutbox(components, this)
+    this.#collisions = new Collisions(components)
     this.#loader = new OutboxLoader(
-      this.#storage,
+      components.outboxStore,
       (send) => this.#route(send),
       (send, error) => this.runner.judge(send, hasCode(error, 'ERR_STORAGE') ? 'shed' : 'refused', error)
     )
@@ -238,7 +238,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
   }
 
   #verifyDuplicate(attempt: Attempt<TrackedSend>): void {
-    this.#storage.verifyDuplicate(attempt, (error) => {
+    this.#collisions.check(attempt, (error) => {
       if (error === undefined) this.#delivered(attempt, 'duplicate')
       else attempt.unverified(error)
     })
@@ -261,7 +261,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     if (!this.runner.end(attempt, error, collided ? 'neutral' : undefined)) return
     void this.#precharge(attempt, false)
     if (collided && !this.runner.stopped) {
-      this.runner.judge(send, this.#storage.renumber(send) ? 'not-started' : 'refused', collision(attempt.peer))
+      this.runner.judge(send, this.#collisions.resolve(send) ? 'not-started' : 'refused', collision(attempt.peer))
       return
     }
     this.#reviewBinding(attempt, error)
@@ -296,12 +296,8 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     const { ids } = this.#components
     const { cause } = error as MeshError
     // A scheduled message whose name has had no host since it was due fails like a new call.
-    if (
-      code === 'ERR_MAX_RETRIES' &&
-      send.resent &&
-      send.attempt === undefined &&
-      hasCode(cause, 'ERR_NO_RESPONDERS')
-    ) {
+    const wasNeverSent = send.resent && send.attempt === undefined
+    if (code === 'ERR_MAX_RETRIES' && wasNeverSent && hasCode(cause, 'ERR_NO_RESPONDERS')) {
       this.givenUp(send, cause, undefined)
       return
     }
@@ -320,7 +316,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxStorag
     }
   }
 
-  // ---- OutboxStorageListener ---------------------------------------------------------------------------------------
+  // ---- OutboxListener ----------------------------------------------------------------------------------------------
 
   stored(send: TrackedSend): void {
     const { result, draft, attempts, numbering } = send

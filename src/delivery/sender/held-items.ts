@@ -45,7 +45,8 @@ export class HeldItems {
   applies(route: Route): boolean {
     if (this.#holds.size > 0 && this.#holds.has(keyOf(route))) return true
     const { router, clock } = this.#components
-    return router.hasStreak(route) && router.isFailing(route, clock.monotonic()) && !this.#stopped
+    const outliers = router.outliersOf(route)
+    return outliers?.hasStreak === true && outliers.isFailing(clock.monotonic()) && !this.#stopped
   }
 
   add(template: Template, item: HeldItem): void {

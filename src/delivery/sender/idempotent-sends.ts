@@ -4,12 +4,13 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { hashText } from '../../base/core/hash.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { Draft } from '../../messaging/message-builder.ts'
+import { Draft } from '../../messaging/message-builder.ts'
 import { type ReceiptLog, SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import { budgetOwnerOf } from './budget-owner.ts'
-import { canonicalData, type EncodedData } from './canonical-data.ts'
-import { type ContentDigests, digestOf, isSameContent } from './digest.ts'
+import type { DeadLetterStore, StoredDeadLetter } from './dead-letter-store.ts'
+import type { DeadLetters } from './dead-letters.ts'
+import { type ContentDigests, contentDigestsOf, isSameContent } from './digest.ts'
 import type { SentIds } from './sent-ids.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
@@ -19,11 +20,8 @@ export interface IdempotentSendsComponents {
   sent: ReceiptLog
   /** Sends a new message. */
   sendReliably: (send: TrackedSend) => Promise<Receipt>
-  /** Finds a dead letter by id digest. */
-  letter: (idDigest: string) => Promise<{ id: string; draft: Draft } | undefined> | undefined
-  /** If that dead letter is being replayed or dropped, resolves when that is decided. */
-  taken: (idDigest: string) => Promise<void> | undefined
-  replay: (letter: string) => Promise<Receipt | undefined>
+  letters: Pick<DeadLetters, 'replay'>
+  letterStore: DeadLetterStore
 }
 
 /**
@@ -41,16 +39,17 @@ export class IdempotentSends {
 
   /** Rejects with `ERR_ID_REUSED`, `ERR_STORAGE` or any send error. */
   send(send: TrackedSend): Promise<Receipt> {
-    const first = this.#inFlight.get(send.identity!.id)
+    const { ids, letterStore, sendReliably } = this.#components
+    const { id } = send.identity!
+    const first = this.#inFlight.get(id)
     if (first !== undefined) return this.#join(first, send)
-    const taken = this.#components.taken(send.identity!.id)
+    const taken = letterStore.taken(id)
     if (taken !== undefined) return taken.then(() => this.send(send))
     const { receipt } = send.result
     this.register(send)
-    const known = this.#components.ids.find(send.identity!.id)
-    const letter = known === undefined ? this.#components.letter(send.identity!.id) : undefined
-    if (known === undefined && letter === undefined) return this.#components.sendReliably(send)
-    this.#resolve(send, known, letter).catch((error: unknown) => {
+    const known = ids.find(id)
+    if (known === undefined && letterStore.named(id) === undefined) return sendReliably(send)
+    this.#resolve(send, known, known === undefined ? letterStore.named(id) : undefined).catch((error: unknown) => {
       this.unregister(send)
       send.result.reject(error)
     })
@@ -60,31 +59,31 @@ export class IdempotentSends {
   async #resolve(
     send: TrackedSend,
     known: ReturnType<SentIds['find']>,
-    letter: ReturnType<IdempotentSendsComponents['letter']>
+    letter: StoredDeadLetter | undefined
   ): Promise<void> {
+    const { sent, letterStore, sendReliably } = this.#components
     const record = await known
     if (record !== undefined) {
       this.unregister(send)
       assertSame(send, record.content)
-      const { sent } = this.#components
       send.result.resolve(new SettledReceipt(send.draft!, 'duplicate', record.attempts, record.peer, sent, undefined))
       return
     }
-    const found = letter ?? this.#components.letter(send.identity!.id)
-    if (found === undefined) {
-      await this.#components.sendReliably(send).catch(() => {})
+    const entry = letter ?? letterStore.named(send.identity!.id)
+    if (entry === undefined) {
+      await sendReliably(send).catch(() => {})
       return
     }
-    const dead = await found
+    const dead = await letterStore.read(entry)
     this.unregister(send)
-    if (dead !== undefined) assertSame(send, contentDigestsOf(dead.draft))
-    send.result.follow((dead && (await this.#replay(dead.id))) ?? (await this.send(send)))
+    if (dead !== undefined) assertSame(send, contentDigestsOf(Draft.of(dead.message.outgoing())))
+    send.result.follow((dead && (await this.#replay(entry.id))) ?? (await this.send(send)))
   }
 
   /** Returns undefined if another caller took the letter first. */
   async #replay(letter: string): Promise<Receipt | undefined> {
     try {
-      return await this.#components.replay(letter)
+      return await this.#components.letters.replay(letter)
     } catch (error) {
       if ((error as MeshError).code !== 'ERR_NO_SUCH_LETTER') throw error
       return undefined
@@ -119,25 +118,6 @@ export class IdempotentSends {
     const owner = hashText(budgetOwnerOf(template.attributes)).toString(36)
     return this.#components.ids.add({ name, content, at, attempts, peer: attempt!.peer, owner })
   }
-}
-
-/** The digest of a message's source, target and caller-supplied id. Undefined for a generated id. */
-export function idDigestOf({ id, attributes }: Draft): string | undefined {
-  if (id === undefined) return undefined
-  const { source, routing } = attributes
-  return digestOf(JSON.stringify([source, routing?.target, routing?.peer, routing?.instance, id])).toString('latin1')
-}
-
-export function contentDigestsOf(draft: Draft): ContentDigests {
-  const { type } = draft.attributes
-  const encoded = dataDigestOf(type, draft)
-  const canonical = canonicalData(draft)
-  const isCanonical = canonical.code === draft.code && Buffer.compare(canonical.data, draft.data) === 0
-  return { encoded, canonical: isCanonical ? encoded : dataDigestOf(type, canonical) }
-}
-
-function dataDigestOf(type: string, { code, data }: EncodedData): string {
-  return digestOf(Buffer.concat([digestOf(`${type}\n${code}`), data])).toString('latin1')
 }
 
 function assertSame(send: TrackedSend, content: ContentDigests): void {

@@ -2,16 +2,15 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { Draft } from '../../messaging/message-builder.ts'
+import { handled } from '../../base/deadline.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Store } from '../../storage/types.ts'
 import { Charges } from '../core/failure-policy.ts'
 import type { DeadLetterSink } from './at-least-once.ts'
 import type { Attempt } from './attempt.ts'
-import { Collisions } from './collisions.ts'
 import { DeleteBatcher } from './delete-batcher.ts'
-import type { OutboxStorage, OutboxStorageListener } from './outbox-storage.ts'
 import type { OutboxStore, RecoveredMessage } from './outbox-store.ts'
 import { Setbacks } from './pending-send.ts'
 import type { ProducerSequences } from './producer-sequences.ts'
@@ -29,22 +28,37 @@ export interface LocalOutboxComponents extends SendingComponents {
   rememberId: (send: TrackedSend) => Change[]
 }
 
-/** A durable message is sent after its record and number are stored, or alongside its first write (`WriteAhead`). */
-export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
+export interface OutboxListener {
+  stored(send: TrackedSend): void
+  transmit(attempt: Attempt<TrackedSend>, position: ProducerSequence | undefined): void
+  /** The attempt was not transmitted, because a write failed or the message has ended. */
+  aborted(attempt: Attempt<TrackedSend>, error: unknown): void
+  /** The first write failed, so the message is not accepted. */
+  rejected(send: TrackedSend, error: unknown): void
+}
+
+/**
+ * Keeps the records and the sequence numbers of tracked messages. A durable message is sent after both are stored, or
+ * alongside its first write (`WriteAhead`).
+ *
+ * Invariants:
+ * - An accepted durable message stays stored until `remove` or `deadLetter`. Each of those is one atomic change.
+ * - No number is transmitted that a later process could give to another message.
+ */
+export class LocalOutbox implements WriteAheadOwner {
   readonly #components: LocalOutboxComponents
-  readonly #listener: OutboxStorageListener
+  readonly #listener: OutboxListener
   readonly #ahead: WriteAhead
-  readonly #collisions: Collisions
   readonly #removals: DeleteBatcher
 
-  constructor(components: LocalOutboxComponents, listener: OutboxStorageListener) {
+  constructor(components: LocalOutboxComponents, listener: OutboxListener) {
     this.#components = components
     this.#listener = listener
     this.#ahead = new WriteAhead(components, this)
-    this.#collisions = new Collisions(components)
     this.#removals = new DeleteBatcher(components.store, components.clock)
   }
 
+  /** Registers a new message and calls `start`, whose attempt may then share the message's first write. */
   add(send: TrackedSend, start: () => void): void {
     const { copy, template } = send
     if (template.durable) copy.key = this.#components.outboxStore.key()
@@ -52,18 +66,17 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
     if (template.durable && !copy.submitted && !send.gone) this.#ahead.write(send)
   }
 
-  load({ copy }: TrackedSend): Promise<Draft> {
-    return this.#components.outboxStore.load(copy.key)
-  }
-
+  /** Stores the attempt counts and the number. The draft must be in memory. Never rejects. */
   update(send: TrackedSend): Promise<void> {
     return this.#ahead.update(send)
   }
 
+  /** Resolves when the message may have another attempt. Undefined if it may now. */
   whenWritten({ numbering, copy }: TrackedSend): Promise<void> | undefined {
     return numbering.transmitted && copy.writes > 0 ? this.#ahead.ended() : undefined
   }
 
+  /** Numbers the attempt, and tells the listener to transmit it as soon as that is safe. */
   prepare(attempt: Attempt<TrackedSend>): void {
     const { numbers } = this.#components
     const { send, member, peer } = attempt
@@ -116,25 +129,19 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
       if (copy.replaces === undefined) numbers.release(numbering)
       else numbers.abandon(numbering)
       // Its body, if any, still belongs to the scheduled send or the dead letter.
-      store().write(outboxStore.removal(copy.key)).catch(ignored)
+      void handled(store().write(outboxStore.removal(copy.key)))
       this.#listener.rejected(send, error)
     }
     if (waiting !== undefined) this.#listener.aborted(waiting, error)
   }
 
+  /** Gives up the number of a message that was certainly not handled, so that any worker may take it. */
   unbind({ numbering }: TrackedSend): void {
     this.#components.numbers.abandon(numbering)
     numbering.assign(undefined, '')
   }
 
-  verifyDuplicate(attempt: Attempt<TrackedSend>, done: (error?: MeshError) => void): void {
-    this.#collisions.check(attempt, done)
-  }
-
-  renumber(send: TrackedSend): boolean {
-    return this.#collisions.resolve(send)
-  }
-
+  /** Deletes a delivered message and remembers its id. The write may wait for others. */
   delivered(send: TrackedSend): void {
     const { numbers, store, rememberId } = this.#components
     numbers.verify(send.numbering)
@@ -142,9 +149,10 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
     const idChanges = send.identity === undefined ? undefined : rememberId(send)
     // Without an outbox record, a lost id would not be restored by a resend, so write it now.
     if (send.copy.key !== '') this.#removals.add(send.copy, idChanges)
-    else if (idChanges !== undefined && idChanges.length > 0) store().write(idChanges).catch(ignored)
+    else if (idChanges !== undefined && idChanges.length > 0) void handled(store().write(idChanges))
   }
 
+  /** Deletes a message that was cancelled or never accepted. Rejects with `ERR_STORAGE`. */
   async remove({ copy, numbering }: TrackedSend): Promise<void> {
     const { numbers, store, outboxStore } = this.#components
     numbers.release(numbering)
@@ -158,11 +166,9 @@ export class LocalOutbox implements OutboxStorage, WriteAheadOwner {
     }
   }
 
-  async deadLetter(
-    { template, draft, attempts, copy, numbering }: TrackedSend,
-    code: string,
-    error: unknown
-  ): Promise<boolean> {
+  /** Turns the message into a dead letter. Resolves with false if the node stopped first. */
+  async deadLetter(send: TrackedSend, code: string, error: unknown): Promise<boolean> {
+    const { template, draft, attempts, copy, numbering } = send
     const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering }, code, error)
     if (kept && numbering.storedClaim !== numbering.claim) this.#components.numbers.forgetFormer(numbering)
     return kept
@@ -205,6 +211,3 @@ export function restoreSends(
 function reservationError(): MeshError {
   return new MeshError('ERR_STORAGE', 'Cannot store the sequence number reservation for the receiver.')
 }
-
-/** The outcome of the send does not depend on this write. */
-function ignored(): void {}

@@ -28,10 +28,12 @@ export class OpenSends<T extends OpenSend> {
     return this.#all.values()
   }
 
-  /** The sends of one agent with this id. There are several if it went to several targets. */
-  find(source: string, id: string): T[] {
+  /** The sends with this id, of one agent or of all. An agent has several if it used the id for several targets. */
+  find(source: string | undefined, id: string): T[] {
     if (this.#all.size === 0) return []
     this.#byId ??= Map.groupBy(this.#all.values(), (send) => send.id)
-    return this.#byId.get(id)?.filter((send) => send.template.attributes.source === source) ?? []
+    return (
+      this.#byId.get(id)?.filter((send) => source === undefined || send.template.attributes.source === source) ?? []
+    )
   }
 }

@@ -1,6 +1,6 @@
 /** Reloads stored payloads before their attempts, preserving the send order. */
 
-import type { OutboxStorage } from './outbox-storage.ts'
+import type { OutboxStore } from './outbox-store.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
 /** An admitted message that is loading, or waiting behind one that is. */
@@ -11,17 +11,17 @@ interface Reading {
 
 /** A message that is already in memory does not overtake one that must be read. */
 export class OutboxLoader {
-  readonly #storage: Pick<OutboxStorage, 'load'>
+  readonly #store: OutboxStore
   readonly #start: (send: TrackedSend) => void
   readonly #failed: (send: TrackedSend, error: unknown) => void
   readonly #queue: Reading[] = []
 
   constructor(
-    storage: Pick<OutboxStorage, 'load'>,
+    store: OutboxStore,
     start: (send: TrackedSend) => void,
     failed: (send: TrackedSend, error: unknown) => void
   ) {
-    this.#storage = storage
+    this.#store = store
     this.#start = start
     this.#failed = failed
   }
@@ -35,8 +35,8 @@ export class OutboxLoader {
     this.#queue.push(reading)
     if (send.draft !== undefined) return
     reading.state = 'reading'
-    void this.#storage
-      .load(send)
+    void this.#store
+      .load(send.copy.key)
       .then(
         (draft) => {
           send.draft = draft

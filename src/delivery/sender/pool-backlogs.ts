@@ -350,7 +350,7 @@ class PoolBacklog {
     this.#beginPass()
     const mayTake = (entry: Entry): boolean => this.#mayTake(target, entry)
     // Only different items show whether the pool is failing, so retries wait until new items have decided that.
-    const first = this.#components.router.hasStreak(this.#template)
+    const first = this.#components.router.outliersOf(this.#template)?.hasStreak
       ? this.#backlog.take(limit, (entry) => !entry.item.failedOn?.length && mayTake(entry))
       : []
     for (const { item, owner } of first.concat(this.#backlog.take(limit - first.length, mayTake))) {

@@ -14,7 +14,7 @@ import type { Store } from '../../storage/types.ts'
 import { codeOf } from '../core/failure-policy.ts'
 import type { SchedulerEvent } from '../events.ts'
 import type { AtMostOnce } from './at-most-once.ts'
-import { copyTargets } from './copy-targets.ts'
+import { copyTargets, matchingMembers } from './copy-targets.ts'
 import type { DeadLetterQueue } from './dead-letters.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
@@ -147,31 +147,20 @@ export class ScheduledHandoff {
     const { resolver, totalOrder } = this.#components
     const { name } = template
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined)
-    const members = resolver
-      .members(name)
-      .filter(({ peer, instance }) => (template.peer ?? peer) === peer && (template.instance ?? instance) === instance)
-    if (members.length === 0) throw new MeshError('ERR_NO_RESPONDERS', `No instance of "${name}" matches the target.`)
+    const members = matchingMembers(resolver.members(name), template)
     const id = draft.idText
     let { extra } = draft
     if (template.group !== undefined) {
-      extra = {
-        ...extra,
-        series: 'all',
-        sequence: await totalOrder.forAll(template, id, extra?.key ?? '', template.timeout)
-      }
+      const sequence = await totalOrder.forAll(template, id, extra?.key ?? '', template.timeout)
+      extra = { ...extra, series: 'all', sequence }
     }
+    const time = draft.time ?? isoTime(draft.ms)
     return copyTargets(members, template).map(({ peer, instance }) => {
       const routing = { ...template.attributes.routing, peer, ...(instance && { instance }) }
       const attributes = { ...template.attributes, routing }
       return {
         template: { ...template, attributes, peer, instance },
-        draft: Draft.of({
-          ...draft,
-          attributes,
-          id,
-          time: draft.time ?? isoTime(draft.ms),
-          extra: extra && { ...extra }
-        })
+        draft: Draft.of({ ...draft, attributes, id, time, extra: extra && { ...extra } })
       }
     })
   }

@@ -5,7 +5,7 @@ import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { TimetableEntry } from '../core/timetable.ts'
 import type { ContentDigests } from './digest.ts'
-import { contentDigestsOf, idDigestOf } from './idempotent-sends.ts'
+import { contentDigestsOf, idDigestOf } from './digest.ts'
 
 /** When a message is sent, and whether to every instance. */
 export type Schedule = ({ delay: number } | { at: number }) & { toAll: boolean }
@@ -30,6 +30,7 @@ export class ScheduledSend implements TimetableEntry {
   clock: TimetableEntry['clock'] = 'wall'
   at: number
   slot = -1
+  setIndex = -1
   /** True while the scheduler holds the message: it is not sent, cancelled or dropped. */
   pending = false
   /** The outbox or a dead letter has taken over its record and will delete it. */

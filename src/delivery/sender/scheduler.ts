@@ -13,9 +13,10 @@ import { type Protect, storedTemplate, type Template } from '../../messaging/tem
 import type { Receipt } from '../../messaging/types.ts'
 import { codeOf } from '../core/failure-policy.ts'
 import { type ClockReading, Timetable } from '../core/timetable.ts'
-import { noDataDirError } from '../failures.ts'
+import { cancelled, noDataDirError } from '../failures.ts'
 import { budgetOwnerOf } from './budget-owner.ts'
 import { isSameContent } from './digest.ts'
+import { OpenSends } from './open-sends.ts'
 import { decodeRecord, encodeRecord } from './outbox-record.ts'
 import { type HandoffComponents, type HandoffOwner, ScheduledHandoff } from './scheduled-handoff.ts'
 import { parseRecordKey, SCHEDULED_PREFIX, type Schedule, ScheduledSend } from './scheduled-send.ts'
@@ -41,8 +42,7 @@ export class Scheduler implements HandoffOwner {
   readonly #components: SchedulerComponents
   readonly #handoff: ScheduledHandoff
   readonly #timetable = new Timetable<ScheduledSend>()
-  /** Pending sends by id. Callers may use one id for several targets. */
-  readonly #pending = new Map<string, ScheduledSend[]>()
+  readonly #pending = new OpenSends<ScheduledSend>()
   readonly #decoder = new StandaloneDecoder()
   readonly #wakeup: Wakeup
   readonly #shares = new Shares()
@@ -69,7 +69,7 @@ export class Scheduler implements HandoffOwner {
   /** The pending sends, or those with this id, in lists that each start with the earliest. */
   upcoming(id: string | undefined): Iterable<ScheduledSend>[] {
     if (id === undefined) return this.#timetable.upcoming()
-    return [(this.#pending.get(id) ?? []).toSorted((a, b) => a.due - b.due)]
+    return [this.#pending.find(undefined, id).toSorted((a, b) => a.due - b.due)]
   }
 
   /**
@@ -106,9 +106,7 @@ export class Scheduler implements HandoffOwner {
   schedule(template: Template, data: unknown, overrides: SendOverrides | undefined, when: Schedule): Promise<Receipt> {
     const { clock, messageBuilder, store, sent } = this.#components
     if (this.#state === 'stopped') throw stoppedError()
-    if (template.durable && !store().durable) {
-      throw noDataDirError()
-    }
+    if (template.durable && !store().durable) throw noDataDirError()
     const now = this.#now()
     const due = Math.ceil('delay' in when ? now.wall + when.delay : Math.max(now.wall, when.at))
     const draft = new Draft(template.attributes)
@@ -131,7 +129,7 @@ export class Scheduler implements HandoffOwner {
 
   /** Withdraws the pending sends with this source and id. After `ERR_STORAGE` they are still scheduled. */
   async cancel(source: string, id: string): Promise<boolean> {
-    const sends = this.#pending.get(id)?.filter((send) => send.template.attributes.source === source) ?? []
+    const sends = this.#pending.find(source, id)
     for (const send of sends) this.claim(send)
     const removals = sends
       .filter((send) => send.template.durable)
@@ -142,9 +140,7 @@ export class Scheduler implements HandoffOwner {
       for (const send of sends) await Promise.resolve(send.written).then(() => this.#hold(send), send.outcome.reject)
       throw error
     }
-    for (const send of sends) {
-      send.outcome.reject(new MeshError('ERR_ABORTED', `Message ${id} was cancelled.`, { details: { id } }))
-    }
+    for (const send of sends) send.outcome.reject(cancelled(id))
     return sends.length > 0
   }
 
@@ -163,7 +159,7 @@ export class Scheduler implements HandoffOwner {
     this.#handoff.stop()
     const error = stoppedError()
     const lost = new Map<string, number>()
-    for (const send of [...this.#pending.values()].flat()) {
+    for (const send of this.#pending.values()) {
       this.claim(send)
       send.outcome.reject(error)
       const { durable, name } = send.template
@@ -180,9 +176,7 @@ export class Scheduler implements HandoffOwner {
     send.pending = false
     this.#shares.add(budgetOwnerOf(send.template.attributes), -1)
     this.#timetable.remove(send)
-    const sameId = this.#pending.get(send.id)!
-    if (sameId.length === 1) this.#pending.delete(send.id)
-    else sameId.splice(sameId.indexOf(send), 1)
+    this.#pending.delete(send)
     return true
   }
 
@@ -204,7 +198,7 @@ export class Scheduler implements HandoffOwner {
   /** The pending send that this one repeats. Throws `ERR_ID_REUSED` if their content differs. */
   #findOriginal({ id, name, content, template, toAll }: ScheduledSend): ScheduledSend | undefined {
     if (name === undefined || template.delivery === 'at-most-once') return undefined
-    const same = this.#pending.get(id)?.filter((other) => other.name === name && other.toAll === toAll) ?? []
+    const same = this.#pending.find(undefined, id).filter((other) => other.name === name && other.toAll === toAll)
     if (same.some((other) => !isSameContent(other.content!, content!))) {
       const message = `Another message to "${template.name}" is scheduled with the id "${id}". Cancel it first.`
       throw new MeshError('ERR_ID_REUSED', message, { details: { id, agent: template.name } })
@@ -221,13 +215,14 @@ export class Scheduler implements HandoffOwner {
       throw new MeshError('ERR_QUEUE_FULL', `${this.size} messages are scheduled. Raise limits.outboxMessages.`)
     }
     if (send.template.durable) {
+      const content = send.content?.encoded ?? ''
       const progress = {
         accepted: send.due,
         attempts: 0,
         uncounted: 0,
         peer: undefined,
         number: 0,
-        content: send.content?.encoded ?? '',
+        content,
         coordinated: ''
       }
       send.written = store().write([{ key: send.record, value: encodeRecord(progress, draft) }], 'intake')
@@ -249,9 +244,7 @@ export class Scheduler implements HandoffOwner {
     }
     send.pending = true
     this.#shares.add(budgetOwnerOf(send.template.attributes), 1)
-    const sameId = this.#pending.get(send.id)
-    if (sameId === undefined) this.#pending.set(send.id, [send])
-    else sameId.push(send)
+    this.#pending.add(send)
     this.#timetable.add(send)
     this.#wakeup.arm()
   }
@@ -275,10 +268,7 @@ export class Scheduler implements HandoffOwner {
         if (draft !== undefined && this.#mayRelease(send)) this.#handoff.submit(send, draft)
       }
       // A failed write is handled by the send that it belongs to.
-      if (sends.some((send) => send.template.durable))
-        await store()
-          .sync()
-          .catch(() => {})
+      if (sends.some((send) => send.template.durable)) await Promise.allSettled([store().sync()])
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     }
   }

@@ -2,6 +2,7 @@
 
 import type { Change } from '../../base/core/change.ts'
 import { Shares } from '../../base/core/fair-share.ts'
+import { handled } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { PageIndex } from '../core/page-index.ts'
@@ -71,11 +72,7 @@ export class SentIds {
       oldest = this.#pages[0]
       if (oldest !== undefined) await this.#readAhead(oldest)
     }
-    if (changes.length > 0)
-      this.#components
-        .store()
-        .write(changes)
-        .catch(() => {})
+    if (changes.length > 0) void handled(this.#components.store().write(changes))
   }
 
   /** Includes expired ids until their page is deleted. */

@@ -1,7 +1,7 @@
 import { copyFrom } from '../../../protocols/envelope/copy.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
-import { contentDigestsOf, idDigestOf } from './idempotent-sends.ts'
+import { contentDigestsOf, idDigestOf } from './digest.ts'
 import type { SendingComponents, SendOverrides } from './send-policy.ts'
 import { TrackedSend } from './tracked-send.ts'
 

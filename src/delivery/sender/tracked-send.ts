@@ -22,7 +22,7 @@ export interface SendIdentity {
 
 /**
  * Also used for `acknowledgmentRequired: false`. Each part has one owner: `SendScheduler` has `admission`,
- * `OutboxStorage` has `copy` and `numbering`, and `Dispatcher` has the rest.
+ * `LocalOutbox` has `copy` and `numbering`, and `Dispatcher` has the rest.
  *
  * A durable message is accepted once it is stored, and rejected if its first write fails.
  *

@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { RandomSource, Timer } from '../../base/ports.ts'
-import type { ForeignHosts } from '../../routing/foreign-types.ts'
+import type { ForeignTable } from '../../routing/foreign-hosts.ts'
 import { RemoteHost, type RemoteHostComponents } from './remote-host.ts'
 
 /** How long the peer may hold a poll. An unresponsive peer is detected after this time plus the grace period. */
@@ -21,7 +21,7 @@ const MAX_LIST_BYTES = 2 ** 22
 export interface RemoteHostMonitorComponents extends RemoteHostComponents {
   /** If set, only these of the peer's agents are announced. */
   agents: readonly string[] | undefined
-  hosts: ForeignHosts
+  hosts: ForeignTable
   rng: RandomSource
 }
 

@@ -189,15 +189,8 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     item.state = 'running'
     item.attempts++
     const { sequence, attempts: attempt, value, charges } = item
-    effects.push({
-      kind: 'call',
-      sequence,
-      attempt,
-      stage: stage.plan,
-      value,
-      charges,
-      established: stage.counters.out > 0
-    })
+    const established = stage.counters.out > 0
+    effects.push({ kind: 'call', sequence, attempt, stage: stage.plan, value, charges, established })
   }
 
   #succeeded(item: Item | undefined, value: unknown, effects: Effects): void {

@@ -57,7 +57,7 @@ export function createStageChain(
     const same = before?.stages.find((stage) => stage.plan.name === plan.name)
     return {
       plan,
-      counters: same?.counters ?? zeroes(),
+      counters: same?.counters ?? { in: 0, out: 0, failed: 0, retried: 0, skipped: 0, deadLettered: 0 },
       next: first,
       running: 0,
       queued: 0,
@@ -72,8 +72,4 @@ export function createStageChain(
 export function statusOf(stage: Stage): StageStatus {
   const { plan, counters, queued, running } = stage
   return { name: plan.name, agent: plan.agent, ...counters, queued, running }
-}
-
-function zeroes(): StageCounters {
-  return { in: 0, out: 0, failed: 0, retried: 0, skipped: 0, deadLettered: 0 }
 }

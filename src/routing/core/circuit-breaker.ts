@@ -3,7 +3,21 @@
 import type { Random, Sink } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { OutcomeWindow } from './outcome-window.ts'
-import type { CircuitSettings } from './settings.ts'
+
+export const CIRCUIT = {
+  /** Consecutive failures that open a circuit, as in Envoy's `consecutive_5xx`. */
+  consecutiveFailures: 5,
+  /** The number of recent calls in the failure rate, and the minimum number before it applies. */
+  window: 20,
+  minimumCalls: 10,
+  /** The failure rate that opens a circuit, as in resilience4j. */
+  failureRate: 0.5,
+  /** The delay before the first probe, in ms. It doubles with each opening, and jitter shortens it by up to half. */
+  coolDown: 1_000,
+  maxCoolDown: 30_000,
+  /** An unreported probe frees its slot after this many ms, twice the default request timeout. */
+  probeTimeout: 10_000
+}
 
 export type CircuitState = 'closed' | 'open' | 'half-open'
 
@@ -24,14 +38,12 @@ export class CircuitBreaker {
   /** While open: when the first probe may go. */
   retryAt = 0
 
-  readonly #settings: CircuitSettings
   readonly #random: Random
   readonly #events: Sink<CircuitEvent>
-  readonly #outcomes: OutcomeWindow
+  readonly #outcomes = new OutcomeWindow(CIRCUIT.window)
   #failuresInARow = 0
   #openings = 0
-  #probesSent = 0
-  #probesAnswered = 0
+  /** While half open: when the next probe may go. One probe runs at a time, and its success closes the circuit. */
   #probeDeadline = 0
   /** The cause of the last failure. */
   #cause: unknown
@@ -39,33 +51,22 @@ export class CircuitBreaker {
   probedAt: number
 
   /** `probedAt` carries over from the target's previous breaker. */
-  constructor(
-    peer: string,
-    agent: string,
-    settings: CircuitSettings,
-    random: Random,
-    events: Sink<CircuitEvent>,
-    probedAt = Number.NEGATIVE_INFINITY
-  ) {
+  constructor(peer: string, agent: string, random: Random, events: Sink<CircuitEvent>, probedAt = -Infinity) {
     this.probedAt = probedAt
     this.peer = peer
     this.agent = agent
-    this.#settings = settings
-    this.#outcomes = new OutcomeWindow(settings.window)
     this.#random = random
     this.#events = events
   }
 
   /** Whether the breaker can be discarded: it is closed, and a whole window had no failure. */
   get forgettable(): boolean {
-    return this.state === 'closed' && this.#outcomes.calls === this.#settings.window && this.#outcomes.failures === 0
+    return this.state === 'closed' && this.#outcomes.calls === CIRCUIT.window && this.#outcomes.failures === 0
   }
 
   /** Whether a call is allowed now. Has no side effects. */
   admits(now: number): boolean {
-    if (this.state === 'closed') return true
-    if (this.state === 'open') return now >= this.retryAt
-    return this.#probesSent < this.#settings.probes || now >= this.#probeDeadline
+    return this.state === 'closed' || now >= (this.state === 'open' ? this.retryAt : this.#probeDeadline)
   }
 
   /** Records an admitted call, which is a probe unless the circuit is closed. */
@@ -75,23 +76,16 @@ export class CircuitBreaker {
       this.state = 'half-open'
       this.probedAt = now
       this.#events.push({ kind: 'circuit-half-opened', peer: this.peer, agent: this.agent })
-      this.#probesSent = this.#probesAnswered = 0
-    } else if (now >= this.#probeDeadline) {
-      this.#probesSent = this.#probesAnswered
     }
-    this.#probesSent++
-    this.#probeDeadline = now + this.#settings.probeTimeout
+    this.#probeDeadline = now + CIRCUIT.probeTimeout
   }
 
+  /** Late replies to calls made before the circuit opened are ignored. */
   succeeded(): void {
-    // Ignore late replies to calls made before the circuit opened.
     if (this.state === 'open') return
-    if (this.state === 'half-open') {
-      if (++this.#probesAnswered >= this.#settings.probes) this.#close()
-      return
-    }
     this.#failuresInARow = 0
-    this.#outcomes.add(false)
+    if (this.state === 'half-open') this.#close()
+    else this.#outcomes.add(false)
   }
 
   /** `began` is the call's start. Failures with the same `cause`, such as one broken link, count once. */
@@ -104,7 +98,7 @@ export class CircuitBreaker {
     }
     this.#failuresInARow++
     this.#outcomes.add(true)
-    const { consecutiveFailures, minimumCalls, failureRate } = this.#settings
+    const { consecutiveFailures, minimumCalls, failureRate } = CIRCUIT
     const { calls, failures } = this.#outcomes
     const tooMany = calls >= minimumCalls && failures >= failureRate * calls
     if (this.#failuresInARow >= consecutiveFailures || tooMany) this.#open(now)
@@ -112,30 +106,23 @@ export class CircuitBreaker {
 
   /** The call ended inconclusively, so its probe slot is freed. */
   abandoned(): void {
-    if (this.state === 'half-open' && this.#probesSent > this.#probesAnswered) this.#probesSent--
+    this.#probeDeadline = -Infinity
   }
 
   #open(now: number): void {
-    const { coolDown, maxCoolDown } = this.#settings
-    const longest = backoff(coolDown, this.#openings++, maxCoolDown)
+    const longest = backoff(CIRCUIT.coolDown, this.#openings++, CIRCUIT.maxCoolDown)
     const jittered = longest / 2 + (longest / 2) * this.#random()
+    const { peer, agent } = this
     this.state = 'open'
     this.retryAt = now + jittered
     const failures = Math.max(this.#failuresInARow, this.#outcomes.failures)
-    this.#events.push({
-      kind: 'circuit-opened',
-      peer: this.peer,
-      agent: this.agent,
-      failures,
-      coolDown: Math.round(jittered)
-    })
+    this.#events.push({ kind: 'circuit-opened', peer, agent, failures, coolDown: Math.round(jittered) })
   }
 
   /** Keeps the count of openings, so a flapping target cools down longer each time. */
   #close(): void {
     this.state = 'closed'
     this.#outcomes.clear()
-    this.#failuresInARow = 0
     this.#events.push({ kind: 'circuit-closed', peer: this.peer, agent: this.agent })
   }
 }

@@ -11,7 +11,7 @@ import { explainChoice, type RoutingExplanation } from './explain.ts'
 import type { ProbeCandidate } from './failure-streak.ts'
 import type { Defer } from './flow.ts'
 import type { CallOutcome } from './outcome.ts'
-import type { EjectionEvent } from './outlier-detector.ts'
+import type { EjectionEvent, OutlierDetector } from './outlier-detector.ts'
 import { RandomIntegers } from './random-integers.ts'
 import { allows, choose, fits, isPinned, only, type RouteConstraints } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
@@ -43,12 +43,12 @@ export interface RouterOptions {
 }
 
 /**
- * Pure state. The owner reports topology (`locality`, `add`, `remove`) and calls (`began`, `ended`), and passes the time
+ * Pure state. The owner reports topology (`locate`, `add`, `remove`) and calls (`began`, `ended`), and passes the time
  * in monotonic ms.
  *
  * @example
  * const router = new Router({ self, random, events, defer: queueMicrotask })
- * router.place({ peer, region: 'eu', zone: 'eu-a' }).rtt = 0.4
+ * router.locate({ peer, region: 'eu', zone: 'eu-a' }).rtt = 0.4
  * router.add('worker', peer, 'w1')
  * const member = router.choose('worker', type, now)
  * if (member === undefined) // router.has('worker') ? ERR_CIRCUIT_OPEN : ERR_NO_RESPONDERS
@@ -95,23 +95,15 @@ export class Router {
     if (known !== undefined && known.region === location.region && known.zone === location.zone) return known
     const { region, zone, foreign } = location
     const peer = internalize(location.peer)
-    const locality: Locality = {
-      peer,
-      region,
-      zone,
-      foreign,
-      tier: tierOf(this.#self, location),
-      rtt: known?.rtt,
-      load: known?.load ?? 0,
-      ephemeral: known?.ephemeral === true
-    }
+    const { rtt, load = 0, ephemeral = false } = known ?? {}
+    const locality: Locality = { peer, region, zone, foreign, tier: tierOf(this.#self, location), rtt, load, ephemeral }
     this.#localities.set(peer, locality)
     if (known !== undefined) this.#relocate(known, locality)
     return locality
   }
 
   /**
-   * An unknown node is in the farthest tier until `locality` is called. An unlisted member is chosen only when its node is
+   * An unknown node is in the farthest tier until `locate` is called. An unlisted member is chosen only when its node is
    * named. For a known member, only `operations` is updated.
    */
   add(
@@ -160,10 +152,8 @@ export class Router {
   /** Forgets the node and every member on it. */
   removePeer(peer: string): void {
     for (const group of this.#groups.values()) {
-      const instances = group.targets.get(peer)?.members.map((member) => member.instance) ?? []
-      for (const instance of instances) {
-        if (instance !== ANY_INSTANCE && !group.targets.get(peer)?.locality.foreign)
-          this.#departed.add(`${peer}/${instance}`)
+      for (const { instance, target } of [...(group.targets.get(peer)?.members ?? [])]) {
+        if (instance !== ANY_INSTANCE && !target.locality.foreign) this.#departed.add(`${peer}/${instance}`)
         this.remove(group.name, peer, instance)
       }
     }
@@ -312,12 +302,9 @@ export class Router {
     outliers.jobFailed(target, item, began, now, () => poolOf(group, operation, now))
   }
 
-  lastRetryDelay({ name, operation }: Route): number {
-    return this.#lookUp(name)?.flows.of(operation.type).outliers.lastRetryDelay ?? 0
-  }
-
-  hasStreak({ name, operation }: Route): boolean {
-    return this.#lookUp(name)?.flows.of(operation.type).outliers.hasStreak === true
+  /** The judge of the pool for this type. Undefined if the name has no instance. */
+  outliersOf({ name, operation }: Route): OutlierDetector<object> | undefined {
+    return this.#lookUp(name)?.flows.of(operation.type).outliers
   }
 
   /** A probe has ended with neither a success nor a failure. */
@@ -325,8 +312,8 @@ export class Router {
     target.group.flows.of(operation.type).outliers.jobEnded(began, now)
   }
 
-  isFailing({ name, operation }: Route, now: number): boolean {
-    return this.#lookUp(name)?.flows.of(operation.type).outliers.isFailing(now) === true
+  isFailing(route: Route, now: number): boolean {
+    return this.outliersOf(route)?.isFailing(now) === true
   }
 
   /** Picks the item that may probe a failing pool now, if any. */
@@ -499,12 +486,9 @@ export class Router {
     this.troubled.delete(target)
     if (this.troubled.size >= this.settings.maxCircuits) this.#forget(this.troubled.values().next().value!)
     this.troubled.add(target)
-    const { peer } = target.locality
-    const { settings } = this
     target.circuit ??= new CircuitBreaker(
-      peer,
+      target.locality.peer,
       target.agent,
-      settings.circuit,
       this.#random,
       this.#events,
       target.probedAt

@@ -264,12 +264,7 @@ export class TargetGroup {
     return member.inFlight >= this.#settings.busyInFlight || member.target.locality.load >= this.#settings.busyLoad
   }
 
-  #draw(
-    members: readonly Member[],
-    now: number,
-    flow: Flow | undefined,
-    avoid: Avoided | undefined
-  ): Member | undefined {
+  #draw(members: readonly Member[], now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
     const size = members.length
     if (size === 0) return undefined
     const index = size === 1 ? 0 : this.#draws.below(size)
@@ -284,12 +279,7 @@ export class TargetGroup {
   /**
    * Draws uniformly among available members. Taking the next one would give it the unavailable member's whole share.
    */
-  #redraw(
-    members: readonly Member[],
-    now: number,
-    flow: Flow | undefined,
-    avoid: Avoided | undefined
-  ): Member | undefined {
+  #redraw(members: readonly Member[], now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
     let count = 0
     for (const member of members) if (callable(member, now, flow, avoid)) count++
     let k = this.#draws.below(count)

@@ -1,39 +1,28 @@
 /** An adaptive limit on the calls in flight to one target, driven by latency and rejections. */
 
-export interface ThrottleSettings {
+export type ThrottleSettings = typeof THROTTLE_DEFAULTS
+
+export const THROTTLE_DEFAULTS = {
   /** The limit for a new target. It doubles in each busy window while latency stays below `harmlessLatency`. */
-  initial: number
+  initial: 1_024,
   /** The minimum and maximum limit. Netflix's Gradient2 has a minimum of 20. */
-  least: number
-  most: number
+  least: 16,
+  most: 65_536,
   /** A window's minimum length in ms, and its minimum number of completed calls, as in Netflix's `WindowedLimit`. */
-  window: number
-  samples: number
+  window: 100,
+  samples: 10,
   /**
    * The mean latency in ms, beyond `roundTrip`, below which the limit is not reduced. Such a short queue is
    * harmless and helps batching.
    */
-  harmlessLatency: number
-  /** The slowdown factor that is not yet attributed to queueing. Gradient2 uses 1.5. */
-  tolerance: number
-  /** The fraction of rejected or lost calls above which the limit is cut, regardless of latency. */
-  errors: number
-  /** The factor of that cut, as in Netflix's `AIMDLimit`. */
-  backOff: number
-  /** The number of windows above `harmlessLatency` after which the base latency is measured again. */
-  probeEvery: number
-}
-
-export const THROTTLE_DEFAULTS: ThrottleSettings = {
-  initial: 1_024,
-  least: 16,
-  most: 65_536,
-  window: 100,
-  samples: 10,
   harmlessLatency: 50,
+  /** The slowdown factor that is not yet attributed to queueing. Gradient2 uses 1.5. */
   tolerance: 1.2,
+  /** The fraction of rejected or lost calls above which the limit is cut, regardless of latency. */
   errors: 0.05,
+  /** The factor of that cut, as in Netflix's `AIMDLimit`. */
   backOff: 0.9,
+  /** The number of windows above `harmlessLatency` after which the base latency is measured again. */
   probeEvery: 30
 }
 

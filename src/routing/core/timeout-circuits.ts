@@ -62,7 +62,7 @@ export class TimeoutCircuits {
 
   #create(target: Target, call: TimedCall): TimeoutCircuit {
     const events = { push: (event: CircuitEvent) => this.#events.push({ ...event, type: call.type }) }
-    const breaker = new CircuitBreaker(target.locality.peer, target.agent, this.#settings.circuit, this.#random, events)
+    const breaker = new CircuitBreaker(target.locality.peer, target.agent, this.#random, events)
     const circuit = { target, key: keyOf(call), breaker, timeout: 0 }
     target.timeoutCircuits ??= new Map()
     target.timeoutCircuits.set(circuit.key, circuit)

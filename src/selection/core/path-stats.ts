@@ -77,11 +77,8 @@ export class PathStats {
   get expected(): Estimate | undefined {
     if (!this.proven) return undefined
     const trips = this.#window
-    let sum = 0
-    for (const trip of trips) sum += trip
-    const mean = sum / trips.length
-    let squares = 0
-    for (const trip of trips) squares += (trip - mean) ** 2
+    const mean = trips.reduce((sum, trip) => sum + trip) / trips.length
+    const squares = trips.reduce((sum, trip) => sum + (trip - mean) ** 2, 0)
     return { mean, error: Math.sqrt(squares / (trips.length - 1) / trips.length) }
   }
 

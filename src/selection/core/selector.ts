@@ -4,28 +4,15 @@ import { backoff } from '../../base/core/retry.ts'
 import { type Estimate, PathStats } from './path-stats.ts'
 import { type Path, SCENARIOS, type Scenario, scenarioOf, type Traffic, type Transport } from './scenario.ts'
 
-export interface SelectorSettings {
-  /**
-   * The fraction of cost that another transport must save to justify a switch. Default 0.2, about twice the measurement
-   * noise.
-   */
-  gain: number
-  /** Minimum time between two switches in one scenario, in ms. Default 5,000. */
-  dwell: number
-  /** How long a failed transport is avoided, in ms. It doubles with each consecutive failure, up to the maximum. */
-  barred: number
-  maxBarred: number
-  /** Bytes of real traffic required per byte of bandwidth probing. Default 16. */
-  share: number
-}
-
-const SELECTOR_DEFAULTS: SelectorSettings = {
-  gain: 0.2,
-  dwell: 5_000,
-  barred: 2_000,
-  maxBarred: 120_000,
-  share: 16
-}
+/** The fraction of cost that another transport must save to justify a switch, about twice the measurement noise. */
+const MIN_GAIN = 0.2
+/** The minimum time between two switches in one scenario. */
+const DWELL_MS = 5_000
+/** How long a failed transport is avoided. It doubles with each consecutive failure, up to the maximum. */
+const BARRED_MS = 2_000
+const MAX_BARRED_MS = 120_000
+/** Bytes of real traffic required per byte of bandwidth probing. */
+const TRAFFIC_PER_PROBE_BYTE = 16
 
 /** A transport that was not chosen, with the reason. */
 export interface Candidate {
@@ -67,19 +54,14 @@ const MIN_STANDARD_ERRORS = 3
 
 /**
  * Only a transport that has answered probes is chosen. The current one is replaced if it fails or if another is better
- * by `gain`. The matrix's first choice returns once it is nearly as good. Except after a failure, switches are at least
- * `dwell` apart.
+ * by `MIN_GAIN`. The matrix's first choice returns once it is nearly as good. Except after a failure, switches are at least
+ * `DWELL_MS` apart.
  */
 export class TransportSelector {
-  readonly #settings: SelectorSettings
   readonly #offers = new Map<Transport, Offer>()
   readonly #incumbents = new Map<Scenario['name'], Incumbent>()
   /** Bytes carried under load since the last bandwidth probe. */
   #carried = 0
-
-  constructor(settings: Partial<SelectorSettings> = {}) {
-    this.#settings = { ...SELECTOR_DEFAULTS, ...settings }
-  }
 
   /** Makes a transport available for this peer. */
   offer(transport: Transport): void {
@@ -112,11 +94,11 @@ export class TransportSelector {
   }
 
   /**
-   * Returns a bulk transport with unknown throughput, once `share` times the probe size `bytes` has been carried. This
+   * Returns a bulk transport with unknown throughput, once `TRAFFIC_PER_PROBE_BYTE` times the probe size `bytes` has been carried. This
    * spends the probing budget, so the caller should probe it.
    */
   nextToProbe(bytes: number, now: number): Transport | undefined {
-    if (this.#carried < bytes * this.#settings.share) return undefined
+    if (this.#carried < bytes * TRAFFIC_PER_PROBE_BYTE) return undefined
     const { transports } = BULK
     const known = (transport: Transport): boolean => this.#cost(transport, BULK, now) !== undefined
     const unknown = transports.find((transport) => this.#isOpen(transport, now) && !known(transport))
@@ -129,9 +111,8 @@ export class TransportSelector {
   failed(transport: Transport, now: number): void {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
-    const { barred, maxBarred } = this.#settings
     offer.answers = 0
-    offer.barredUntil = now + backoff(barred, offer.failures++, maxBarred)
+    offer.barredUntil = now + backoff(BARRED_MS, offer.failures++, MAX_BARRED_MS)
   }
 
   /** Whether the transport is in backoff after a failure. */
@@ -155,13 +136,8 @@ export class TransportSelector {
   choose(traffic: Traffic, path: Path, now: number): Transport | undefined {
     const scenario = scenarioOf(traffic, path)
     const best = this.#best(scenario, now)
-    const incumbent = this.#incumbents.get(scenario.name)
-    if (best === undefined) return undefined
-    if (incumbent === undefined) this.#incumbents.set(scenario.name, { transport: best, since: now })
-    else if (incumbent.transport !== best) {
-      incumbent.transport = best
-      incumbent.since = now
-    }
+    if (best !== undefined && best !== this.#incumbents.get(scenario.name)?.transport)
+      this.#incumbents.set(scenario.name, { transport: best, since: now })
     return best
   }
 
@@ -185,19 +161,19 @@ export class TransportSelector {
     if (incumbent === undefined || !open.includes(incumbent.transport))
       return this.#cheapest(open, open[0], scenario, now)
     const { transport, since } = incumbent
-    if (now - since < this.#settings.dwell) return transport
+    if (now - since < DWELL_MS) return transport
     const best = this.#cheapest(open, transport, scenario, now)
     return best === transport && this.#equals(open[0]!, transport, scenario, now) ? open[0] : best
   }
 
   /**
-   * Whether the preferred transport is nearly as good as the current one. The margin is half of `gain`, which prevents
+   * Whether the preferred transport is nearly as good as the current one. The margin is half of `MIN_GAIN`, which prevents
    * flapping.
    */
   #equals(preferred: Transport, present: Transport, scenario: Scenario, now: number): boolean {
     const [there, here] = [this.#cost(preferred, scenario, now), this.#cost(present, scenario, now)]
     if (there === undefined || here === undefined) return false
-    return there.mean <= here.mean * (1 + this.#settings.gain / 2)
+    return there.mean <= here.mean * (1 + MIN_GAIN / 2)
   }
 
   /** Returns `present` unless another transport is significantly better. */
@@ -222,10 +198,7 @@ export class TransportSelector {
 
   #beats(cost: Estimate, present: Estimate): boolean {
     const gained = present.mean - cost.mean
-    return (
-      gained > present.mean * this.#settings.gain &&
-      gained > MIN_STANDARD_ERRORS * Math.hypot(cost.error, present.error)
-    )
+    return gained > present.mean * MIN_GAIN && gained > MIN_STANDARD_ERRORS * Math.hypot(cost.error, present.error)
   }
 
   #cost(transport: Transport, { name }: Scenario, now: number): Estimate | undefined {

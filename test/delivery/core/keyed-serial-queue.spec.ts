@@ -38,7 +38,10 @@ describe('KeyedSerialQueue', () => {
     const convoys = new KeyedSerialQueue<string>()
     assert.ok(convoys.enter('a', 'first'))
     assert.ok(!convoys.enter('a', 'second'))
-    assert.deepEqual(convoys.clear(), ['second'])
+    assert.deepEqual(
+      convoys.extract(() => true),
+      ['second']
+    )
     assert.ok(!convoys.enter('a', 'third'))
     assert.equal(convoys.next('a'), 'third')
     assert.equal(convoys.next('a'), undefined)

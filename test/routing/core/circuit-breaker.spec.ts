@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { CircuitBreaker, type CircuitEvent } from '../../../src/routing/core/circuit-breaker.ts'
-import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
+import { CIRCUIT, CircuitBreaker, type CircuitEvent } from '../../../src/routing/core/circuit-breaker.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
-const settings = ROUTING_DEFAULTS.circuit
+const settings = CIRCUIT
 
-function circuit(random = () => 1, overrides = {}) {
+function circuit(random = () => 1) {
   const events: CircuitEvent[] = []
-  return { events, circuit: new CircuitBreaker('peer', 'worker', { ...settings, ...overrides }, random, events) }
+  return { events, circuit: new CircuitBreaker('peer', 'worker', random, events) }
 }
 
 function fail(target: CircuitBreaker, times: number, now = 0) {
@@ -130,39 +129,37 @@ describe('CircuitBreaker', () => {
       fc.constant('abandon' as const)
     )
     fc.assert(
-      fc.property(
-        fc.array(fc.tuple(step, fc.nat(400)), { maxLength: 200 }),
-        fc.integer({ min: 1, max: 4 }),
-        (steps, probes) => {
-          const { circuit: target, events } = circuit(() => 0.5, { probes, probeTimeout: 1e9 })
-          let now = 0
-          let underWay = 0
-          for (const [kind, wait] of steps) {
-            now += wait
-            const before = target.state
-            if (kind === 'call') {
-              if (!target.admits(now)) continue
-              target.enter(now)
-              underWay = before === 'half-open' ? underWay + 1 : 1
-              if (target.state === 'half-open') assert.ok(underWay <= probes)
-            } else if (kind === 'failure') target.failed(now)
-            else if (before !== 'half-open' || underWay > 0) {
-              kind === 'success' ? target.succeeded() : target.abandoned()
-              if (kind === 'abandon') underWay--
-            }
-          }
-          const allowed = {
-            'circuit-opened': 'circuit-half-opened',
-            'circuit-half-opened': '',
-            'circuit-closed': 'circuit-opened'
-          }
-          for (let i = 1; i < events.length; i++) {
-            const next = allowed[events[i - 1]!.kind]
-            if (next !== '') assert.equal(events[i]!.kind, next)
-            else assert.notEqual(events[i]!.kind, 'circuit-half-opened')
+      fc.property(fc.array(fc.tuple(step, fc.nat(400)), { maxLength: 200 }), (steps) => {
+        const { circuit: target, events } = circuit(() => 0.5)
+        let now = 0
+        let underWay = 0
+        let probedAt = 0
+        for (const [kind, wait] of steps) {
+          now += wait
+          const before = target.state
+          if (kind === 'call') {
+            if (!target.admits(now)) continue
+            target.enter(now)
+            underWay = before === 'half-open' && now < probedAt + settings.probeTimeout ? underWay + 1 : 1
+            probedAt = now
+            if (target.state === 'half-open') assert.equal(underWay, 1)
+          } else if (kind === 'failure') target.failed(now)
+          else if (before !== 'half-open' || underWay > 0) {
+            kind === 'success' ? target.succeeded() : target.abandoned()
+            if (kind === 'abandon') underWay--
           }
         }
-      )
+        const allowed = {
+          'circuit-opened': 'circuit-half-opened',
+          'circuit-half-opened': '',
+          'circuit-closed': 'circuit-opened'
+        }
+        for (let i = 1; i < events.length; i++) {
+          const next = allowed[events[i - 1]!.kind]
+          if (next !== '') assert.equal(events[i]!.kind, next)
+          else assert.notEqual(events[i]!.kind, 'circuit-half-opened')
+        }
+      })
     )
   })
 })

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { operationOf } from '../../../protocols/jobs/operations.ts'
+import { CIRCUIT } from '../../../src/routing/core/circuit-breaker.ts'
 import { Router } from '../../../src/routing/core/router.ts'
-import { ROUTING_DEFAULTS, type RoutingSettings } from '../../../src/routing/core/settings.ts'
+import type { RoutingSettings } from '../../../src/routing/core/settings.ts'
 import type { TimedCall } from '../../../src/routing/core/timeout-circuits.ts'
 
 const CALL: TimedCall = { source: 'client', type: 'search', timeout: 100 }
@@ -62,7 +63,7 @@ describe('TimeoutCircuits', () => {
     breaker.enter(1_100)
     timeouts.ended(target, CALL, 'success')
     assert.equal(breaker.state, 'closed')
-    for (let i = 0; i < ROUTING_DEFAULTS.circuit.window; i++) timeouts.ended(target, CALL, 'success')
+    for (let i = 0; i < CIRCUIT.window; i++) timeouts.ended(target, CALL, 'success')
     assert.deepEqual([timeouts.all.size, target.group.timeoutCircuits], [0, 0])
   })
 

@@ -1,0 +1,19 @@
+import type { Clock } from '../base/ports.ts'
+import type { Directory, Location } from './types.ts'
+
+/** Calls `visit` for each host of a name, until it returns true or `timeout` ms have passed. Never rejects. */
+export async function visitHosts(
+  { directory, clock }: { directory: Pick<Directory, 'find'>; clock: Clock },
+  name: string,
+  timeout: number,
+  visit: (location: Location) => unknown
+): Promise<void> {
+  const deadline = new AbortController()
+  const timer = clock.after(timeout, () => deadline.abort())
+  try {
+    for await (const location of directory.find(name, { signal: deadline.signal })) if (visit(location) === true) break
+  } catch {
+    // A lookup that is cut short still contributes the hosts found so far.
+  }
+  timer.cancel()
+}
