@@ -54,8 +54,8 @@ export interface GatewayComponents {
   readonly name: string
   readonly clock: Clock
   readonly store: Store
-  /** The default timeout of a request, in ms. */
-  readonly requestTimeout: number
+  /** The timeout of a request that sets none, in ms. It includes the `maxDuration` that the handler announces. */
+  requestTimeout(agent: string, type: string): number
   /** Bounds the decoded size of everything that a gateway reads. */
   readonly decoding: DecodeBudget
   /** Connection admission. Undefined if the network has no external access. */

@@ -1,6 +1,7 @@
 /** Starts, drains and stops a node's services in dependency order. */
 
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
+import { operationOf } from '../../protocols/jobs/operations.ts'
 import { CallChannel } from '../consensus/paged/call-channel.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
@@ -77,7 +78,8 @@ export class Lifecycle {
       emit,
       gate: services.platform.network.gate,
       store: services.store,
-      requestTimeout: services.config.limits.requestTimeout,
+      requestTimeout: (name, type) =>
+        limits.requestTimeout + services.router.maxDurationOf({ name, operation: operationOf('handle', type) }),
       decoding: services.decoding,
       register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
       proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import * as v from 'valibot'
 import { createNode, defineAgent, type Http2Options, MeshError, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -42,6 +43,7 @@ describe('replicated calls over HTTP [slow]', function () {
       handle: {
         buy: run,
         nothing: () => {},
+        think: [(message) => sleep(1_000).then(() => run(message)), { maxDuration: 60_000 }],
         slow: (message) => released.promise.then(() => run(message)),
         broken: fail(Object.assign(new TypeError('out of stock'), { code: 'E_STOCK' })),
         busy: fail(new MeshError('ERR_OVERLOADED', 'the model is busy'))
@@ -89,6 +91,17 @@ describe('replicated calls over HTTP [slow]', function () {
       assert.deepEqual(runs, plainRuns)
     })
   }
+
+  it('wait for the maxDuration of their handler unless the client sets a timeout', async () => {
+    const options = { logger: false, bootstrap: voter.multiaddrs, limits: { requestTimeout: 500 } } as const
+    await using hasty = await plainNode({}, options)
+    await until('the agent', () => hasty.node.agents('shop').length === 1)
+    const path = '/agents/shop/requests/think'
+    assert.equal((await hasty.post(path, 'x')).status, 200)
+    assert.equal((await hasty.post(`${path}?durable=replicated`, 'x')).status, 200)
+    assert.equal((await hasty.post(`${path}?durable=replicated&timeout=500`, 'x')).status, 504)
+    await until('the last run', () => runs.length === 3)
+  })
 
   it('continue after a timeout and the loss of the gateway', async () => {
     const leaving = await gateway({ idempotency: 'replicated' })

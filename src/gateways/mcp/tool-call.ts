@@ -36,7 +36,7 @@ export async function callAgentTool(
       const { id, status } = await deliver(caller, agent, data, { type, trace, signal })
       return agentResultOf({ id, status })
     }
-    // An MCP client has its own timeout, and cancels the request when that expires.
+    // An MCP client cancels the request at its own timeout. The handler's `maxDuration` still ends it.
     const options = { type, trace, signal, idempotent, timeout: Infinity }
     if (kind === 'request') return agentResultOf(toJsonValue((await caller.request(agent, data, options)).data))
     const parts: unknown[] = []

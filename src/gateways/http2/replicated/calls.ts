@@ -27,7 +27,7 @@ export async function requestAsJob(
   call: HttpCall
 ): Promise<Message> {
   const { jobs, clock, signal } = context
-  const { idempotent: _, timeout = components.requestTimeout, ...rest } = call.options
+  const { idempotent: _, timeout = components.requestTimeout(agent, call.options.type!), ...rest } = call.options
   const deadline = clock.monotonic() + timeout
   const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, timeout, signal }
   // A new job would wait for days for a misspelt agent.
