@@ -22,13 +22,8 @@ const receiver: Serve = (node, work) => node.agent('worker', { receive: work })
 const member =
   (options: SubscribeOptions): Serve =>
   async (node, work) => {
-    const jobs = (await node.agent('worker')).subscribe('jobs', { queue: 'workers', ...options })
-    await jobs.ready
-    const loop = async () => {
-      for await (const _ of jobs) await work()
-    }
-    const run = (): Promise<unknown> => loop().catch((error) => error.message === 'broken' && run())
-    void run()
+    const worker = await node.agent('worker')
+    await worker.subscribe('jobs', work, { queue: 'workers', ...options }).ready
   }
 
 /** `open` runs on the sender while the workers are up, and returns the call that submits the work. */
@@ -50,10 +45,7 @@ const PATTERNS: Record<string, { serve: Serve; open: Open }> = {
     serve: receiver,
     open: call((agent) => agent.send('worker', 1, { type, durable: 'replicated' }))
   },
-  "queue group, `delivery: 'at-least-once'`": {
-    serve: member({ delivery: 'at-least-once' }),
-    open: call((agent) => agent.publish('jobs', 1))
-  },
+  'queue group': { serve: member({}), open: call((agent) => agent.publish('jobs', 1)) },
   "queue group, `durable: 'replicated'`": {
     serve: member({ durable: 'replicated' }),
     open: call((agent) => agent.publish('jobs', 1, { durable: 'replicated' }))
