@@ -279,7 +279,7 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
 export type PositionName = Pick<PositionRecord, 'agent' | 'queue' | 'name' | 'pattern'>
 
 /**
- * The [positions](docs/replicated-topics.md#list-and-delete-positions) that the control plane keeps. Calls reject with
+ * The [positions](docs/topics.md#list-and-delete-positions) that the control plane keeps. Calls reject with
  * `ERR_NO_CONSENSUS` or `ERR_NO_QUORUM` after `timeout`, by default 10 s, and with `ERR_UNSUPPORTED` if the leader runs
  * 0.2.0.
  */
