@@ -61,6 +61,18 @@ export function sleep(clock: Pick<Clock, 'after'>, ms: number): Promise<void> {
   return new Promise((resolve) => void clock.after(ms, resolve))
 }
 
+/** Settles like the promise, or resolves with undefined after `ms`. */
+export function atMost<T>(promise: Promise<T>, clock: Pick<Clock, 'after'>, ms: number): Promise<T | undefined> {
+  const outcome = Promise.withResolvers<T | undefined>()
+  return race(
+    promise,
+    outcome,
+    undefined,
+    aborted,
+    clock.after(ms, () => outcome.resolve(undefined))
+  )
+}
+
 export function aborted(signal: Cancellable): MeshError {
   return new MeshError('ERR_ABORTED', 'The operation was aborted by its signal.', { cause: signal.reason })
 }

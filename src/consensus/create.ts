@@ -37,21 +37,10 @@ interface Components
 /** Creates the node's consensus groups, and applies the access rules to their voters and clients. */
 export function createConsensus(options: Options, components: Components): ConsensusGroups {
   const { limits, controlPlane, bootstrap, bootstrapFile } = options
-  const { host, clock, rng, emit, links, membership, authority, registry, store, marks, mayHave, closings } = components
+  const { host, authority, registry } = components
   return new ConsensusGroups({
+    ...components,
     self: host.peer,
-    clock,
-    rng,
-    links,
-    membership,
-    emit,
-    store,
-    marks,
-    replicaOptions: components.replicaOptions,
-    mayHave,
-    closings,
-    host,
-    directory: components.directory,
     settings: controlPlane,
     hasBootstrap: bootstrap.length > 0 || bootstrapFile !== undefined,
     mayVote: (peer) => authority.checkHost('vote', peer, CONTROL_PLANE) === undefined,

@@ -2,6 +2,7 @@
 
 import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { sleep } from '../base/deadline.ts'
 import { EventHub } from '../base/event-hub.ts'
 import type { Clock } from '../base/ports.ts'
 import type { GroupClient } from './client/group-client.ts'
@@ -105,7 +106,7 @@ export class Candidacy implements Election {
         if (!signal.aborted) this.#lost.abort(holding.lost.reason)
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
-        if (!signal.aborted && !client.closed) await this.#pause()
+        if (!signal.aborted && !client.closed) await sleep(clock, RETRY_MS)
       }
     }
   }
@@ -117,12 +118,8 @@ export class Candidacy implements Election {
     this.#leads({ agent, peer, token: holding.token })
   }
 
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#candidate.clock.after(RETRY_MS, resolve))
-  }
-
   async #observe(): Promise<void> {
-    const { client, name } = this.#candidate
+    const { client, clock, name } = this.#candidate
     const { signal } = this.#ending
     let known = pack(undefined)
     while (!signal.aborted && !client.closed) {
@@ -133,7 +130,7 @@ export class Candidacy implements Election {
         if (leader !== undefined) this.#leads(leader)
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
-        if (!signal.aborted && !client.closed) await this.#pause()
+        if (!signal.aborted && !client.closed) await sleep(clock, RETRY_MS)
       }
     }
   }

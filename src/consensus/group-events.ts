@@ -1,10 +1,10 @@
 /** Emits the node events for a replica's changes of leader and members. */
 
-import type { LocalReplica } from './client/types.ts'
-import { isSameSet } from './core/control-plane/companion-plan.ts'
+import { isSameSet } from './core/raft/configuration.ts'
 import type { GroupEvent } from './events.ts'
+import type { Replica } from './replica/replica.ts'
 
-export function reportChanges(group: string, replica: LocalReplica, emit: (event: GroupEvent) => void): void {
+export function reportChanges(group: string, replica: Replica, emit: (event: GroupEvent) => void): void {
   let reportedTerm = 0
   let reported = replica.status().configuration
   replica.onChange(() => {

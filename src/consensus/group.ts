@@ -7,13 +7,14 @@ import { withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { GroupClient } from './client/group-client.ts'
-import type { LocalReplica, ProposalReply } from './client/types.ts'
+import type { ProposalReply } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import { Candidacy, type Candidate } from './election.ts'
 import type { KnownMembers } from './known-members.ts'
 import { acquire, type LockLease, toLockTimeout } from './lock-lease.ts'
 import { changeMembers, type MemberChange, type MemberChangeResult } from './member-change.ts'
 import { checkKey, checkName, checkObject, lockOf, membersOf, peerOf, readOf, waitOf, watchOf } from './options.ts'
+import type { Replica } from './replica/replica.ts'
 import type {
   ConsensusGroup,
   ConsensusLock,
@@ -36,7 +37,7 @@ export interface GroupComponents {
   readonly name: string
   readonly self: string
   readonly client: GroupClient
-  readonly replica: LocalReplica
+  readonly replica: Replica
   readonly knownMembers: KnownMembers
   readonly clock: Clock
   nonce(): string
@@ -267,7 +268,7 @@ function proposedOf({ id, index, term, value }: ProposalReply): ProposeResult {
   return { id, index, term, result: value }
 }
 
-export function statusOfMember(replica: LocalReplica): ConsensusStatus {
+export function statusOfMember(replica: Replica): ConsensusStatus {
   const { role, term, leader, commit, applied, configuration, followers } = replica.status()
   const { voters, learners } = configuration
   return {

@@ -3,14 +3,13 @@
 import { CONFIGURED_ID } from '../../protocols/consensus/announcement.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
-import { withDeadline } from '../base/deadline.ts'
-import type { Clock, Coordinator, Disk, RandomSource } from '../base/ports.ts'
-import type { Links } from '../links/types.ts'
+import { atMost, withDeadline } from '../base/deadline.ts'
+import type { Coordinator } from '../base/ports.ts'
+import { stoppedError } from '../base/stopped-error.ts'
 import type { Membership } from '../membership/types.ts'
 import type { GroupFor } from '../messaging/ordering.ts'
 import type { Action } from '../security/authorization/core/types.ts'
 import { createMemoryStore } from '../storage/memory-store.ts'
-import type { Store } from '../storage/types.ts'
 import { ConsensusDriver, type ConsensusDriverComponents } from './client/driver.ts'
 import type { GroupClient } from './client/group-client.ts'
 import { LeaseExpirer } from './client/lease-expirer.ts'
@@ -21,6 +20,7 @@ import { CONTROL_PLANE, wireName } from './control-plane/names.ts'
 import { OrderedReaders } from './control-plane/ordered-readers.ts'
 import { WaitingCalls } from './control-plane/waiting-calls.ts'
 import { GroupCoordinator } from './coordinator.ts'
+import { isSameSet } from './core/raft/configuration.ts'
 import { DeliveryLog } from './core/state/delivery-log.ts'
 import { isKeyValue, keyValue } from './core/state/key-value.ts'
 import { Locks } from './core/state/locks.ts'
@@ -28,13 +28,13 @@ import { MemberRegistry } from './core/state/member-registry.ts'
 import { MACHINE, ReplicatedState } from './core/state/replicated-state.ts'
 import { Sequences } from './core/state/sequences.ts'
 import type { StateMachine } from './core/state/types.ts'
-import type { GroupEvent } from './events.ts'
 import { type GroupComponents, KeyValues, OwnMachine } from './group.ts'
 import { reportChanges } from './group-events.ts'
 import { isolateMachine } from './isolate-machine.ts'
 import { KnownMembers } from './known-members.ts'
 import { MemberRecords } from './member-records.ts'
 import { DEFAULT_TIMEOUT_MS, type GroupSettings, settingsOf, waitOf } from './options.ts'
+import { votersMismatch } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaManager, type ReplicaManagerComponents } from './replica/replica-manager.ts'
 import { groupEntry } from './total-order/sequences.ts'
@@ -43,24 +43,13 @@ import type { ConsensusGroup, ConsensusOptions, ConsensusStatus, ControlPlaneSta
 import { type HeldGroup, VoterSurvey } from './voter-survey.ts'
 
 export interface GroupsComponents
-  extends Pick<ControlPlaneComponents, 'settings' | 'hasBootstrap' | 'host' | 'directory' | 'mayVote' | 'mayStandBy'> {
-  readonly self: string
-  readonly clock: Clock
-  readonly rng: RandomSource
-  readonly links: Links
-  readonly membership: Membership
-  /** The largest frame that every node accepts, in bytes. */
-  readonly maxFrame: number
-  store(): Store
-  /** The folder for markers kept outside the store. Undefined without a data folder. */
-  readonly marks: Disk | undefined
-  readonly replicaOptions?: ReplicaManagerComponents['replicaOptions']
+  extends Omit<ControlPlaneComponents, 'replicas' | 'open' | 'failed'>,
+    Pick<ReplicaManagerComponents, 'maxFrame' | 'replicaOptions'> {
   /** Whether the host may be a member of a group. */
   admits(peer: string, group: string): boolean
   refusal: ConsensusDriverComponents['refusal']
   /** Returns an error if local rules deny this node the action. */
   refusalOfOwn(action: Action, group: string): MeshError | undefined
-  emit(event: GroupEvent): void
   /** Whether the host is alive and has registered the agent for placement. */
   mayHave(agent: string, peer: string): boolean
   /** Whether the agent is open on this node. */
@@ -394,13 +383,11 @@ export class ConsensusGroups implements OrderingGroups {
     await Promise.all([...this.#open.values()].map((group) => group.letGo(RELEASE_TIMEOUT_MS)))
     const replicas = Array.from(this.#open.values(), ({ parts }) => parts.replica)
     const handingOver = [...replicas, ...this.#controlPlane.companionReplicas].map((replica) => replica.transfer())
-    await withDeadline(Promise.allSettled(handingOver), this.#components.clock, { timeout: RELEASE_TIMEOUT_MS }).catch(
-      () => {}
-    )
+    await atMost(Promise.allSettled(handingOver), this.#components.clock, RELEASE_TIMEOUT_MS)
   }
 
   stop(): void {
-    this.#fail(new MeshError('ERR_STOPPED', 'The node is stopped.'))
+    this.#fail(stoppedError())
     this.#readers.stop()
     this.#controlPlane.stop()
     this.#records?.stop()
@@ -425,21 +412,11 @@ function stateOf(machine: StateMachine): ReplicatedState {
 
 /** Checks the options of a repeated open. `voters` are the current voters, which may differ from the initial ones. */
 function checkSame(name: string, known: GroupSettings, given: GroupSettings, voters: readonly string[]): void {
-  if (!isSame(known.voters, given.voters) && !isSame(voters, given.voters)) {
-    const details = { group: name, voters, first: known.voters, given: given.voters }
-    throw new MeshError(
-      'ERR_VOTERS_MISMATCH',
-      `Group "${name}" has different voters. Pass its initial or current voters, and use changeVoters() to change them.`,
-      { details }
-    )
-  }
-  if (!isSame(known.learners, given.learners)) throw differs(name, 'learners')
+  if (!isSameSet(known.voters, given.voters) && !isSameSet(voters, given.voters))
+    throw votersMismatch(name, { voters, first: known.voters, given: given.voters })
+  if (!isSameSet(known.learners, given.learners)) throw differs(name, 'learners')
   if (known.machine === given.machine || (isKeyValue(known.machine) && isKeyValue(given.machine))) return
   throw differs(name, 'machine')
-}
-
-function isSame(a: readonly string[], b: readonly string[]): boolean {
-  return a.toSorted().join() === b.toSorted().join()
 }
 
 function differs(name: string, key: string): MeshError {

@@ -3,7 +3,8 @@
 import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Store } from '../storage/types.ts'
-import type { LocalReplica } from './client/types.ts'
+import { isSameSet } from './core/raft/configuration.ts'
+import type { Replica } from './replica/replica.ts'
 
 /** Beyond this number, the peers that were recorded first are forgotten. */
 const MAX_PEERS = 256
@@ -38,11 +39,10 @@ export class KnownMembers {
   }
 
   /** Records the replica's voters whenever they differ from those that it was opened with. */
-  follow(replica: LocalReplica, opened: readonly string[]): void {
+  follow(replica: Replica, opened: readonly string[]): void {
     const check = (): void => {
       const { voters, outgoing } = replica.status().configuration
-      const isSame = voters.length === opened.length && voters.every((peer) => opened.includes(peer))
-      if (voters.length > 0 && !isSame) this.add([...opened, ...outgoing, ...voters])
+      if (voters.length > 0 && !isSameSet(voters, opened)) this.add([...opened, ...outgoing, ...voters])
     }
     replica.onChange(check)
     check()
@@ -55,7 +55,7 @@ export class KnownMembers {
   currentVoters(error: unknown): readonly string[] | undefined {
     if (!(error instanceof MeshError) || error.code !== 'ERR_VOTERS_MISMATCH') return undefined
     const { voters, first, given } = error.details as Record<'voters' | 'first' | 'given', readonly string[]>
-    if (first.toSorted().join() !== voters.toSorted().join()) this.add([...first, ...voters])
+    if (!isSameSet(first, voters)) this.add([...first, ...voters])
     return given.some((peer) => this.has(peer)) ? voters : undefined
   }
 }

@@ -1,6 +1,7 @@
 /** Adds, removes or replaces one member of a group, for `phoenix consensus`. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { sleep } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import { isPeer } from '../network/dialer.ts'
 import type { GroupClient } from './client/group-client.ts'
@@ -66,7 +67,7 @@ export async function changeMembers(
       } catch (error) {
         if (codeOf(error) !== 'ERR_CONFLICT' || clock.monotonic() >= deadline) throw error
       }
-      await new Promise<void>((resolve) => clock.after(CONFLICT_RETRY_MS, resolve))
+      await sleep(clock, CONFLICT_RETRY_MS)
     }
   } catch (error) {
     throw withAdvice(error, name, change, before, timeout)

@@ -2,11 +2,11 @@
 
 import type { VoterReport } from '../../protocols/consensus/messages.ts'
 import { parseVoterReport, type ReportCall, VOTER_CALLS } from '../../protocols/consensus/voter-report.ts'
+import { sleep } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import { isLive } from '../membership/core/claim.ts'
 import type { Membership } from '../membership/types.ts'
-import type { LocalReplica } from './client/types.ts'
 import {
   CatchUpGate,
   type Lag,
@@ -16,6 +16,7 @@ import {
   VacancyGate
 } from './core/control-plane/voter-rule.ts'
 import { CallChannel } from './paged/call-channel.ts'
+import type { Replica } from './replica/replica.ts'
 import type { GroupNames } from './replica/replica-manager.ts'
 import type { StopSafety } from './types.ts'
 
@@ -23,7 +24,7 @@ import type { StopSafety } from './types.ts'
 export interface HeldGroup extends GroupNames {
   /** The node must catch up if this lists it. The replica's own list may be outdated or empty. */
   readonly voters: readonly string[]
-  readonly replica: LocalReplica | undefined
+  readonly replica: Replica | undefined
   /** False while payloads are missing. */
   readonly isComplete?: boolean
   /** This node's disk is too small for the group. */
@@ -144,7 +145,7 @@ export class VoterSurvey {
     const reports = await this.#ask(group)
     const target = targetOf(reports)
     if (shortfallWithout(self, reports, target) === undefined) return undefined
-    await new Promise<void>((resolve) => clock.after(APPLY_MS, resolve))
+    await sleep(clock, APPLY_MS)
     const again = await this.#ask(group)
     const shortfall = shortfallWithout(self, again, target || targetOf(again))
     if (shortfall === undefined) return undefined

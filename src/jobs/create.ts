@@ -9,6 +9,7 @@ import type { ActiveHandlers } from '../agent/active-handlers.ts'
 import type { JobSubmissions, JobWaits } from '../agent/agent-port.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
 import { BoundedMap } from '../base/core/bounded-map.ts'
+import { sleep } from '../base/deadline.ts'
 import type { Limits } from '../base/limits.ts'
 import type { Clock } from '../base/ports.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
@@ -83,7 +84,10 @@ export class ReplicatedJobs implements JobSubmissions {
       mayVote: (peer) => access.mayVote(peer),
       openMember: async (member) => {
         const Replica = components.jobReplica ?? (await import('./replica/job-replica.ts')).JobReplica
-        return new Replica({ sending, channel: this.#group.channel, decoding, commandLimits, emit, access }, member)
+        return new Replica(
+          { clock, sending, channel: this.#group.channel, decoding, commandLimits, emit, access },
+          member
+        )
       },
       serveOutside: (peer, call) => (call.op === 'resync' ? this.#worker.resync(peer, call.epoch) : undefined)
     })
@@ -168,8 +172,7 @@ export class ReplicatedJobs implements JobSubmissions {
     const deadline = clock.monotonic() + LAST_REPORT_MS
     this.#submitter.stop(reason)
     this.#worker.interrupt(reason)
-    while (this.#worker.busy && clock.monotonic() < deadline)
-      await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
+    while (this.#worker.busy && clock.monotonic() < deadline) await sleep(clock, IDLE_POLL_MS)
     this.#worker.stop()
     this.#group.stop()
   }

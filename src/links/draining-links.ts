@@ -1,5 +1,6 @@
 /** Preserves message order when a link is replaced, by making its successor wait until it has drained. */
 
+import { atMost } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { StreamLink } from './link.ts'
 
@@ -57,10 +58,7 @@ export class DrainingLinks {
       heardAt = link.heardAt
       // An urgent ping bypasses the queue, which distinguishes a slow receiver from a dead path.
       link.echo().catch(() => {})
-      const pause = Promise.withResolvers<void>()
-      const timer = this.#clock.after(SILENCE_TIMEOUT_MS, pause.resolve)
-      await Promise.race([arrived, pause.promise])
-      timer.cancel()
+      await atMost(arrived, this.#clock, SILENCE_TIMEOUT_MS)
     }
   }
 }

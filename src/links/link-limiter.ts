@@ -1,3 +1,4 @@
+import { sleep } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { StreamLink } from './link.ts'
 
@@ -25,7 +26,7 @@ export class LinkLimiter {
       }
       const idlest = [...held].filter(({ busy }) => !busy).sort((a, b) => a.lastActive - b.lastActive)[0]
       if (idlest !== undefined) void idlest.close().catch(() => {})
-      else await new Promise<void>((resolve) => this.#clock.after(IDLE_POLL_MS, resolve))
+      else await sleep(this.#clock, IDLE_POLL_MS)
     }
   }
 

@@ -1,9 +1,6 @@
-import { MeshError } from '../../protocols/errors.ts'
 import { Kind, MONITORING } from '../../protocols/monitoring/constants.ts'
-import type { Jobs } from '../jobs/types.ts'
-import type { Link, LinkHandler, Links } from '../links/types.ts'
-import type { Membership } from '../membership/types.ts'
-import type { RouteSync } from '../routing/route-sync.ts'
+import { stoppedError } from '../base/stopped-error.ts'
+import type { Link, LinkHandler } from '../links/types.ts'
 import type * as Observing from './observer/index.ts'
 import { ObserverLink, type ObserverLinkComponents } from './reporter/observer-link.ts'
 import { Reporter, type ReportSource } from './reporter/reporter.ts'
@@ -11,13 +8,8 @@ import type { MeshObserver } from './types.ts'
 
 export type ObserverModule = typeof Observing
 
-export interface MonitoringComponents extends ObserverLinkComponents {
-  links: Links
-  membership: Membership
-  routeSync: Pick<RouteSync, 'locations'>
-  registry: Iterable<{ name: string; instance: string }>
+export interface MonitoringComponents extends ObserverLinkComponents, Omit<Observing.CollectorComponents, 'reporter'> {
   source: ReportSource
-  replicatedJobs(): Pick<Jobs, 'get'>
   observing: ObserverModule | undefined
 }
 
@@ -62,7 +54,7 @@ export class Monitoring implements LinkHandler {
   /** `listener` receives every report from now on. Rejects with `ERR_STOPPED`. */
   async lease(listener?: Observing.ReportListener): Promise<Lease> {
     const { Collector } = await this.#load()
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+    if (this.#stopped) throw stoppedError()
     const collector = (this.#collector ??= new Collector({ ...this.#components, reporter: this.reporter }))
     const unlisten = collector.onReport(listener ?? (() => {}))
     if (this.#leases++ === 0) collector.start()

@@ -52,26 +52,20 @@ interface SecurityServices {
 
 /** Creates the access rules, the protection policy and the secure channels between agents. */
 export function createSecurity(config: Config, components: SecurityComponents): SecurityServices {
-  const { host, clock, rng, counters, coalescer, emit, rulesFile, keys, hostsAgent, zoneOf } = components
+  const { host, rulesFile, keys, hostsAgent } = components
   const { security, limits } = config
   return {
     authority: new Authorizer(config.authority, rulesFile, {
+      ...components,
       self: host.peer,
-      clock,
-      counters,
-      coalescer,
-      emit,
-      zoneOf,
       isCallers: callerNames(config.transports, components.localAgents),
       isRevoked: (peer) => keys().isRevoked(peer),
       hasRevoked: () => keys().hasRevoked
     }),
     policy: new ProtectionPolicy(security.policy),
     secureChannels: new SecureChannelFactory({
+      ...components,
       self: host.peer,
-      clock,
-      rng,
-      keys,
       hosts: hostsAgent,
       sourceOf,
       clockSkew: security.clockSkew,
@@ -118,17 +112,10 @@ interface KeysComponents extends FeatureContext<KeyEvent> {
 
 /** Creates the service that manages the agents' signing and encryption keys. */
 export function createKeys({ security, limits }: Config, components: KeysComponents): KeysDriver {
-  const { host, identity, clock, rng, counters, coalescer, emit, links, membership, store, authority } = components
+  const { host, identity, authority } = components
   return new KeysDriver({
+    ...components,
     host: identity,
-    clock,
-    rng,
-    counters,
-    coalescer,
-    emit,
-    links,
-    membership,
-    store,
     options: security,
     retention: limits.retention.age,
     hosts: components.hostsAgent,
@@ -161,16 +148,12 @@ export interface SealingServices {
 
 /** Creates the services that sign, encrypt, verify and decrypt publications and rumours. */
 export function createSealing({ security, limits }: Config, components: SealingComponents): SealingServices {
-  const { identity, clock, rng, coalescer, emit, links, membership, keys, authority, policy } = components
+  const { identity, clock, coalescer, emit, authority, policy } = components
   const readers = new TopicReaders()
   const sealing = new SealingService({
+    ...components,
     limit: components.decoding,
     clockSkew: security.clockSkew,
-    links,
-    membership,
-    keys,
-    clock,
-    rng,
     root: identity.secret('phoenix group keys 1'),
     refusal: (reader, topic) => authority.checkReader(reader, topic),
     refused: (refusal) => authority.report(refusal),

@@ -14,11 +14,11 @@ import { IdTable } from '../../base/core/id-table.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
+import type { Replica } from '../replica/replica.ts'
 import { GroupClient, type GroupClientComponents } from './group-client.ts'
 import { PeerRequester } from './peer-requester.ts'
 import type { PendingRequest } from './pending-request.ts'
 import { ConsensusServer, type Requester } from './server.ts'
-import type { LocalReplica } from './types.ts'
 
 export interface ConsensusDriverComponents {
   readonly self: string
@@ -69,7 +69,7 @@ export class ConsensusDriver implements LinkHandler {
   open(
     group: string,
     members: GroupClientComponents['members'],
-    replica: LocalReplica,
+    replica: Replica,
     { wire = group, unavailable }: ClientOptions = {}
   ): GroupClient {
     const { self, clock, rng, membership, claimants } = this.#components
@@ -198,13 +198,11 @@ export class ConsensusDriver implements LinkHandler {
   }
 
   #take(group: string, call: Call, asker: PeerRequester): void {
-    if (asker.waiting < MAX_WAITING) {
-      asker.waiting++
+    if (++asker.waiting <= MAX_WAITING) {
       this.#server.take(group, call, asker)
       return
     }
     const message = `More than ${MAX_WAITING} calls from this peer are pending.`
-    asker.waiting++
     asker.answer({ id: call.id, code: 'ERR_QUEUE_FULL', message, leader: undefined, members: undefined })
   }
 }

@@ -8,14 +8,15 @@ import { checkReadable } from '../../../protocols/envelope/reader-support.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Timer } from '../../base/ports.ts'
 import { members as membersOf } from '../core/raft/configuration.ts'
+import type { Replica } from '../replica/replica.ts'
 import type { RecoveryStatus } from '../replica/types.ts'
 import { GroupCalls, type GroupCallsComponents } from './group-calls.ts'
 import { GroupReads } from './group-reads.ts'
 import { ClientProposals, type Proposal } from './proposals.ts'
-import type { Consistency, LocalReplica, ProposalReply, Wait } from './types.ts'
+import type { Consistency, ProposalReply, Wait } from './types.ts'
 
 export interface GroupClientComponents extends Omit<GroupCallsComponents, 'membersReported' | 'ended' | 'recovery'> {
-  readonly replica: LocalReplica
+  readonly replica: Replica
   /** A connected node whose version cannot read typed arrays, if there is one. */
   outdatedPeer(): string | undefined
 }
@@ -28,7 +29,7 @@ export class GroupClient {
   readonly #calls: GroupCalls
   readonly #reads: GroupReads
   readonly #proposals: ClientProposals
-  readonly #leave: () => void
+  readonly #leave: (() => void)[]
   #term = 0
   #member = false
   #lostLeader = false
@@ -58,10 +59,7 @@ export class GroupClient {
       nonce: () => Buffer.from(rng.bytes(16)).toString('base64url'),
       propose: (command, owner) => this.#calls.begin(this.#calls.leader, { op: 'propose', command }, owner)
     })
-    const leave = [replica.onChange(() => this.#changed()), replica.onUnknownPeer(() => this.#checkUnknownPeer())]
-    this.#leave = () => {
-      for (const one of leave) one()
-    }
+    this.#leave = [replica.onChange(() => this.#changed()), replica.onUnknownPeer(() => this.#checkUnknownPeer())]
     this.#changed()
   }
 
@@ -218,7 +216,7 @@ export class GroupClient {
   }
 
   close(error: MeshError): void {
-    this.#leave()
+    for (const leave of this.#leave) leave()
     this.#probe?.cancel()
     this.#asking?.cancel()
     this.#proposals.close(error)
@@ -268,12 +266,10 @@ export class GroupClient {
 
   /** An unknown sender may belong to a newer configuration, which the known members can confirm. */
   #checkUnknownPeer(): void {
-    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, () => void this.#askAboutPeer())
-  }
-
-  async #askAboutPeer(): Promise<void> {
-    if (!this.closed) await this.#refreshMembers()
-    this.#asking = undefined
+    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, async () => {
+      if (!this.closed) await this.#refreshMembers()
+      this.#asking = undefined
+    })
   }
 
   /** Any call refreshes the member list, because redirects include it. */

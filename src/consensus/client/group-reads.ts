@@ -5,9 +5,10 @@ import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { type MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
 import { aborted } from '../../base/deadline.ts'
+import type { Replica } from '../replica/replica.ts'
 import { type GroupCalls, type GroupCallsComponents, replicaTimeout } from './group-calls.ts'
 import type { PendingRequest } from './pending-request.ts'
-import type { Consistency, LocalReplica, Wait } from './types.ts'
+import type { Consistency, Wait } from './types.ts'
 
 /** How long a read waits for the local replica before it asks another. */
 const LOCAL_WAIT_MS = 1_000
@@ -24,7 +25,7 @@ interface IndexRead {
 /** A member reads its local replica, and a non-member a remote one. */
 export class GroupReads {
   readonly #calls: GroupCalls
-  readonly #replica: LocalReplica
+  readonly #replica: Replica
   /** Called with the current members if this node has been removed. */
   readonly #leftOut: (members: Members) => void
   /** The latest batch of strong reads. */
@@ -32,7 +33,7 @@ export class GroupReads {
   /** The highest applied index seen, which is the lower bound for session reads. */
   #seen = 0
 
-  constructor(calls: GroupCalls, replica: LocalReplica, leftOut: (members: Members) => void) {
+  constructor(calls: GroupCalls, replica: Replica, leftOut: (members: Members) => void) {
     this.#calls = calls
     this.#replica = replica
     this.#leftOut = leftOut

@@ -4,8 +4,8 @@ import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { CallBody } from '../../../protocols/consensus/messages.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { Clock } from '../../base/ports.ts'
+import type { Replica } from '../replica/replica.ts'
 import { tooManyWaiters } from './long-polls.ts'
-import type { LocalReplica } from './types.ts'
 
 type Read = Extract<CallBody, { op: 'read' }>
 
@@ -33,13 +33,13 @@ const PREPARED_BYTES = 1_048_576
  * it was computed at or after the confirmed index (thesis 6.4), and is otherwise recomputed.
  */
 export class LeaderReads {
-  readonly #replica: LocalReplica
+  readonly #replica: Replica
   readonly #clock: Clock
   /** The read index of the latest batch. */
   #index: Promise<number> | undefined
   #latest: Waiting[] = []
 
-  constructor(replica: LocalReplica, clock: Clock) {
+  constructor(replica: Replica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
   }
@@ -97,7 +97,7 @@ export class LeaderReads {
 }
 
 /** Answers from the current state, or fails with `ERR_QUEUE_FULL` if the client is not reading its responses. */
-export function respond(replica: LocalReplica, read: Read, reader: Reader): void {
+export function respond(replica: Replica, read: Read, reader: Reader): void {
   if (reader.full) {
     reader.failed(tooManyWaiters())
     return
@@ -112,6 +112,6 @@ export function respond(replica: LocalReplica, read: Read, reader: Reader): void
   reader.done(replica.applied, value)
 }
 
-function encoded(replica: LocalReplica, { part, question }: Read): Uint8Array {
+function encoded(replica: Replica, { part, question }: Read): Uint8Array {
   return pack(replica.query(part, unpack(question)))
 }

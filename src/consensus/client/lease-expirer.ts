@@ -5,7 +5,7 @@ import type { Due } from '../../base/core/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
 import { encodeCommand } from '../core/state/command.ts'
-import type { LocalReplica } from './types.ts'
+import type { Replica } from '../replica/replica.ts'
 
 /** A lease's TTL in ms and the command that expires it. */
 type Deadline = readonly [ttl: number, expiry: object]
@@ -25,7 +25,7 @@ const RETRY_MS = 1_000
  * restarts every TTL in full, as etcd does.
  */
 export class LeaseExpirer {
-  readonly #replica: LocalReplica
+  readonly #replica: Replica
   readonly #clock: Clock
   #timerQueue: TimerQueue<LeaseTimer>
   readonly #leave: () => void
@@ -37,7 +37,7 @@ export class LeaseExpirer {
   /** Renewals up to this index have timers. */
   #known = 0
 
-  constructor(replica: LocalReplica, clock: Clock) {
+  constructor(replica: Replica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
     this.#timerQueue = this.#newTimerQueue()

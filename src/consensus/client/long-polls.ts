@@ -9,8 +9,8 @@ import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
 import { lockChanged, lockOfQuery } from '../core/state/lock-changes.ts'
 import { partOfSnapshot } from '../core/state/replicated-state.ts'
+import type { Replica } from '../replica/replica.ts'
 import type { Applied, Followed } from '../replica/types.ts'
-import type { LocalReplica } from './types.ts'
 
 /** Receives a long poll's outcome. */
 export interface Waiter {
@@ -36,7 +36,7 @@ interface Open extends Due {
 
 /** A call is answered when something changes, or after `POLL` ms. */
 export class LongPolls {
-  readonly #replica: LocalReplica
+  readonly #replica: Replica
   readonly #clock: Clock
   readonly #timerQueue: TimerQueue<Open>
   readonly #open = new Set<Open>()
@@ -44,7 +44,7 @@ export class LongPolls {
   /** Set while `await` calls are open. */
   #unfollow: (() => void) | undefined
 
-  constructor(replica: LocalReplica, clock: Clock) {
+  constructor(replica: Replica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
     this.#timerQueue = new TimerQueue(clock, (open) => this.#expire(open))

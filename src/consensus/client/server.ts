@@ -7,9 +7,9 @@ import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import { members } from '../core/raft/configuration.ts'
 import { refusalOf } from '../replica/errors.ts'
+import type { Replica } from '../replica/replica.ts'
 import { LeaderReads, type Reader, respond } from './leader-reads.ts'
 import { LongPolls, type Waiter } from './long-polls.ts'
-import type { LocalReplica } from './types.ts'
 
 /** A remote or local client. */
 export interface Requester {
@@ -23,7 +23,7 @@ export interface Requester {
 
 interface ServedGroup {
   readonly name: string
-  readonly replica: LocalReplica
+  readonly replica: Replica
   readonly polls: LongPolls
   readonly reads: LeaderReads
 }
@@ -43,7 +43,7 @@ export class ConsensusServer {
   }
 
   /** `wire` is the name by which calls address the group. */
-  open(name: string, replica: LocalReplica, wire = name): void {
+  open(name: string, replica: Replica, wire = name): void {
     this.#groups.set(wire, {
       name,
       replica,
@@ -103,7 +103,7 @@ export class ConsensusServer {
   }
 
   async #serve(
-    replica: LocalReplica,
+    replica: Replica,
     call: Exclude<CallBody, { op: 'await' | 'follow' | 'read' }>,
     peer: string
   ): Promise<{ index: number; term: number; value: Uint8Array }> {
@@ -143,7 +143,7 @@ function indexSeenBy(call: Call): number {
 }
 
 /** Checks `refused` again before responding, because the rules may change during a long poll. */
-function waiterOf(id: number, asker: Requester, replica: LocalReplica, refused: () => MeshError | undefined): Waiter {
+function waiterOf(id: number, asker: Requester, replica: Replica, refused: () => MeshError | undefined): Waiter {
   return {
     get full() {
       return asker.full
@@ -161,7 +161,7 @@ function waiterOf(id: number, asker: Requester, replica: LocalReplica, refused: 
   }
 }
 
-function readerOf(id: number, asker: Requester, replica: LocalReplica): Reader {
+function readerOf(id: number, asker: Requester, replica: Replica): Reader {
   return {
     get full() {
       return asker.full
@@ -174,7 +174,7 @@ function readerOf(id: number, asker: Requester, replica: LocalReplica): Reader {
 /** This many UTF-16 code units always fit in `MAX_MESSAGE_BYTES`. */
 const MAX_MESSAGE_LENGTH = 1_024
 
-function failure(id: number, error: unknown, replica: LocalReplica | undefined): Answer {
+function failure(id: number, error: unknown, replica: Replica | undefined): Answer {
   const shape = toRemoteShape(error)
   // Report a failed replica as stopped, so that the client tries another.
   const code = replica?.ended === undefined ? shape.code : 'ERR_STOPPED'

@@ -1,7 +1,5 @@
 /** Types shared by the consensus client and server. */
 
-import type { Replica } from '../replica/replica.ts'
-
 /** The result of a proposal. */
 export interface ProposalReply {
   /** `<session>.<number>`. */
@@ -20,27 +18,3 @@ export interface Wait {
 }
 
 export type Consistency = 'strong' | 'session' | 'eventual'
-
-/** The replica methods that clients use. */
-export type LocalReplica = Pick<
-  Replica,
-  | 'applied'
-  | 'ended'
-  | 'recovery'
-  | 'followsLeader'
-  | 'hasFollowed'
-  | 'knownCommit'
-  | 'clientSaw'
-  | 'propose'
-  | 'readIndex'
-  | 'reached'
-  | 'query'
-  | 'reconfigure'
-  | 'transfer'
-  | 'snapshot'
-  | 'status'
-  | 'follow'
-  | 'onChange'
-  | 'allowPeers'
-  | 'onUnknownPeer'
->

@@ -197,15 +197,8 @@ export class ControlPlane {
     const companions = (marks === undefined ? [] : this.#companions).map(({ name }): HeldGroup => {
       const { replica, isComplete = false } = this.#companionGroups.find((group) => group.name === name) ?? {}
       const unfit = nodes.filter(({ companions }) => companions?.[name] === undefined).map(({ peer }) => peer)
-      return {
-        ...shared,
-        shown: name,
-        wire: wireName(companionGroup(name), id),
-        replica,
-        isComplete,
-        isOutgrown,
-        unfit
-      }
+      const wire = wireName(companionGroup(name), id)
+      return { ...shared, shown: name, wire, replica, isComplete, isOutgrown, unfit }
     })
     return [{ ...shared, shown: CONTROL_PLANE, wire: wireName(CONTROL_PLANE, id), replica }, ...companions]
   }

@@ -3,7 +3,7 @@
 import { CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { formatSize } from '../../base/units.ts'
-import { isSameSet } from '../core/control-plane/companion-plan.ts'
+import { isSameSet } from '../core/raft/configuration.ts'
 import type { ControlPlaneStatus } from '../types.ts'
 import type { AnnouncedNode } from './announcements.ts'
 

@@ -32,14 +32,24 @@ export interface Leader<Call> {
   stop(): void
 }
 
+/** What a leader gets once its first command is applied. The state then has all that earlier leaders committed. */
+export interface PagedTerm<State, Proposing> {
+  readonly replica: Replica
+  readonly state: State
+  readonly proposer: Proposing
+  /** The log index of that command. It rises with each leadership. */
+  readonly leadershipIndex: number
+  /** Throws `ERR_NOT_LEADER` once the leadership has ended. */
+  checkLeading(): void
+  /** Resolves once the state has everything that was committed before the call. Rejects if this node does not lead. */
+  confirm(): Promise<void>
+}
+
 /** What distinguishes one paged group from another. */
 export interface PagedGroup<State, Proposing, Leading> {
-  /** What the group keeps, for error messages. */
-  readonly subject: string
   createState(components: PagedStateComponents): State
   createProposer(components: ProposerComponents, state: State): Proposing
-  /** Called once the leader's first command is applied. `epoch` is that command's log index. */
-  lead(replica: Replica, state: State, proposer: Proposing, epoch: number): Leading
+  lead(term: PagedTerm<State, Proposing>): Leading
 }
 
 /** The size of Raft's appends, so that a large command delays nothing else for long. */
@@ -127,7 +137,7 @@ export class PagedReplica<
       if (this.#term?.leadership === leadership) throw error
     }
     const details = { leader: this.#replica?.status().leader }
-    throw new MeshError('ERR_NOT_LEADER', `This node does not lead the ${this.#group.subject}.`, { details })
+    throw new MeshError('ERR_NOT_LEADER', `This node does not lead the ${this.state.subject}.`, { details })
   }
 
   #review(): void {
@@ -154,8 +164,27 @@ export class PagedReplica<
     const term = (this.#term = { number, proposer, leadership: undefined as Leading | undefined })
     this.#relieve(proposer, 0)
     const first = await proposer.tick().catch(() => undefined)
-    if (first !== undefined && this.#term === term)
-      term.leadership = this.#group.lead(replica, this.state, proposer, first.index)
+    if (first === undefined || this.#term !== term) return
+    const checkLeading = (): void => {
+      if (this.#term !== term) throw this.#deposed()
+    }
+    const confirm = async (): Promise<void> => {
+      await replica.reached(await replica.readIndex())
+      checkLeading()
+    }
+    const { state } = this
+    term.leadership = this.#group.lead({
+      replica,
+      state,
+      proposer,
+      leadershipIndex: first.index,
+      checkLeading,
+      confirm
+    })
+  }
+
+  #deposed(): MeshError {
+    return new MeshError('ERR_NOT_LEADER', `This node no longer leads the ${this.state.subject}.`)
   }
 
   /** A voter of the control plane is about to become a member. */
@@ -185,8 +214,10 @@ export class PagedReplica<
     this.#term = undefined
     this.#restart?.cancel()
     this.#relief?.cancel()
-    term?.proposer.stop(new MeshError('ERR_NOT_LEADER', `This node no longer leads the ${this.#group.subject}.`))
-    term?.leadership?.stop()
+    if (term === undefined) return
+    term.proposer.stop(this.#deposed())
+    term.leadership?.stop()
+    this.state.pages.clearCache()
   }
 
   stop(): void {

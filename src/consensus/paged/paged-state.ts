@@ -11,6 +11,22 @@ export type PagedStateComponents = Omit<PageStoreComponents, 'isNeeded'>
 
 const INCOMPLETE: Outcome = { ok: true, value: undefined }
 
+/** `fragments` are the entries of a command that is not complete yet. */
+export interface TableSnapshot<Table> {
+  readonly table: Table
+  readonly fragments: readonly Uint8Array[]
+}
+
+/** Skipping a command or a snapshot would make this replica differ from the others, so the `ERR_CORRUPT` stops it. */
+export function readOrFail<T>(read: () => T, what: string): T {
+  try {
+    return read()
+  } catch (cause) {
+    const problem = `${what} is unreadable: ${(cause as Error).message}.`
+    throw new MeshError('ERR_CORRUPT', `${problem} If a later release wrote it, upgrade this node.`, { cause })
+  }
+}
+
 /** A subclass has the table: a small index that is snapshotted, and that refers to pages for everything large. */
 export abstract class PagedState<Command> implements Replicated {
   readonly applied = undefined
@@ -30,10 +46,13 @@ export abstract class PagedState<Command> implements Replicated {
     this.pages = new PageStore(format, { ...components, isNeeded: (page) => this.needs(page) })
   }
 
-  /** The highest version of the commands that the table has applied. Its snapshot has the same version. */
-  get version(): number {
-    return 1
+  /** What the group keeps, for error messages. */
+  get subject(): string {
+    return this.#format.subject
   }
+
+  /** The highest version of the commands that the table has applied. Its snapshot has the same version. */
+  abstract readonly version: number
 
   /** Applies a command to the table, and returns the results for its proposer. */
   protected abstract execute(command: Command, index: number): Uint8Array
@@ -56,20 +75,10 @@ export abstract class PagedState<Command> implements Replicated {
     this.boundary = isComplete ? undefined : continues ? this.boundary : index - 1
     if (!isComplete) return INCOMPLETE
     const bytes = fragments.length === 1 ? fragments[0]! : join(fragments)
-    const command = this.#decode(bytes, index)
+    const command = readOrFail(() => this.#format.decode(bytes), `Entry ${index} of the ${this.subject}`)
     const value = this.execute(command, index)
     if (this.needs(index)) this.pages.add(index, bytes, this.readsSoon() ? command : undefined)
     return { ok: true, value }
-  }
-
-  /** Skipping a command would make this replica differ from the others, so the error stops it. */
-  #decode(bytes: Uint8Array, index: number): Command {
-    try {
-      return this.#format.decode(bytes)
-    } catch (cause) {
-      const problem = `Entry ${index} of the ${this.#format.subject} is unreadable: ${(cause as Error).message}.`
-      throw new MeshError('ERR_CORRUPT', `${problem} If a later release wrote it, upgrade this node.`, { cause })
-    }
   }
 
   query(): undefined {

@@ -1,22 +1,11 @@
 /** Promises that wait for a log index to be applied. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { aborted } from '../../base/deadline.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import { type WaitBounds, withDeadline } from '../../base/deadline.ts'
+import type { Clock } from '../../base/ports.ts'
 
-export interface WaitUntilApplied {
-  signal?: AbortSignal | undefined
-  /** In ms. No default. */
-  timeout?: number | undefined
-}
-
-interface Waiter {
+interface Waiter extends PromiseWithResolvers<void> {
   readonly index: number
-  readonly resolve: () => void
-  readonly reject: (error: Error) => void
-  readonly signal: AbortSignal | undefined
-  timer: Timer | undefined
-  abort: (() => void) | undefined
 }
 
 /** Waiters are sorted by index. */
@@ -29,38 +18,29 @@ export class AppliedWaiters {
   }
 
   /** Rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
-  wait(index: number, { signal, timeout }: WaitUntilApplied): Promise<void> {
-    if (signal?.aborted) return Promise.reject(aborted(signal))
-    const { promise, resolve, reject } = Promise.withResolvers<void>()
-    const waiter: Waiter = { index, resolve, reject, signal, timer: undefined, abort: undefined }
+  wait(index: number, { signal, timeout }: WaitBounds): Promise<void> {
+    const waiter = { ...Promise.withResolvers<void>(), index }
     this.#insert(waiter)
-    if (timeout !== undefined && timeout < Number.POSITIVE_INFINITY) {
-      const late = () =>
-        this.#giveUp(waiter, new MeshError('ERR_TIMEOUT', `Log entry ${index} was not applied within ${timeout} ms.`))
-      waiter.timer = this.#clock.after(timeout, late)
-    }
-    if (signal !== undefined) {
-      waiter.abort = () => this.#giveUp(waiter, aborted(signal))
-      signal.addEventListener('abort', waiter.abort, { once: true })
-    }
-    return promise
+    const late = (): MeshError =>
+      new MeshError('ERR_TIMEOUT', `Log entry ${index} was not applied within ${timeout} ms.`)
+    const bounds = { signal, timeout: Number.isFinite(timeout) ? timeout : undefined }
+    const reached = withDeadline(waiter.promise, this.#clock, bounds, late)
+    reached.catch(() => {
+      const at = this.#waiting.indexOf(waiter)
+      if (at >= 0) this.#waiting.splice(at, 1)
+    })
+    return reached
   }
 
   reached(index: number): void {
     let count = 0
     while (count < this.#waiting.length && this.#waiting[count]!.index <= index) count++
     if (count === 0) return
-    for (const waiter of this.#waiting.splice(0, count)) {
-      release(waiter)
-      waiter.resolve()
-    }
+    for (const waiter of this.#waiting.splice(0, count)) waiter.resolve()
   }
 
   stop(error: Error): void {
-    for (const waiter of this.#waiting.splice(0)) {
-      release(waiter)
-      waiter.reject(error)
-    }
+    for (const waiter of this.#waiting.splice(0)) waiter.reject(error)
   }
 
   /** Searches from the end, since indexes mostly arrive in order. */
@@ -69,17 +49,4 @@ export class AppliedWaiters {
     while (at > 0 && this.#waiting[at - 1]!.index > waiter.index) at--
     this.#waiting.splice(at, 0, waiter)
   }
-
-  #giveUp(waiter: Waiter, error: Error): void {
-    const at = this.#waiting.indexOf(waiter)
-    if (at < 0) return
-    this.#waiting.splice(at, 1)
-    release(waiter)
-    waiter.reject(error)
-  }
-}
-
-function release({ timer, signal, abort }: Waiter): void {
-  timer?.cancel()
-  if (abort !== undefined) signal?.removeEventListener('abort', abort)
 }

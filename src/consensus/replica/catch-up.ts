@@ -37,19 +37,11 @@ export class CatchUp {
   constructor(group: string, { id, last, configuration }: Status, target: readonly string[], electionTicks: number) {
     this.#group = group
     this.#electionTicks = electionTicks
-    const voterOf = (peer: string): [string, Voter] => [
-      peer,
-      {
-        isNew: !configuration.voters.includes(peer),
-        goal: last,
-        ticks: 0,
-        rounds: 0,
-        silence: 0,
-        sign: '',
-        state: peer === id ? 'there' : 'behind'
-      }
-    ]
-    this.#voters = new Map(target.map(voterOf))
+    const voterOf = (peer: string): Voter => {
+      const isNew = !configuration.voters.includes(peer)
+      return { isNew, goal: last, ticks: 0, rounds: 0, silence: 0, sign: '', state: peer === id ? 'there' : 'behind' }
+    }
+    this.#voters = new Map(target.map((peer) => [peer, voterOf(peer)]))
   }
 
   /** Rejects with `ERR_PEER_UNREACHABLE` for a silent voter, or `ERR_TIMEOUT` for a slow one. */

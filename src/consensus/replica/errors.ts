@@ -20,6 +20,15 @@ export function refusalOf(reason: Refusal, group: string, leader: string | undef
   return new MeshError('ERR_NOT_LEADER', text, { details })
 }
 
+/** `first` are the voters that the group was first opened with, and `given` those of the refused call. */
+export function votersMismatch(
+  group: string,
+  lists: Record<'voters' | 'first' | 'given', readonly string[]>
+): MeshError {
+  const text = `Group "${group}" has different voters. Pass its initial or current voters, and use changeVoters() to change them.`
+  return new MeshError('ERR_VOTERS_MISMATCH', text, { details: { group, ...lists } })
+}
+
 /** Wraps unexpected errors as `ERR_CORRUPT`. */
 export function failureOf(cause: unknown, group: string): MeshError {
   if (cause instanceof MeshError) return cause

@@ -4,8 +4,10 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Disk } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
+import { isSameSet } from '../core/raft/configuration.ts'
 import type { KnownStoresState } from '../core/raft/known-stores.ts'
 import type { Configuration, Entry, HardState, Snapshot } from '../core/raft/types.ts'
+import { votersMismatch } from './errors.ts'
 import { Generation } from './generation.ts'
 import { Keys, RaftStore } from './raft-store.ts'
 import {
@@ -240,13 +242,8 @@ function checkVoters(
 ): void {
   const first = base.voters
   if (now.voters.length === 0) return
-  if ([first, now.voters, now.outgoing].some((voters) => isSame(voters, given))) return
+  if ([first, now.voters, now.outgoing].some((voters) => isSameSet(voters, given))) return
   // After a recovery the program may still name the voters from before it.
   if (given.every((peer) => recovery.former.includes(peer))) return
-  const text = `Group "${group}" has different voters. Pass its initial or current voters, and use changeVoters() to change them.`
-  throw new MeshError('ERR_VOTERS_MISMATCH', text, { details: { group, voters: now.voters, first, given } })
-}
-
-function isSame(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((id) => b.includes(id))
+  throw votersMismatch(group, { voters: now.voters, first, given })
 }

@@ -26,42 +26,27 @@ const SPARES = { count: 2, bytes: 262_144 }
 
 /** The store keys of one group. */
 export class Keys {
-  readonly #prefix: string
+  readonly base: string
+  /** Holds the number of a record that is known to be on disk. */
+  readonly witness: string
+  /** The prefix of log records. Their keys sort by number. */
+  readonly records: string
+  readonly snapshots: string
+  /** Holds the number of times the group was opened. */
+  readonly generation: string
+  readonly recovery: string
+  /** Holds the store ids of the members. */
+  readonly stores: string
 
   constructor(group: string) {
-    this.#prefix = `raft/${encodeURIComponent(group)}`
-  }
-
-  get base(): string {
-    return `${this.#prefix}/b`
-  }
-
-  /** Holds the number of a record that is known to be on disk. */
-  get witness(): string {
-    return `${this.#prefix}/e`
-  }
-
-  /** The prefix of log records. Their keys sort by number. */
-  get records(): string {
-    return `${this.#prefix}/w/`
-  }
-
-  get snapshots(): string {
-    return `${this.#prefix}/s/`
-  }
-
-  /** Holds the number of times the group was opened. */
-  get generation(): string {
-    return `${this.#prefix}/g`
-  }
-
-  get recovery(): string {
-    return `${this.#prefix}/r`
-  }
-
-  /** Holds the store ids of the members. */
-  get stores(): string {
-    return `${this.#prefix}/m`
+    const prefix = `raft/${encodeURIComponent(group)}`
+    this.base = `${prefix}/b`
+    this.witness = `${prefix}/e`
+    this.records = `${prefix}/w/`
+    this.snapshots = `${prefix}/s/`
+    this.generation = `${prefix}/g`
+    this.recovery = `${prefix}/r`
+    this.stores = `${prefix}/m`
   }
 
   record(number: number): string {

@@ -2,9 +2,9 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { StoreList } from '../../../protocols/raft/messages.ts'
-import { isJoint, type TargetConfiguration } from '../core/raft/configuration.ts'
+import type { WaitBounds } from '../../base/deadline.ts'
+import { isJoint, isSameSet, type TargetConfiguration } from '../core/raft/configuration.ts'
 import type { Configuration, Message, SnapshotMeta } from '../core/raft/types.ts'
-import type { WaitUntilApplied } from './applied-waiters.ts'
 import { CatchUp } from './catch-up.ts'
 import { successorOf } from './cluster-changes.ts'
 import { refusalOf } from './errors.ts'
@@ -90,7 +90,7 @@ export class Replica {
   }
 
   /** Resolves once `index` is applied locally. Rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
-  reached(index: number, wait: WaitUntilApplied = {}): Promise<void> {
+  reached(index: number, wait: WaitBounds = {}): Promise<void> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)
     return index <= this.#engine.applier.index ? Promise.resolve() : this.#engine.applier.waiters.wait(index, wait)
   }
@@ -115,7 +115,7 @@ export class Replica {
     try {
       const { role, configuration } = this.#engine.status
       const mayBegin = role === 'leader' && !isJoint(configuration)
-      if (mayBegin && !sameVoters(configuration, target)) await this.#prepare(configuration, target)
+      if (mayBegin && !isSameSet(configuration.voters, target.voters)) await this.#prepare(configuration, target)
       await this.#reconfigure(target)
     } finally {
       this.#reconfiguring = false
@@ -282,8 +282,4 @@ export class Replica {
   stop(): void {
     this.#engine.stop(new MeshError('ERR_STOPPED', `the replica of ${this.group} is stopped`))
   }
-}
-
-function sameVoters({ voters }: Configuration, target: TargetConfiguration): boolean {
-  return voters.length === target.voters.length && voters.every((peer) => target.voters.includes(peer))
 }

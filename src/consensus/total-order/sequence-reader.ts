@@ -145,7 +145,9 @@ export class SequenceReader {
     while (!this.#over) {
       // The local replica may have just started and be behind the leader.
       const asked =
-        awaited && client.isMember ? await orUndefined(client.index({ signal, timeout: LEADER_TIMEOUT_MS })) : undefined
+        awaited && client.isMember
+          ? await client.index({ signal, timeout: LEADER_TIMEOUT_MS }).catch(() => undefined)
+          : undefined
       const last = asked ?? (await this.#lastSeen(signal))
       if (last !== undefined) return new SequenceCursor(last + 1, true)
       await this.#backOff()
@@ -158,7 +160,10 @@ export class SequenceReader {
     const { client } = this.#components
     const read = client.read('sequences', { last: '' }, 'eventual', { signal, timeout: REPLICA_TIMEOUT_MS })
     // The end stays unknown if the group has never answered.
-    return (await orUndefined(read.then(() => client.seen))) ?? (client.seen > 0 ? client.seen : undefined)
+    return read.then(
+      () => client.seen,
+      () => client.seen || undefined
+    )
   }
 
   async #take(cursor: SequenceCursor, next: number, [snapshot, ...entries]: FollowValue): Promise<void> {
@@ -210,15 +215,6 @@ function contradicts([snapshot, ...entries]: FollowValue, { sequence, index, che
     const publication = publicationOf(data)
     return publication !== undefined && zlib.crc32(publication.bytes) === checksum
   })
-}
-
-/** Resolves to undefined on failure. */
-async function orUndefined<T>(asked: Promise<T>): Promise<T | undefined> {
-  try {
-    return await asked
-  } catch {
-    return undefined
-  }
 }
 
 export function dataOf({ topic, bytes, publisher, token }: OrderedPublication): unknown {

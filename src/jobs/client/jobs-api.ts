@@ -18,6 +18,7 @@ import type {
 } from '../../../protocols/replicated-jobs/messages.ts'
 import type { AwaitedJob, JobWaits } from '../../agent/agent-port.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import { checkObject } from '../../consensus/options.ts'
@@ -207,7 +208,7 @@ export class JobsApi implements TurnJobs {
     const deadline = clock.monotonic() + DISCOVERY_MS
     while (!client.hasTarget && client.unavailable().code === 'ERR_NO_CONSENSUS') {
       if (clock.monotonic() >= deadline) throw client.unavailable()
-      await new Promise<void>((resolve) => clock.after(DISCOVERY_POLL_MS, resolve))
+      await sleep(clock, DISCOVERY_POLL_MS)
     }
   }
 

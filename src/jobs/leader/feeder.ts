@@ -1,10 +1,9 @@
 /** Loads the oldest queued jobs of each flow into the dispatcher, a window at a time. */
 
 import { toRemoteShape } from '../../../protocols/errors.ts'
-import type { Clock } from '../../base/ports.ts'
 import type { Flow } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
-import type { JobDispatcher, JobDispatcherComponents } from './job-dispatcher.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 import type { Occupancy } from './job-send.ts'
 
 /** The loaded jobs that have not started: of one flow, and of all flows together. Each flow gets the minimum. */
@@ -19,11 +18,6 @@ const REPORT_GRACE_MS = 300
 const UNREADABLE_RETRY_MS = 5_000
 /** The newest jobs that a failing flow loads beyond its window each second. Retries come after them in the queue. */
 const NEWEST = { jobs: 8, intervalMs: 1_000, scannedRows: 8 * FLOW_JOBS }
-
-export interface FeederComponents extends Omit<JobDispatcherComponents, 'sending' | 'templates'> {
-  readonly clock: Clock
-  readonly dispatcher: JobDispatcher
-}
 
 class Window implements Occupancy {
   readonly flow: Flow
@@ -71,12 +65,12 @@ class Window implements Occupancy {
 
 /** Invariant: a job is sent only while it is among the first `reach` of its flow's queue. */
 export class Feeder {
-  readonly #components: FeederComponents
+  readonly #components: Dispatching
   readonly #windows = new Map<Flow, Window>()
   #due = new Set<Window>()
   #stopped = false
 
-  constructor(components: FeederComponents) {
+  constructor(components: Dispatching) {
     this.#components = components
     const { flows, rows } = components.state.table
     for (const flow of flows.values()) {

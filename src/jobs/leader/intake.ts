@@ -1,7 +1,6 @@
 /** Admits submitted jobs. */
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
 import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { checkPayload } from '../../../protocols/envelope/read-data.ts'
@@ -25,19 +24,15 @@ import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
-import { checkAttempt, type StepComponents } from './step-reader.ts'
-
-export interface IntakeComponents extends StepComponents {
-  readonly decoding: DecodeLimit
-  readonly messageBytes: number
-}
+import { checkAttempt } from './step-reader.ts'
 
 /** The table knows only that an id is taken. Comparing the data needs its page, so the leader does that afterwards. */
 export class Intake {
-  readonly #components: IntakeComponents
+  readonly #components: Dispatching
 
-  constructor(components: IntakeComponents) {
+  constructor(components: Dispatching) {
     this.#components = components
   }
 
@@ -106,7 +101,7 @@ export class Intake {
     attributes: AttributeSet,
     jobs: readonly Pick<Submission, 'code' | 'data' | 'note'>[]
   ): Submitter {
-    const { access, decoding, messageBytes } = this.#components
+    const { access, decoding, sending } = this.#components
     if (!attributes.source.startsWith(`phoenix://${peer}/`))
       throw new MeshError('ERR_UNTRUSTED', `The source ${attributes.source} does not belong to ${peer}.`)
     // Every replica keeps the agents and types of its jobs in memory.
@@ -116,7 +111,7 @@ export class Intake {
     for (const job of jobs) {
       const { code, data, note } = job
       if (note !== undefined && jobs.length > 1) throw malformed('a turn in a batch of its own')
-      if (sizeOf(job) > messageBytes)
+      if (sizeOf(job) > sending.limits.messageBytes)
         throw new MeshError(
           'ERR_MESSAGE_TOO_LARGE',
           `The job has ${sizeOf(job)} bytes, more than the leader's limits.messageBytes.`

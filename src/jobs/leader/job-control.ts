@@ -3,23 +3,11 @@
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { BulkReply, Call, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import { handled } from '../../base/deadline.ts'
-import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
-import type { JobState, StoredJob } from '../replica/job-state.ts'
-import type { JobDispatcher } from './job-dispatcher.ts'
+import type { StoredJob } from '../replica/job-state.ts'
 import { type JobScan, pacer } from './job-scan.ts'
-import type { JobProposer } from './proposer.ts'
-import type { Queries } from './queries.ts'
-
-export interface JobControlComponents {
-  readonly sending: SendingComponents
-  readonly state: JobState
-  readonly proposer: JobProposer
-  readonly dispatcher: JobDispatcher
-  readonly queries: Queries
-  checkLeading(): void
-}
+import type { Serving } from './queries.ts'
 
 /** The answer to `cancel` and `retry`. `state` is the job's state afterwards. */
 export interface ControlReply {
@@ -34,9 +22,9 @@ const PAGE_JOBS = 500
 type Effect = boolean | undefined | Promise<boolean | undefined>
 
 export class JobControl {
-  readonly #components: JobControlComponents
+  readonly #components: Serving
 
-  constructor(components: JobControlComponents) {
+  constructor(components: Serving) {
     this.#components = components
   }
 

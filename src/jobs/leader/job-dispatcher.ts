@@ -17,25 +17,20 @@ import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy
 import { hasCode } from '../../delivery/failures.ts'
 import type { Attempt } from '../../delivery/sender/attempt.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempt-runner.ts'
-import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
 import { aliasOf } from '../core/id-index.ts'
-import type { JobEvent } from '../events.ts'
 import { MAY_HAVE_COMMITTED } from '../records.ts'
-import type { JobState, StoredJob } from '../replica/job-state.ts'
+import type { StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
-import { draftOf, JobSend, type JobTemplates, type Occupancy } from './job-send.ts'
+import { draftOf, JobSend, JobTemplates, type Occupancy } from './job-send.ts'
 import { KeyAffinity } from './key-affinity.ts'
-import type { JobProposer } from './proposer.ts'
+import type { Term } from './term.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
-export interface JobDispatcherComponents {
-  readonly sending: SendingComponents
-  readonly state: JobState
-  readonly proposer: JobProposer
-  readonly templates: JobTemplates
+/** A leadership with the parts that hand out jobs. */
+export interface Dispatching extends Term {
   readonly roster: WorkerRoster
-  emit(event: JobEvent): void
+  readonly dispatcher: JobDispatcher
 }
 
 const OLD_WORKER = new MeshError(
@@ -73,7 +68,8 @@ const TURN_LOST = new MeshError(
  */
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keys: KeyAffinity
-  readonly #components: JobDispatcherComponents
+  readonly #components: Omit<Dispatching, 'dispatcher'>
+  readonly #templates: JobTemplates
   readonly #runner: AttemptRunner<JobSend>
   readonly #sends = new ShortLivedMap<number, JobSend>()
   readonly #adopted = new Set<JobSend>()
@@ -85,8 +81,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   )
   #stopped = false
 
-  constructor(components: JobDispatcherComponents) {
+  constructor(components: Omit<Dispatching, 'dispatcher'>) {
     this.#components = components
+    this.#templates = new JobTemplates(components)
     this.#runner = new AttemptRunner(components.sending, this)
     this.keys = new KeyAffinity(components.sending.router)
   }
@@ -108,9 +105,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Builds the send of a job. It is in no queue yet. */
   create(row: number, { attributes, owner, zone, job, update, updatedAt, unreadable }: StoredJob): JobSend {
-    const { state, templates } = this.#components
+    const { state } = this.#components
     const { sequence, endsAt } = state.table.rows
-    const template = templates.for(attributes, owner, zone, job.note !== undefined)
+    const template = this.#templates.for(attributes, owner, zone, job.note !== undefined)
     const draft = draftOf(template, job, job.ttl === undefined ? undefined : endsAt[row])
     const recorded = update && {
       kind: update.kind,
@@ -149,7 +146,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#runner.outbox.begin(send)
     send.attempts = Math.max(attempt, send.recorded.attempt)
     send.worker = peer
-    send.adoptedAt = this.#components.sending.clock.monotonic()
+    send.adoptedAt = this.#components.clock.monotonic()
     // The worker has been heard from, so losing contact with it was no crash.
     send.setbacks?.charges.acquit((process) => process.startsWith(`${peer}/`))
     if (send.setbacks !== undefined) send.setbacks.loss = undefined

@@ -1,28 +1,18 @@
 /** Decides which rows of the job table one client may read and control. */
 
 import type { Actor } from '../../../protocols/replicated-jobs/messages.ts'
-import { type JobAccess, type JobOrigin, type MayRead, READS_ALL } from '../access.ts'
+import { type JobOrigin, type MayRead, READS_ALL } from '../access.ts'
 import { NONE } from '../core/rows.ts'
-import type { JobState } from '../replica/job-state.ts'
-
-export interface JobRightsComponents {
-  readonly state: JobState
-  readonly access: JobAccess
-}
+import type { Term } from './term.ts'
 
 /** The rights over a job extend to its descendants. An instance is valid for one call, and reports no denial. */
 export class JobRights {
-  readonly #components: JobRightsComponents
+  readonly #components: Term
   readonly #mayRead: MayRead
   readonly #awaiter: string | undefined
 
   /** A call that `awaits` a job is also open to the hosts of its parent's agent, which run the parent's next attempt. */
-  constructor(
-    components: JobRightsComponents,
-    peer: string,
-    call: Actor & { turnsOf?: string | undefined },
-    awaits = false
-  ) {
+  constructor(components: Term, peer: string, call: Actor & { turnsOf?: string | undefined }, awaits = false) {
     const { access } = (this.#components = components)
     const mayRead = access.reader(peer, call)
     this.#mayRead = call.turnsOf === undefined ? mayRead : access.turnReader(mayRead, call.turnsOf)

@@ -7,7 +7,7 @@ import { NONE } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import type { JobRights } from './job-rights.ts'
 
-/** A page ends after this many rows or ms, and lets the event loop turn after each slice. */
+/** A page ends after this many rows or ms, and yields to the event loop after each slice. */
 const PAGE_ROWS = 200_000
 const PAGE_MS = 250
 const SLICE_MS = 3
@@ -32,11 +32,11 @@ export interface JobScanComponents {
 
 /** Returns a function to await between the steps of long work. */
 export function pacer(clock: Clock): () => Promise<void> {
-  let turnedAt = clock.monotonic()
+  let yieldedAt = clock.monotonic()
   return async () => {
-    if (clock.monotonic() < turnedAt + SLICE_MS) return
+    if (clock.monotonic() < yieldedAt + SLICE_MS) return
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
-    turnedAt = clock.monotonic()
+    yieldedAt = clock.monotonic()
   }
 }
 

@@ -15,13 +15,12 @@ import type {
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import { Charges } from '../../delivery/core/failure-policy.ts'
 import { PendingSend, Setbacks } from '../../delivery/sender/pending-send.ts'
-import type { GuaranteeDefaults } from '../../messaging/guarantee.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import { agentOf, sourceOf } from '../../messaging/source.ts'
 import { storedTemplate, type Template } from '../../messaging/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import type { JobAccess } from '../access.ts'
+import type { Term } from './term.ts'
 
 /** What the log says about a job's attempts, or soon will. */
 export type Recorded = Pick<Update, 'kind' | 'attempt' | 'worker' | 'setbacks'>
@@ -188,17 +187,11 @@ export function draftOf({ attributes }: Template, job: Submission, deadline: num
 
 /** Builds and caches the templates of one leadership. */
 export class JobTemplates {
-  readonly #self: string
-  readonly #epoch: number
-  readonly #defaults: GuaranteeDefaults
-  readonly #access: Pick<JobAccess, 'hasRules'>
+  readonly #term: Term
   readonly #cache = new WeakMap<AttributeSet, Submitter & { isTurn: boolean; template: Template }>()
 
-  constructor(self: string, epoch: number, defaults: GuaranteeDefaults, access: Pick<JobAccess, 'hasRules'>) {
-    this.#access = access
-    this.#self = self
-    this.#epoch = epoch
-    this.#defaults = defaults
+  constructor(term: Term) {
+    this.#term = term
   }
 
   for(attributes: AttributeSet, owner: string, zone: string, isTurn: boolean): Template {
@@ -215,9 +208,10 @@ export class JobTemplates {
    * claimed.
    */
   #build(submitted: AttributeSet, { owner, zone }: Submitter, isTurn: boolean): Template {
+    const { sending, access, leadershipIndex } = this.#term
     const { source, type, subject, datacontenttype, dataschema, guarantee, routing, qos, lineage } = submitted
     const {
-      timeout = this.#defaults.deliveryTimeout,
+      timeout = sending.limits.deliveryTimeout,
       lease,
       retryStrategy,
       maxRetries,
@@ -226,19 +220,19 @@ export class JobTemplates {
     } = guarantee ?? {}
     const attributes: AttributeSet = {
       ...{ type, subject, datacontenttype, dataschema, lineage },
-      source: sourceOf(this.#self, this.#access.hasRules ? owner : agentOf(source), source),
+      source: sourceOf(sending.self, access.hasRules ? owner : agentOf(source), source),
       guarantee: {
         ...{ timeout, lease, retryStrategy, maxRetries, retryDelay, maxRetryDelay },
         mode: guarantee?.mode === 'exactly-once' ? 'exactly-once' : 'at-least-once',
         ordering: 'none',
         acknowledgmentRequired: true,
         durable: true,
-        job: { epoch: this.#epoch, owner, source, ...splitOrigin(zone), ...(isTurn && { turn: true }) }
+        job: { epoch: leadershipIndex, owner, source, ...splitOrigin(zone), ...(isTurn && { turn: true }) }
       },
       routing: { pattern: 'point-to-point', target: routing!.target, priority: routing!.priority, hops: routing!.hops },
       qos: { consistency: qos?.consistency, latency: qos?.latency === 'realtime' ? undefined : qos?.latency }
     }
-    const template = { ...storedTemplate(attributes, true, this.#defaults), operation: jobOperationOf(type) }
+    const template = { ...storedTemplate(attributes, true, sending.limits), operation: jobOperationOf(type) }
     // A turn's `maxRetries` says only whether it is repeated after an interruption. Its handler's error is final.
     return isTurn ? { ...template, policy: { ...template.policy, maxRetries: 0 } } : template
   }

@@ -1,16 +1,10 @@
 /** One period in which this node leads the jobs group. */
 
-import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, CommandLimits } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
-import type { CallChannel } from '../../consensus/paged/call-channel.ts'
-import type { Replica } from '../../consensus/replica/replica.ts'
-import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
-import type { JobAccess } from '../access.ts'
 import type { Flow, TableObserver } from '../core/job-table.ts'
-import type { JobEvent } from '../events.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { ScheduleCalls } from '../schedules/schedule-calls.ts'
 import { Ticker } from '../schedules/ticker.ts'
@@ -18,23 +12,14 @@ import { Feeder } from './feeder.ts'
 import { Intake } from './intake.ts'
 import { JobControl } from './job-control.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
-import { JobTemplates } from './job-send.ts'
-import { listPauses, type PauseComponents, setPause } from './pause-calls.ts'
+import { listPauses, setPause } from './pause-calls.ts'
 import type { JobProposer } from './proposer.ts'
-import { Queries } from './queries.ts'
+import { Queries, type Serving } from './queries.ts'
 import { ReportHandler } from './report-handler.ts'
 import { loadSteps } from './step-reader.ts'
 import { takeOver } from './takeover.ts'
+import type { Term } from './term.ts'
 import { WorkerRoster } from './worker-roster.ts'
-
-export interface LeadershipComponents {
-  readonly sending: SendingComponents
-  readonly channel: CallChannel<Call>
-  readonly access: JobAccess
-  readonly decoding: DecodeLimit
-  readonly commandLimits: CommandLimits
-  emit(event: JobEvent): void
-}
 
 /** The calls that an overloaded leader refuses. */
 const ADDING_CALLS: ReadonlySet<Call['op']> = new Set(['submit', 'report', 'schedule', 'run'])
@@ -47,16 +32,11 @@ const LOST_SCAN_MS = 5_000
 /** Finished jobs are evicted with other commands. An idle leader does it at most this often. */
 const EVICTION_MS = 1_000
 
-/** It begins once the leader's first command is applied, so the table has all that earlier leaders committed. */
 export class Leadership implements TableObserver {
   readonly queries: Queries
-  /** The log index of that first command. */
-  readonly #epoch: number
-  readonly #components: LeadershipComponents
-  readonly #replica: Replica
+  readonly #term: Serving
   readonly #state: JobState
   readonly #proposer: JobProposer
-  readonly #roster: WorkerRoster
   readonly #dispatcher: JobDispatcher
   readonly #feeder: Feeder
   readonly #intake: Intake
@@ -64,7 +44,6 @@ export class Leadership implements TableObserver {
   readonly #reports: ReportHandler
   readonly #ticker: Ticker
   readonly #schedules: ScheduleCalls
-  readonly #shared: PauseComponents
   #timer: Timer | undefined
   #sweeping = false
   /** Monotonic ms. */
@@ -73,55 +52,28 @@ export class Leadership implements TableObserver {
   #evictAt = 0
   #stopped = false
 
-  constructor(
-    components: LeadershipComponents,
-    replica: Replica,
-    state: JobState,
-    proposer: JobProposer,
-    epoch: number
-  ) {
-    const { sending, channel, access, decoding, emit } = components
-    const { self, clock, limits } = sending
-    this.#epoch = epoch
-    this.#components = components
-    this.#replica = replica
+  constructor(term: Term) {
+    const { clock, state, proposer } = term
+    const roster = new WorkerRoster(term, () => this.#feeder.review(clock.monotonic()))
+    const dispatcher = (this.#dispatcher = new JobDispatcher({ ...term, roster }))
+    const dispatching = { ...term, roster, dispatcher }
     this.#state = state
     this.#proposer = proposer
-    const roster = (this.#roster = new WorkerRoster({
-      sending,
-      proposer,
-      table: state.table,
-      lease: limits.deliveryTimeout,
-      resync: (peer) => channel.call(peer, { op: 'resync', epoch }, undefined, limits.deliveryTimeout),
-      changed: () => this.#feeder.review(clock.monotonic())
-    }))
-    const templates = new JobTemplates(self, epoch, limits, access)
-    const dispatcher = (this.#dispatcher = new JobDispatcher({ sending, state, proposer, templates, roster, emit }))
-    const shared = { clock, state, proposer, roster, dispatcher, access, emit, confirm: this.#confirm }
-    this.#feeder = new Feeder(shared)
-    this.#intake = new Intake({ ...shared, decoding, messageBytes: limits.messageBytes })
-    this.#reports = new ReportHandler({ ...shared, epoch, checkLeading: this.#checkLeading })
-    this.queries = new Queries(shared)
-    this.#control = new JobControl({ ...shared, sending, queries: this.queries, checkLeading: this.#checkLeading })
-    this.#shared = { ...shared, queries: this.queries }
-    const ticker = (this.#ticker = new Ticker(shared))
-    this.#schedules = new ScheduleCalls({ ...shared, intake: this.#intake, ticker })
+    this.#feeder = new Feeder(dispatching)
+    this.#intake = new Intake(dispatching)
+    this.#reports = new ReportHandler(dispatching)
+    this.queries = new Queries(dispatching)
+    this.#term = { ...dispatching, queries: this.queries }
+    this.#control = new JobControl(this.#term)
+    const ticker = (this.#ticker = new Ticker(dispatching))
+    this.#schedules = new ScheduleCalls({ ...dispatching, intake: this.#intake, ticker })
     ticker.review()
     state.table.observer = this
     this.#tick()
   }
 
-  readonly #checkLeading = (): void => {
-    if (this.#stopped) throw new MeshError('ERR_NOT_LEADER', 'This node no longer leads the replicated jobs.')
-  }
-
-  readonly #confirm = async (): Promise<void> => {
-    await this.#replica.reached(await this.#replica.readIndex())
-    this.#checkLeading()
-  }
-
   async serve(peer: string, call: Call, body: Uint8Array, isWanted: () => boolean): Promise<unknown> {
-    const { queries } = this
+    const { queries, replica, leadershipIndex, confirm } = this.#term
     if (ADDING_CALLS.has(call.op) && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
     if (NEW_CALLS.includes(call.op)) this.#proposer.requireVoters('This call or option')
@@ -130,14 +82,14 @@ export class Leadership implements TableObserver {
       case 'submit':
         return this.#intake.submit(peer, body)
       case 'report':
-        if (call.epoch === this.#epoch) return this.#reports.handle(peer, call, body)
-        // The worker will follow this epoch, so it must be the current one.
-        await this.#confirm()
-        return { epoch: this.#epoch, serial: call.serial }
+        if (call.epoch === leadershipIndex) return this.#reports.handle(peer, call, body)
+        // The worker will follow this leadership, so it must be the current one.
+        await confirm()
+        return { epoch: leadershipIndex, serial: call.serial }
       case 'steps':
-        return loadSteps(this.#shared, peer, call)
+        return loadSteps(this.#term, peer, call)
       case 'takeover':
-        return takeOver(this.#shared, peer, call)
+        return takeOver(this.#term, peer, call)
       case 'get':
         return queries.get(peer, call, isWanted)
       case 'poll':
@@ -149,14 +101,14 @@ export class Leadership implements TableObserver {
       case 'scan':
         if (call.action === 'list') return queries.scan(isWanted, () => queries.list(peer, call))
         if (call.action === 'failures') return queries.scan(isWanted, () => queries.failures(peer, call))
-        if (call.index === undefined) await this.#confirm()
-        return this.#control.many(peer, { ...call, index: call.index ?? this.#replica.applied }, isWanted)
+        if (call.index === undefined) await confirm()
+        return this.#control.many(peer, { ...call, index: call.index ?? replica.applied }, isWanted)
       case 'counts':
         return queries.scan(isWanted, () => queries.counts(queries.rights(peer, call)))
       case 'cancel':
       case 'retry':
       case 'restart':
-        await this.#confirm()
+        await confirm()
         return this.#control.one(peer, call)
       case 'schedule':
         return this.#schedules.declare(peer, call, body)
@@ -168,18 +120,18 @@ export class Leadership implements TableObserver {
       case 'run':
         return this.#schedules.run(peer, call)
       case 'pause':
-        return setPause(this.#shared, peer, call)
+        return setPause(this.#term, peer, call)
       case 'pauses':
-        return queries.scan(isWanted, () => listPauses(this.#shared, peer, call))
+        return queries.scan(isWanted, () => listPauses(this.#term, peer, call))
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }
   }
 
   #tick(): void {
-    const { clock, limits } = this.#components.sending
+    const { clock, limits } = this.#term.sending
     const now = clock.monotonic()
-    this.#roster.tick(now, () => this.#dispatcher.holders())
+    this.#term.roster.tick(now, () => this.#dispatcher.holders())
     this.#dispatcher.expireLeases(now, limits.deliveryTimeout)
     if (this.#state.table.pauses.size > 0) this.#dispatcher.applyPauses()
     this.#feeder.review(now)
@@ -192,7 +144,7 @@ export class Leadership implements TableObserver {
   /** Replicas never read their clocks, so a command must tell them that a job is due or has been kept long enough. */
   #sweep(now: number): void {
     const { table } = this.#state
-    const time = this.#components.sending.clock.now()
+    const time = this.#term.clock.now()
     const mayEvict = now >= this.#evictAt && table.nextSweep(this.#proposer.limits) <= time
     if (this.#sweeping || !(mayEvict || table.due.next <= time)) return
     this.#sweeping = true
@@ -200,7 +152,7 @@ export class Leadership implements TableObserver {
     this.#proposer.tick().then(
       () => {
         this.#sweeping = false
-        if (!this.#stopped) this.#sweep(this.#components.sending.clock.monotonic())
+        if (!this.#stopped) this.#sweep(this.#term.clock.monotonic())
       },
       () => {}
     )
@@ -208,7 +160,7 @@ export class Leadership implements TableObserver {
 
   /** A job that a worker holds may finish. The worker does not start it after its deadline. */
   async #expire(): Promise<void> {
-    const { clock } = this.#components.sending
+    const { clock } = this.#term.sending
     const { table } = this.#state
     const dispatcher = this.#dispatcher
     const time = clock.now()
@@ -249,20 +201,19 @@ export class Leadership implements TableObserver {
       })
     }
     if (rows.length > 0) await this.#proposer.committed.catch(() => {})
-    this.#failLostAt = this.#components.sending.clock.monotonic() + (rows.length > 0 ? 0 : LOST_SCAN_MS)
+    this.#failLostAt = this.#term.clock.monotonic() + (rows.length > 0 ? 0 : LOST_SCAN_MS)
   }
 
   /** Whether a worker that has not reported to this leader may have the job. */
   #mayBeHeld(row: number): boolean {
     const { table } = this.#state
-    return table.isQueued(row) && this.#roster.awaits(table.flowOf(row).agent)
+    return table.isQueued(row) && this.#term.roster.awaits(table.flowOf(row).agent)
   }
 
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
     this.#state.table.observer = undefined
-    this.#state.pages.clearCache()
     this.#ticker.stop()
     this.#feeder.stop()
     this.#dispatcher.stop()

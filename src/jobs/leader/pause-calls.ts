@@ -3,18 +3,16 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PAUSES, PauseResult } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Actor, CallOf, Pause } from '../../../protocols/replicated-jobs/messages.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { JobPause } from '../types.ts'
-import type { FeederComponents } from './feeder.ts'
-import type { Queries, QueriesComponents } from './queries.ts'
+import type { Serving } from './queries.ts'
 
 /** How long a pause waits for the workers to return their jobs. It is shorter than one attempt of the call. */
 const RECALL_MS = 1_500
 const RECALL_POLL_MS = 20
 
-export type PauseComponents = FeederComponents & QueriesComponents & { readonly queries: Queries }
-
 /** Resolves with whether the call has changed anything. */
-export async function setPause(parts: PauseComponents, peer: string, call: CallOf<'pause'>): Promise<boolean> {
+export async function setPause(parts: Serving, peer: string, call: CallOf<'pause'>): Promise<boolean> {
   const { state, access, proposer, dispatcher, queries, confirm, emit } = parts
   const { agent, type, paused } = call
   const by = access.pauser(peer, call, agent)
@@ -40,12 +38,12 @@ export async function setPause(parts: PauseComponents, peer: string, call: CallO
  * Asks for reports, whose verdicts recall the paused jobs. Every worker is asked once, because it may hold a job that the
  * leader takes for lost. Resolves with the workers that may still start one.
  */
-async function recall({ clock, state, roster, dispatcher }: PauseComponents, agent: string): Promise<string[]> {
+async function recall({ clock, state, roster, dispatcher }: Serving, agent: string): Promise<string[]> {
   const workers = (): string[] => [...(state.table.workers.get(agent) ?? [])]
   let peers = workers()
   for (const end = clock.monotonic() + RECALL_MS; peers.length > 0 && clock.monotonic() < end; ) {
     for (const peer of peers) roster.expect(peer)
-    await new Promise<void>((resolve) => clock.after(RECALL_POLL_MS, resolve))
+    await sleep(clock, RECALL_POLL_MS)
     const holders = dispatcher.pausedHolders(agent)
     peers = workers().filter((peer) => holders.has(peer) || roster.silent.has(peer))
   }
@@ -53,7 +51,7 @@ async function recall({ clock, state, roster, dispatcher }: PauseComponents, age
 }
 
 /** Under access rules, a client sees only the pauses that it may lift, and those that hold its jobs. Call within `Queries.scan`. */
-export function listPauses({ state, access, queries }: PauseComponents, peer: string, actor: Actor): JobPause[] {
+export function listPauses({ state, access, queries }: Serving, peer: string, actor: Actor): JobPause[] {
   const held = Map.groupBy(queries.pausedFlows(queries.rights(peer, actor)), ({ agent }) => agent)
   const isShown = ({ agent, type }: Pause): boolean =>
     !access.hasRules ||

@@ -19,14 +19,12 @@ import {
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { Limiter } from '../../base/limiter.ts'
-import type { Clock } from '../../base/ports.ts'
-import type { JobAccess } from '../access.ts'
 import { type Flow, STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import { seenOf } from '../records.ts'
-import type { JobState, StoredJob, Unreadable } from '../replica/job-state.ts'
+import type { StoredJob, Unreadable } from '../replica/job-state.ts'
 import type { JobCounts, JobFailureGroup } from '../types.ts'
-import type { JobDispatcher } from './job-dispatcher.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
 import { describeSteps } from './step-reader.ts'
@@ -51,17 +49,13 @@ const POLL_BYTES = 1_048_576
 /** The calls that may read pages at a time. Each may hold a few in memory. */
 const MAX_READING = 4
 
-export interface QueriesComponents {
-  readonly clock: Clock
-  readonly state: JobState
-  readonly dispatcher: JobDispatcher
-  readonly access: JobAccess
-  /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
-  confirm(): Promise<void>
+/** A leadership with the parts that answer clients. */
+export interface Serving extends Dispatching {
+  readonly queries: Queries
 }
 
 export class Queries {
-  readonly #components: QueriesComponents
+  readonly #components: Dispatching
   /** The functions that end held calls: by row, and by the peer and group of a `wait`. */
   readonly #watchers = new Map<number, Map<Check, () => void>>()
   readonly #groups = new Map<string, () => void>()
@@ -69,7 +63,7 @@ export class Queries {
   readonly #scans = new Limiter(1)
   readonly #summaries = new Map<number, JobSummary>()
 
-  constructor(components: QueriesComponents) {
+  constructor(components: Dispatching) {
     this.#components = components
   }
 

@@ -8,29 +8,14 @@ import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
-import type { JobAccess } from '../access.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { NONE, Status } from '../core/rows.ts'
-import type { JobState } from '../replica/job-state.ts'
-import type { JobDispatcher } from './job-dispatcher.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
-import type { JobProposer } from './proposer.ts'
-import type { WorkerRoster } from './worker-roster.ts'
 
 const MAX_WORKERS = 65_536
 /** In place of a row: the peer may not host the agent. The run is dropped, whether or not the job exists. */
 const FORBIDDEN = -2
-
-export interface ReportHandlerComponents {
-  readonly epoch: number
-  readonly state: JobState
-  readonly proposer: JobProposer
-  readonly roster: WorkerRoster
-  readonly dispatcher: JobDispatcher
-  readonly access: JobAccess
-  /** Throws if the leadership has ended. */
-  checkLeading(): void
-}
 
 /** Where the table says whether it has taken a step of the run at `position`. */
 interface ProposedStep {
@@ -41,20 +26,20 @@ interface ProposedStep {
 
 /** Invariant: a verdict is sent only after the changes that it rests on are committed. */
 export class ReportHandler {
-  readonly #components: ReportHandlerComponents
+  readonly #components: Dispatching
   readonly #serials = new BoundedMap<string, number>(MAX_WORKERS)
 
-  constructor(components: ReportHandlerComponents) {
+  constructor(components: Dispatching) {
     this.#components = components
   }
 
   async handle(peer: string, header: ReportHeader, body: Uint8Array): Promise<ReportReply> {
-    const { epoch, state, proposer, roster, dispatcher, access, checkLeading } = this.#components
+    const { leadershipIndex, state, proposer, roster, dispatcher, access, checkLeading } = this.#components
     const { serial, complete, stateful = [] } = header
     const { table } = state
     const runs = decodeRuns(body)
     const latest = this.#serials.get(peer) ?? 0
-    if (serial <= latest) return { epoch, serial: latest }
+    if (serial <= latest) return { epoch: leadershipIndex, serial: latest }
     this.#serials.touch(peer, serial)
     for (const i of stateful)
       if (i < runs.length && access.mayHost(peer, runs[i]!.agent)) dispatcher.keys.usesState(runs[i]!.agent, peer)
@@ -88,7 +73,7 @@ export class ReportHandler {
               return this.#apply(dispatcher.create(row, { ...stored, job }), peer, run, header, i, proposed)
             })
           : this.#apply(loaded, peer, run, header, i, proposed)
-      if (loaded === undefined && this.#serials.get(peer) !== serial) return { epoch, serial }
+      if (loaded === undefined && this.#serials.get(peer) !== serial) return { epoch: leadershipIndex, serial }
       verdicts[i] = verdict ?? Verdict.done
     }
     if (complete) roster.reported(peer)
@@ -103,7 +88,7 @@ export class ReportHandler {
         verdicts[i] = Verdict.done
       } else if (verdicts[i] === Verdict.keep && !table.isQueued(row)) verdicts[i] = Verdict.drop
     }
-    return { epoch, serial, verdicts, ...(header.portables && { portables: true }) }
+    return { epoch: leadershipIndex, serial, verdicts, ...(header.portables && { portables: true }) }
   }
 
   #apply(

@@ -5,12 +5,10 @@ import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, JobStep, Parent, StepsReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
-import type { JobAccess } from '../access.ts'
 import { Steps } from '../core/steps.ts'
 import { STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
-import type { JobDispatcher } from './job-dispatcher.ts'
-import type { JobProposer } from './proposer.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 
 const REPLY_STEPS = 1_024
 const REPLY_BYTES = 1_048_576
@@ -18,18 +16,9 @@ const SHOWN_STEPS = 1_000
 /** The pages that are read at a time. */
 const READ_AHEAD = 16
 
-export interface StepComponents {
-  readonly state: JobState
-  readonly proposer: JobProposer
-  readonly access: JobAccess
-  readonly dispatcher: JobDispatcher
-  /** Resolves once the table has everything that was committed before the call. Rejects if this node does not lead. */
-  confirm(): Promise<void>
-}
-
 /** Only the current attempt of a job may load its steps or submit its children. Returns the job's row. */
 export function checkAttempt(
-  components: StepComponents,
+  components: Dispatching,
   peer: string,
   { agent, id, attempt }: Omit<Parent, 'sequence'>
 ): number {
@@ -43,7 +32,7 @@ export function checkAttempt(
 
 /** Throws `ERR_STORAGE` if an absent voter may have a step that this one cannot read. */
 export async function loadSteps(
-  components: StepComponents,
+  components: Dispatching,
   peer: string,
   call: Extract<Call, { op: 'steps' }>
 ): Promise<StepsReply> {

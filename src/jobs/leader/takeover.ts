@@ -3,12 +3,11 @@
 import { encodeAttributes } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { CallOf, TakeoverReply } from '../../../protocols/replicated-jobs/messages.ts'
-import type { StepComponents } from './step-reader.ts'
-import type { WorkerRoster } from './worker-roster.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 
 /** Invariant: the attempt stays the same, and only its holder changes. Resolves with undefined if it is over. */
 export async function takeOver(
-  { state, proposer, access, dispatcher, roster, confirm }: StepComponents & { readonly roster: WorkerRoster },
+  { state, proposer, access, dispatcher, roster, confirm }: Dispatching,
   peer: string,
   { agent, id, key, from }: CallOf<'takeover'>
 ): Promise<TakeoverReply | undefined> {

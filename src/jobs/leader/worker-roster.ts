@@ -2,32 +2,19 @@
 
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { REPLICATED_JOBS_FEATURE } from '../../../protocols/replicated-jobs/constants.ts'
-import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
-import type { JobTable } from '../core/job-table.ts'
-import type { JobProposer } from './proposer.ts'
+import type { Term } from './term.ts'
 
 /** How often silent workers are asked again. */
 const RESYNC_MS = 250
 /** How often workers that have left and hold no job are taken off the roster. */
 const SWEEP_MS = 1_000
 
-export interface WorkerRosterComponents {
-  readonly sending: Pick<SendingComponents, 'self' | 'clock' | 'links' | 'pointToPoint' | 'foreign' | 'router'>
-  readonly table: JobTable
-  readonly proposer: JobProposer
-  /** How long a worker has to report, in ms. */
-  readonly lease: number
-  /** Asks the worker to report all its runs. */
-  resync(peer: string): Promise<unknown>
-  /** A worker has reported, or its time is up. */
-  changed(): void
-}
-
 /** Invariant: a worker that reports its runs is on the committed roster before it is sent a job. */
 export class WorkerRoster {
   /** When this leadership began, in monotonic ms. */
   readonly since: number
-  readonly #components: WorkerRosterComponents
+  readonly #components: Term
+  readonly #changed: () => void
   /** The workers whose complete report is due, and until when in monotonic ms. At first those of earlier leaders. */
   readonly silent: Map<string, number> = new Map()
   readonly #asking = new Set<string>()
@@ -37,32 +24,41 @@ export class WorkerRoster {
   #askedAt = Number.NEGATIVE_INFINITY
   #sweptAt: number
 
-  constructor(components: WorkerRosterComponents) {
+  /** `changed` is called when a worker has reported, or its time is up. */
+  constructor(components: Term, changed: () => void) {
+    this.#changed = changed
     this.#components = components
     this.since = this.#sweptAt = components.sending.clock.monotonic()
-    for (const peers of components.table.workers.values())
-      for (const peer of peers) this.silent.set(peer, this.since + components.lease)
+    for (const peers of components.state.table.workers.values())
+      for (const peer of peers) this.silent.set(peer, this.since + components.sending.limits.deliveryTimeout)
   }
 
   /** Whether a worker that has not reported may still hold jobs of the agent. */
   awaits(agent: string): boolean {
-    const peers = this.silent.size === 0 ? undefined : this.#components.table.workers.get(agent)
+    const peers = this.silent.size === 0 ? undefined : this.#components.state.table.workers.get(agent)
     return peers?.values().some((peer) => this.silent.has(peer)) === true
   }
 
   /** Asks the worker for a complete report now, unless one is due already. */
   expect(peer: string): void {
     if (this.silent.has(peer)) return
-    this.silent.set(peer, this.#components.sending.clock.monotonic() + this.#components.lease)
-    this.#components.resync(peer).catch(() => {})
+    const { clock, limits } = this.#components.sending
+    this.silent.set(peer, clock.monotonic() + limits.deliveryTimeout)
+    this.#resync(peer).catch(() => {})
+  }
+
+  /** Asks the worker to report all its runs. */
+  #resync(peer: string): Promise<unknown> {
+    const { channel, sending, leadershipIndex } = this.#components
+    return channel.call(peer, { op: 'resync', epoch: leadershipIndex }, undefined, sending.limits.deliveryTimeout)
   }
 
   reported(peer: string): void {
-    if (this.silent.delete(peer)) this.#components.changed()
+    if (this.silent.delete(peer)) this.#changed()
   }
 
   reports(agent: string, peer: string): boolean {
-    return this.#components.table.workers.get(agent)?.has(peer) === true
+    return this.#components.state.table.workers.get(agent)?.has(peer) === true
   }
 
   /** Prepares to send a job to the worker. Returns whether it reports its runs. Rejects with `ERR_LINK_CLOSED`. */
@@ -112,14 +108,14 @@ export class WorkerRoster {
       if (this.#asking.has(peer)) continue
       const answered = (): boolean => this.#asking.delete(peer)
       this.#asking.add(peer)
-      this.#components.resync(peer).then(answered, answered)
+      this.#resync(peer).then(answered, answered)
     }
   }
 
   #sweep(holders: () => Iterable<[agent: string, peer: string]>): void {
-    const { table, proposer, sending } = this.#components
+    const { state, proposer, sending } = this.#components
     let busy: Set<string> | undefined
-    for (const [agent, peers] of table.workers) {
+    for (const [agent, peers] of state.table.workers) {
       for (const peer of peers) {
         const key = `${peer} ${agent}`
         if (sending.router.group(agent)?.targets.has(peer) || this.#leaving.has(key)) continue

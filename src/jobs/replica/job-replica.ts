@@ -1,20 +1,19 @@
 /** This node's member of the jobs group. */
 
-import { JOB_CALLS } from '../../../protocols/replicated-jobs/call-codec.ts'
 import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
 import { PagedReplica, type PagedReplicaComponents } from '../../consensus/paged/paged-replica.ts'
-import { Leadership, type LeadershipComponents } from '../leader/leadership.ts'
+import { Leadership } from '../leader/leadership.ts'
 import { JobProposer } from '../leader/proposer.ts'
+import type { LeaderComponents } from '../leader/term.ts'
 import { JobState } from './job-state.ts'
 
 export class JobReplica extends PagedReplica<Call, JobState, JobProposer, Leadership> {
-  constructor(components: LeadershipComponents, member: PagedReplicaComponents) {
+  constructor(components: LeaderComponents, member: PagedReplicaComponents) {
     super(
       {
-        subject: JOB_CALLS.subject,
         createState: (parts) => new JobState(parts),
         createProposer: (parts, state) => new JobProposer(components.commandLimits, state, parts),
-        lead: (...term) => new Leadership(components, ...term)
+        lead: (term) => new Leadership({ ...components, ...term })
       },
       member
     )

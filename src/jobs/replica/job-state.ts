@@ -77,7 +77,7 @@ export class JobState extends PagedState<Command> {
     return this.pinnedBytes + bytes - UNSTORED_BYTES * (size - ids)
   }
 
-  override get version(): number {
+  get version(): number {
     return this.table.version
   }
 

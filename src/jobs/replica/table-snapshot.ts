@@ -2,7 +2,6 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { writeVarint } from '../../../protocols/envelope/varint.ts'
-import { MeshError } from '../../../protocols/errors.ts'
 import {
   COMMAND_VERSION,
   MAX_FLOWS,
@@ -11,6 +10,7 @@ import {
 } from '../../../protocols/replicated-jobs/constants.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
 import { RESERVE } from '../../base/core/fair-share.ts'
+import { readOrFail, type TableSnapshot } from '../../consensus/paged/paged-state.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
 import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
@@ -27,19 +27,13 @@ const CHUNK_BYTES = 16_384
 const HASH_BYTES = 12
 const HAS_KEY = 16
 
-/** `fragments` are the entries of a command that is not complete yet. */
-export interface TableSnapshot {
-  readonly table: JobTable
-  readonly fragments: readonly Uint8Array[]
-}
-
 /**
  * Layout, in varints: version, sequence number, fragments, workers, flows, the rows in order of submission, the order
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
  * owner is its position among the owners so far, followed by its name if it is new. Version 2
  * continues with the steps, the parent of each child, and the pauses.
  */
-export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
+export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint8Array {
   const { rows } = table
   const out = new ByteWriter(ROW_BYTES * rows.size + 1_024).number(table.version).number(table.sequence)
   out.number(fragments.length)
@@ -126,16 +120,11 @@ function writeRows(out: ByteWriter, table: JobTable, flows: readonly Flow[]): In
 }
 
 /** Throws `ERR_CORRUPT`. */
-export function decodeTable(bytes: Uint8Array): TableSnapshot {
-  try {
-    return readTable(new ByteReader(bytes))
-  } catch (cause) {
-    const problem = `The snapshot of the replicated jobs is unreadable: ${(cause as Error).message}.`
-    throw new MeshError('ERR_CORRUPT', `${problem} If a later release wrote it, upgrade this node.`, { cause })
-  }
+export function decodeTable(bytes: Uint8Array): TableSnapshot<JobTable> {
+  return readOrFail(() => readTable(new ByteReader(bytes)), 'The snapshot of the replicated jobs')
 }
 
-function readTable(input: ByteReader): TableSnapshot {
+function readTable(input: ByteReader): TableSnapshot<JobTable> {
   const table = new JobTable()
   const { rows } = table
   const times = <T>(most: number, read: () => T): T[] => Array.from({ length: input.number(most) }, read)

@@ -10,9 +10,8 @@ import {
 import type { CallOf, Schedule, ScheduleDefinition, Value } from '../../../protocols/replicated-jobs/messages.ts'
 import type { MayRead } from '../access.ts'
 import { NONE } from '../core/rows.ts'
-import type { FeederComponents } from '../leader/feeder.ts'
 import type { Intake } from '../leader/intake.ts'
-import type { QueriesComponents } from '../leader/queries.ts'
+import type { Dispatching } from '../leader/job-dispatcher.ts'
 import type { ScheduleRecord } from '../types.ts'
 import { checkScheduleName, firstTick } from './declaration.ts'
 import { ScheduleBudget } from './schedule-budget.ts'
@@ -23,7 +22,7 @@ type WireSchedule = Omit<ScheduleRecord, 'data'> & { readonly data?: Value }
 
 const PAGE_RECORDS = { schedules: 200, definitions: 32 }
 
-export type ScheduleCallsComponents = FeederComponents & QueriesComponents & { intake: Intake; ticker: Ticker }
+type ScheduleCallsComponents = Dispatching & { intake: Intake; ticker: Ticker }
 
 export interface SchedulesReply {
   readonly records: readonly WireSchedule[]

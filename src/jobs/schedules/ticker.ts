@@ -6,7 +6,7 @@ import type { Schedule } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { JobEvent } from '../events.ts'
-import type { FeederComponents } from '../leader/feeder.ts'
+import type { Dispatching } from '../leader/job-dispatcher.ts'
 import { payersOf } from './schedule-budget.ts'
 import { decodeScheduledJob, encodeScheduledJob, isSameJob } from './scheduled-job.ts'
 import { Ticks } from './ticks.ts'
@@ -28,14 +28,14 @@ const SKIP_REASONS: Readonly<Record<number, SkipReason>> = {
 
 /** Invariant: one round of ticks is being committed at a time. Without schedules there is no timer. */
 export class Ticker {
-  readonly #components: FeederComponents
+  readonly #components: Dispatching
   /** The revisions that this node cannot evaluate, for example because it lacks a time zone. */
   readonly #stalled = new WeakSet<Schedule>()
   #timer: Timer | undefined
   #firing = false
   #stopped = false
 
-  constructor(components: FeederComponents) {
+  constructor(components: Dispatching) {
     this.#components = components
   }
 

@@ -119,24 +119,24 @@ export class JobWorker implements RunHost {
   }
 
   /** The peer has become the leader, and waits to hear what this node holds. */
-  resync(peer: string, epoch: number): void {
-    if (epoch < this.#reporter.epoch) this.#reporter.probe()
+  resync(peer: string, leadershipIndex: number): void {
+    if (leadershipIndex < this.#reporter.leadershipIndex) this.#reporter.probe()
     else {
       this.#components.client.follow(peer)
-      this.#reporter.resync(epoch)
+      this.#reporter.resync(leadershipIndex)
     }
   }
 
   accept(inbound: Inbound): void {
     const { peer, target } = inbound
     const message = inbound.message as WireMessage
-    const { epoch } = message.guarantee!.job!
-    const refusal = this.#refusal(inbound, epoch)
+    const leadershipIndex = message.guarantee!.job!.epoch
+    const refusal = this.#refusal(inbound, leadershipIndex)
     if (refusal !== undefined) {
       inbound.refuse(refusal)
       return
     }
-    if (epoch > this.#reporter.epoch) this.resync(peer, epoch)
+    if (leadershipIndex > this.#reporter.leadershipIndex) this.resync(peer, leadershipIndex)
     const time = timeOf(msOf(message.time))
     const key = runKey(target, message.id, time)
     const known = this.#runs.get(key)
@@ -178,14 +178,14 @@ export class JobWorker implements RunHost {
     return reply.holder
   }
 
-  #refusal({ peer, target, lease }: Inbound, epoch: number): MeshError | undefined {
+  #refusal({ peer, target, lease }: Inbound, leadershipIndex: number): MeshError | undefined {
     const { locator } = this.#components
     if (lease === undefined) return new MeshError('ERR_INVALID_MESSAGE', 'A replicated job must be acknowledged.')
     if (this.#stopping) return noAgentError(target)
     // This node may not have heard of the group yet, so the job must not fail for good.
     if (!locator.admits(peer))
       return new MeshError('ERR_NO_CONSENSUS', `${peer} is not known to be in this node's control plane.`)
-    if (epoch >= this.#reporter.epoch) return undefined
+    if (leadershipIndex >= this.#reporter.leadershipIndex) return undefined
     this.#reporter.probe()
     return new MeshError('ERR_NO_QUORUM', `${peer} has been replaced as the leader of the replicated jobs.`)
   }

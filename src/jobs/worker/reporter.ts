@@ -38,7 +38,7 @@ export interface ReporterComponents<R extends ReportedRun> {
 /** Invariant: one report is open at a time, and a run stays due until a verdict has covered its latest change. */
 export class Reporter<R extends ReportedRun> {
   /** The latest leadership known. Jobs of earlier ones are returned, because their leader may have a successor. */
-  epoch = 0
+  leadershipIndex = 0
   /** The leader's last answer about a portable run has shown that it records them. */
   keepsPortables = false
   readonly #components: ReporterComponents<R>
@@ -58,16 +58,16 @@ export class Reporter<R extends ReportedRun> {
     this.#components = components
   }
 
-  /** A leader with this epoch must hear of every run. */
-  resync(epoch: number): void {
-    if (epoch === this.epoch && this.#unknown !== undefined) return
-    this.epoch = epoch
+  /** The leader with this index must hear of every run. */
+  resync(leadershipIndex: number): void {
+    if (leadershipIndex === this.leadershipIndex && this.#unknown !== undefined) return
+    this.leadershipIndex = leadershipIndex
     this.#unknown = new Set(this.#components.runs())
     for (const run of this.#unknown) this.#due.add(run)
     this.#schedule()
   }
 
-  /** Asks which epoch is current. A lower one is, if the control plane has been founded again. */
+  /** Asks which leadership is current. A lower one is, if the control plane has been founded again. */
   probe(): void {
     this.#probing = true
     this.#schedule()
@@ -174,7 +174,7 @@ export class Reporter<R extends ReportedRun> {
   /** Resolves with false if the report has to be repeated. */
   async #send(taken: ReadonlyMap<R, RunReport>): Promise<boolean> {
     const { client, clock, describe, judged } = this.#components
-    const { epoch } = this
+    const { leadershipIndex } = this
     const unknown = this.#unknown
     const complete = unknown?.values().every((run) => taken.has(run)) === true
     if (taken.size === 0 && !complete && !this.#probing) return true
@@ -182,11 +182,19 @@ export class Reporter<R extends ReportedRun> {
     const serial = (this.#serial = Math.max(this.#serial + 1, Math.floor(clock.now()) * 1_000))
     const runs = [...taken.values()]
     const portables = runs.some(({ portable }) => portable) ? runs.map(({ portable }) => portable ?? null) : undefined
-    const header = { epoch, serial, complete, recalls: true, portables, ...describe([...taken.keys()]) }
+    const header = {
+      epoch: leadershipIndex,
+      serial,
+      complete,
+      recalls: true,
+      portables,
+      ...describe([...taken.keys()])
+    }
     const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs))) as ReportReply
     this.#probing = false
     this.#serial = Math.max(this.#serial, reply.serial)
-    if (reply.epoch !== this.epoch && (this.epoch === epoch || reply.epoch > this.epoch)) this.resync(reply.epoch)
+    const isNews = this.leadershipIndex === leadershipIndex || reply.epoch > this.leadershipIndex
+    if (isNews && reply.epoch !== this.leadershipIndex) this.resync(reply.epoch)
     if (reply.verdicts === undefined) return false
     if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined

@@ -15,7 +15,7 @@ import type { PipelineStats } from '../../../protocols/pipeline/messages.ts'
 
 /** The state of the mesh. Durations are in ms and rates are per second. */
 export interface MeshSnapshot {
-  /** When it was taken, in ms since the Unix epoch. */
+  /** When it was taken, as Unix time in ms. */
   at: number
   /** The peer ID of the observing node. */
   observer: string

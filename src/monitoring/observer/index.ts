@@ -1,4 +1,4 @@
 /** The observing side of monitoring. A node imports it on first use. */
 
-export { Collector, type ReportListener } from './collector.ts'
+export { Collector, type CollectorComponents, type ReportListener } from './collector.ts'
 export { Observer } from './observer.ts'

@@ -3,6 +3,7 @@
 import { parseTraceparent } from '../../../protocols/envelope/trace.ts'
 import { MAX_REASON_CHARS } from '../../../protocols/monitoring/constants.ts'
 import type { DeadLetterReport, JobReport, JobSelection, Operation } from '../../../protocols/monitoring/messages.ts'
+import { atMost } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { DeadLetter, DeadLetterQueue } from '../../delivery/sender/dead-letters.ts'
 import type { NodeTracer } from '../../telemetry/node-tracer.ts'
@@ -44,13 +45,11 @@ export async function perform(
       return more
     }
     case 'replay': {
-      const late = Promise.withResolvers<string>()
-      const timer = clock.after(REPLAY_WAIT_MS, () => late.resolve('pending'))
       const delivered = letters
         .replay(operation.letter)
         .then((receipt) => receipt?.settled)
         .then(() => 'delivered')
-      return Promise.race([delivered, late.promise]).finally(() => timer.cancel())
+      return (await atMost(delivered, clock, REPLAY_WAIT_MS)) ?? 'pending'
     }
     case 'drop':
       return letters.drop(operation.letter)

@@ -1,5 +1,6 @@
 /** Limits how long a new subscription waits for a consensus group. */
 
+import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 
 /** About one election. A longer wait would make every subscription depend on every group. */
@@ -7,14 +8,5 @@ export const READY_TIMEOUT_MS = 2_000
 
 /** Resolves with `ready`, which must not reject. On timeout, calls `late` and resolves. */
 export function waitReady(ready: Promise<void>, clock: Clock, late: () => void): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>()
-  const timer = clock.after(READY_TIMEOUT_MS, () => {
-    late()
-    resolve()
-  })
-  void ready.then(() => {
-    timer.cancel()
-    resolve()
-  })
-  return promise
+  return withDeadline(ready, clock, { timeout: READY_TIMEOUT_MS }).catch(late)
 }

@@ -162,8 +162,10 @@ export class Authorizer implements Authority {
 
   /** Returns the error if the action is denied, and counts and reports it. */
   refusal(action: Action, from: Principal, to: string, type?: string, delegation?: string): MeshError | undefined {
-    if (this.open) return undefined
-    const { refusal } = this.check(action, from, to, type, delegation)
+    return this.open ? undefined : this.#reported(this.check(action, from, to, type, delegation).refusal)
+  }
+
+  #reported(refusal: MeshError | undefined): MeshError | undefined {
     if (refusal !== undefined) this.report(refusal)
     return refusal
   }
@@ -183,9 +185,7 @@ export class Authorizer implements Authority {
 
   /** Checks this node's own host-level action. Peers with the same rules would otherwise drop it silently. */
   refusalOfOwn(action: Action, to: string): MeshError | undefined {
-    const refusal = this.checkOwn(action, to)
-    if (refusal !== undefined) this.report(refusal)
-    return refusal
+    return this.#reported(this.checkOwn(action, to))
   }
 
   /** Like `refusalOfOwn`, without reporting. The rights of the node's callers count only for `subscribe`. */
@@ -199,9 +199,7 @@ export class Authorizer implements Authority {
 
   /** Checks and reports a peer's host-level action; see `Policy.decideForHost`. The local node always passes. */
   refusalOfHost(action: Action, peer: string, to: string): MeshError | undefined {
-    const refusal = this.checkHost(action, peer, to)
-    if (refusal !== undefined) this.report(refusal)
-    return refusal
+    return this.#reported(this.checkHost(action, peer, to))
   }
 
   /** Like `refusalOfHost`, without reporting. */
@@ -267,7 +265,7 @@ export class Authorizer implements Authority {
   }
 }
 
-/** `until` is the decision's expiry in epoch ms. It is finite only if a delegation granted access. */
+/** `until` is the decision's expiry as Unix time in ms. It is finite only if a delegation granted access. */
 export interface Judgement {
   readonly refusal: MeshError | undefined
   readonly until: number

@@ -34,7 +34,7 @@ export class DelegationVerifier {
     this.#components = components
   }
 
-  /** Returns the reason for rejection, or the delegation's expiry in epoch ms. */
+  /** Returns the reason for rejection, or the delegation's expiry as Unix time in ms. */
   check(text: string, action: Action, from: Principal, to: string, type: string | undefined): string | number {
     let delegation: OpenedDelegation
     try {

@@ -5,14 +5,8 @@ import { ChannelHandshake, type ChannelHandshakeComponents } from './handshake.t
 import { SecuredLink, type SecuredLinkComponents } from './secured-link.ts'
 import { SharedSecrets } from './shared-secrets.ts'
 
-export interface SecureChannelFactoryComponents extends Omit<ChannelHandshakeComponents, 'agreements'> {
-  /** The CloudEvents source of an agent on a host. */
-  readonly sourceOf: (peer: string, agent: string) => string
-  /** Handshake timeout in ms. */
-  readonly timeout: number
-  /** Limit on decompressed payload bytes. */
-  readonly maxInflatedBytes: number
-}
+type SecureChannelFactoryComponents = Omit<ChannelHandshakeComponents, 'agreements'> &
+  Omit<SecuredLinkComponents, 'handshake'>
 
 export class SecureChannelFactory implements LinkSecurityFactory {
   readonly #components: SecuredLinkComponents

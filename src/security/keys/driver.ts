@@ -2,48 +2,35 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { ENTRY_PREFIX, REVOCATION_MS } from '../../../protocols/keys/constants.ts'
-import type { Revocation, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
-import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
+import type { Revocation } from '../../../protocols/keys/messages.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { MembershipEvent } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
-import type { Store } from '../../storage/types.ts'
-import type { Coalescer } from '../../telemetry/coalesce.ts'
-import type { Counters } from '../../telemetry/core/counters.ts'
 import { untrusted } from './certificate.ts'
 import { type ArchiveSection, CertificateArchive } from './certificate-archive.ts'
-import { CertificateResolver } from './certificate-resolver.ts'
-import type { RotationOptions } from './core/key-ring.ts'
+import { CertificateResolver, type CertificateResolverComponents } from './certificate-resolver.ts'
 import { expiryOf } from './core/revocations.ts'
-import type { KeyEvent } from './events.ts'
 import { KeysExchange } from './exchange.ts'
-import { type HostKey, isHost } from './host-key.ts'
-import { OwnKeys } from './own-keys.ts'
+import { isHost } from './host-key.ts'
+import { OwnKeys, type OwnKeysComponents } from './own-keys.ts'
 import { type ProvenMessage, verifyProof } from './proof.ts'
 import { type FetchRole, RevocationStore } from './revocations.ts'
 import type { FindOptions, KeyCertificate, OwnKey, PublicationKeys } from './types.ts'
 
-export interface KeysComponents {
-  readonly host: HostKey
-  readonly clock: Clock
-  readonly rng: RandomSource
+export interface KeysComponents
+  extends Omit<OwnKeysComponents, 'peer' | 'announce' | 'expired'>,
+    Pick<CertificateResolverComponents, 'counters' | 'coalescer' | 'emit'> {
   readonly links: Links
   readonly membership: Membership
-  readonly store: () => Store
-  readonly options: RotationOptions & { readonly algorithm: SigningAlgorithm; readonly clockSkew: number }
   /** The maximum age of publication log entries, in ms. */
   readonly retention: number
-  /** Whether the agent is registered on this node. */
-  readonly hosts: (agent: string) => boolean
   readonly isConnected: (peer: string) => boolean
   /** Whether a host may revoke another host's keys. It may always revoke its own. */
   readonly mayRevoke: (issuer: string, peer: string) => boolean
   readonly fetchRole?: FetchRole
   /** Disconnects a revoked host. */
   readonly hangUp: (peer: string) => void
-  readonly counters: Pick<Counters, 'keysRefused'>
-  readonly coalescer: Coalescer
-  readonly emit: (event: KeyEvent) => void
 }
 
 /** Interval for comparing revocations with a random peer. New connections compare at once. */
@@ -64,7 +51,7 @@ export class KeysDriver implements PublicationKeys {
   #stopped = false
 
   constructor(components: KeysComponents) {
-    const { host, clock, links, membership, store, hosts, emit } = components
+    const { clock, links, membership, store, hosts, emit } = components
     const { clockSkew } = components.options
     this.#components = components
     this.#self = membership.self.peer
@@ -77,11 +64,8 @@ export class KeysDriver implements PublicationKeys {
       expired: (certificate) => this.#archiveIn('expired', certificate)
     })
     this.#revocations = new RevocationStore({
-      host,
-      clock,
-      store,
+      ...components,
       mayRevoke: this.#mayRevoke,
-      fetchRole: components.fetchRole,
       retry: (blob, from) => {
         if (!this.#stopped) this.#spread(this.#revocations.take([blob], from), from)
       },
@@ -97,20 +81,16 @@ export class KeysDriver implements PublicationKeys {
         await this.#own.stored()
         return own?.certificate.blob
       },
-      revocations: () => this.#revocations,
+      revocations: () => this.#revocations.list,
       revoked: (blobs, from) => this.#spread(this.#revocations.take(blobs, from), from),
       measured: (peer, offset) => {
         if (Math.abs(offset) > clockSkew) emit({ kind: 'clock-skew', peer, offset })
       }
     })
     this.#others = new CertificateResolver({
-      clock,
+      ...components,
       clockSkew,
-      membership,
-      emit,
-      counters: components.counters,
-      coalescer: components.coalescer,
-      isRevoked: (peer, key) => this.#revocations.has(peer, key),
+      isRevoked: (peer, key) => this.#revocations.list.has(peer, key),
       ask: (peer, agent, key) => this.#exchange.ask(peer, agent, key),
       doubtful: (peer) => {
         if (components.isConnected(peer)) this.#exchange.compare(peer)
@@ -139,8 +119,8 @@ export class KeysDriver implements PublicationKeys {
 
   /** Disconnects a revoked host and returns false. */
   connected(peer: string): boolean {
-    if (this.#revocations.size === 0) return true
-    if (this.#revocations.has(peer)) {
+    if (this.#revocations.list.size === 0) return true
+    if (this.#revocations.list.has(peer)) {
       this.#components.hangUp(peer)
       return false
     }
@@ -190,7 +170,7 @@ export class KeysDriver implements PublicationKeys {
   // ---- PublicationKeys ----
 
   isRevoked(peer: string, key?: string): boolean {
-    return this.#revocations.has(peer, key)
+    return this.#revocations.list.has(peer, key)
   }
 
   admitExpired(blob: Uint8Array): KeyCertificate {
@@ -234,16 +214,16 @@ export class KeysDriver implements PublicationKeys {
   }
 
   get hasRevoked(): boolean {
-    return this.#revocations.size > 0
+    return this.#revocations.list.size > 0
   }
 
   revoked(): Revocation[] {
-    return Array.from(this.#revocations, (revocation) => ({ ...revocation, until: expiryOf(revocation) }))
+    return Array.from(this.#revocations.list, (revocation) => ({ ...revocation, until: expiryOf(revocation) }))
   }
 
   /** Throws `ERR_UNTRUSTED`, `ERR_MALFORMED`. */
   verify(proof: Uint8Array): ProvenMessage {
-    return verifyProof(proof, (peer, key) => this.#revocations.has(peer, key))
+    return verifyProof(proof, (peer, key) => this.#revocations.list.has(peer, key))
   }
 
   /** Revokes a valid or expired key by id, or a host by PeerId. Rejects with `ERR_FORBIDDEN` or `ERR_CONFIG`. */
@@ -310,7 +290,7 @@ export class KeysDriver implements PublicationKeys {
 
   /** Periodic anti-entropy, which repairs lost revocations. */
   #compareLater(): void {
-    if (this.#timer !== undefined || this.#stopped || this.#revocations.size === 0) return
+    if (this.#timer !== undefined || this.#stopped || this.#revocations.list.size === 0) return
     const { clock, rng } = this.#components
     this.#timer = clock.after(COMPARE_INTERVAL_MS, () => {
       this.#timer = undefined

@@ -10,6 +10,7 @@ import { stoppedError } from '../../base/stopped-error.ts'
 import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { type ClockReading, clockOffset } from './core/clock-offset.ts'
+import type { RevocationList } from './core/revocations.ts'
 
 export interface ExchangeComponents {
   readonly clock: Clock
@@ -18,7 +19,7 @@ export interface ExchangeComponents {
   readonly clockSkew: number
   /** Resolves with a local agent's certificate once its keys are stored. */
   readonly certificate: (agent: string, key: string | undefined) => Promise<Uint8Array | undefined>
-  readonly revocations: () => { readonly fingerprint: number; readonly blobs: readonly Uint8Array[] }
+  readonly revocations: () => RevocationList
   readonly revoked: (blobs: readonly Uint8Array[], from: string) => void
   /** Receives a lower bound on the peer's clock offset, in ms. */
   readonly measured: (peer: string, offset: number) => void
@@ -151,10 +152,12 @@ export class KeysExchange implements LinkHandler {
   }
 
   #compareWith(peer: string, theirs: number): void {
-    const { fingerprint, blobs } = this.#components.revocations()
+    const list = this.#components.revocations()
     const now = this.#components.clock.monotonic()
-    if (theirs === fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return
+    if (theirs === list.fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS)
+      return
     this.#listed.set(peer, now)
+    const blobs = Array.from(list, ({ blob }) => blob)
     this.sendRevocations(peer, blobs)
   }
 

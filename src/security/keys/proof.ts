@@ -22,7 +22,7 @@ export interface ProvenMessage {
   readonly agent: string
   /** Id of the agent's key. */
   readonly key: string
-  /** Signing time in epoch ms, by that host's clock. */
+  /** Signing time as Unix time in ms, by that host's clock. */
   readonly time: number
   /** The signed message. The trace is excluded, because hosts change it in transit. */
   readonly message: Message

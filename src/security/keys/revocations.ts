@@ -39,7 +39,8 @@ const PEER_RATE = { burst: 1_024, perSecond: 4 } as const
 
 export class RevocationStore {
   readonly #components: RevocationStoreComponents
-  readonly #list = new RevocationList()
+  /** Only this class changes it. */
+  readonly list = new RevocationList()
   readonly #quota: PeerQuota
   readonly #writer: RetryingWriter
 
@@ -49,30 +50,10 @@ export class RevocationStore {
     this.#writer = new RetryingWriter(components.store, components.clock)
   }
 
-  get size(): number {
-    return this.#list.size
-  }
-
-  get fingerprint(): number {
-    return this.#list.fingerprint
-  }
-
-  get blobs(): Uint8Array[] {
-    return [...this.#list].map(({ blob }) => blob)
-  }
-
-  [Symbol.iterator](): Iterator<Revocation> {
-    return this.#list[Symbol.iterator]()
-  }
-
-  has(peer: string, key?: string): boolean {
-    return this.#list.has(peer, key)
-  }
-
   async open(): Promise<void> {
     for (const prefix of [PREFIX, NON_MEMBER_PREFIX]) {
       for await (const [, blob] of this.#components.store().entries(prefix)) {
-        this.#list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})
+        this.list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})
       }
     }
     this.expire()
@@ -93,9 +74,9 @@ export class RevocationStore {
     const now = clock.now()
     return blobs.filter((blob) => {
       const { said, signer, input, signature } = readRevocation(blob)
-      if (expiryOf(said) <= now || this.#list.knows(said)) return false
+      if (expiryOf(said) <= now || this.list.knows(said)) return false
       const isNonMember = said.issuer === said.peer && !isMember(said.issuer)
-      if ((isNonMember && !this.#list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
+      if ((isNonMember && !this.list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
       if (!isSignedBy(signer, input, signature))
         throw new MeshError('ERR_UNTRUSTED', 'The revocation has an invalid signature')
       const fetching = said.issuer === said.peer ? undefined : fetchRole?.(said.issuer, from)
@@ -108,7 +89,7 @@ export class RevocationStore {
   }
 
   expire(): void {
-    const expired = this.#list.expire(this.#components.clock.now())
+    const expired = this.list.expire(this.#components.clock.now())
     this.#writer.write(expired.map((over) => ({ key: keyOf(over), value: undefined }))).catch(() => {})
   }
 
@@ -120,7 +101,7 @@ export class RevocationStore {
   #add(revocation: SignedRevocation): Promise<void> | undefined {
     const changes: Change[] = [{ key: keyOf(revocation), value: revocation.blob }]
     const drop = (dropped: SignedRevocation): void => void changes.unshift({ key: keyOf(dropped), value: undefined })
-    if (!this.#list.add(revocation, drop)) return undefined
+    if (!this.list.add(revocation, drop)) return undefined
     this.#components.applied(revocation)
     return this.#writer.write(changes)
   }

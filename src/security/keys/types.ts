@@ -15,10 +15,10 @@ export interface KeyCertificate {
   readonly verification: KeyObject
   /** The 32-byte X25519 public key for HPKE (RFC 9180). */
   readonly agreement: Uint8Array
-  /** The validity period in epoch ms. */
+  /** The validity period as Unix time in ms. */
   readonly from: number
   readonly until: number
-  /** When the host switches to a successor, in epoch ms. Senders then fetch the new certificate. */
+  /** When the host switches to a successor, as Unix time in ms. Senders then fetch the new certificate. */
   readonly renewal: number
   /** The signed wire encoding. */
   readonly blob: Uint8Array

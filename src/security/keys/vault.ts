@@ -17,6 +17,8 @@ export interface StoredKey extends Validity {
   readonly secret: Uint8Array
 }
 
+type StoredFields = [string, SigningAlgorithm, Uint8Array, from: number, use: number, renewal: number, until: number]
+
 const PREFIX = 'keys/own/'
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
@@ -57,16 +59,8 @@ export class KeyVault {
     for await (const [key, value] of this.#store().entries(PREFIX)) {
       const plain = this.#open(key.slice(PREFIX.length), value)
       if (plain === undefined) continue
-      const [agent, algorithm, secret, from, use, renewal, until] = unpack(plain) as never[]
-      yield {
-        agent: agent!,
-        algorithm: algorithm!,
-        secret: secret!,
-        from: from!,
-        use: use!,
-        renewal: renewal!,
-        until: until!
-      }
+      const [agent, algorithm, secret, from, use, renewal, until] = unpack(plain) as StoredFields
+      yield { agent, algorithm, secret, from, use, renewal, until }
     }
   }
 

@@ -40,7 +40,7 @@ export function needsGroupKey(protection: number): boolean {
 /** Up to 64 messages from one event loop iteration share a signature over their Merkle root. */
 export class Sealer {
   readonly #components: SealerComponents
-  readonly #turns = new Map<string, PendingBatch>()
+  readonly #batches = new Map<string, PendingBatch>()
 
   constructor(components: SealerComponents) {
     this.#components = components
@@ -48,7 +48,7 @@ export class Sealer {
 
   /** True if no message is waiting for a signature. */
   get idle(): boolean {
-    return this.#turns.size === 0
+    return this.#batches.size === 0
   }
 
   /** Resolves when the signing keys are on disk. A stored message whose key is lost in a crash cannot be verified. */
@@ -68,18 +68,18 @@ export class Sealer {
     protection: number,
     outlivesHost = false
   ): Promise<void> | undefined {
-    const turn = this.#turns.get(agent)
-    if (protection === 0) return turn?.left.promise
+    const pending = this.#batches.get(agent)
+    if (protection === 0) return pending?.left.promise
     const [isSigned, isEncrypted] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
     // A key that is created on first use must not be younger than the message.
-    if (isSigned && turn === undefined) this.#components.keys.own(agent)
-    const time = turn?.time ?? Math.floor(this.#components.clock.now())
+    if (isSigned && pending === undefined) this.#components.keys.own(agent)
+    const time = pending?.time ?? Math.floor(this.#components.clock.now())
     const seal = needsGroupKey(protection) ? this.#seal(agent, topic, draft, time, isEncrypted) : undefined
     if (!isSigned) {
       attachProof(draft, { time, signature: undefined, seal })
-      return turn?.left.promise
+      return pending?.left.promise
     }
-    const { unsigned, left } = turn ?? this.#begin(agent, time)
+    const { unsigned, left } = pending ?? this.#begin(agent, time)
     unsigned.push({ draft, seal, outlivesHost })
     return left.promise
   }
@@ -96,18 +96,18 @@ export class Sealer {
   }
 
   #begin(agent: string, time: number): PendingBatch {
-    const turn: PendingBatch = { time, unsigned: [], left: Promise.withResolvers() }
-    this.#turns.set(agent, turn)
+    const pending: PendingBatch = { time, unsigned: [], left: Promise.withResolvers() }
+    this.#batches.set(agent, pending)
     this.#components.clock.endOfTurn(() => {
-      this.#turns.delete(agent)
+      this.#batches.delete(agent)
       try {
-        for (let from = 0; from < turn.unsigned.length; from += MAX_SIGNED) this.#sign(agent, turn, from)
-        turn.left.resolve()
+        for (let from = 0; from < pending.unsigned.length; from += MAX_SIGNED) this.#sign(agent, pending, from)
+        pending.left.resolve()
       } catch (error) {
-        turn.left.reject(error)
+        pending.left.reject(error)
       }
     })
-    return turn
+    return pending
   }
 
   #sign(agent: string, { time, unsigned }: PendingBatch, from: number): void {

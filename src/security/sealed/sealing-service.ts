@@ -1,19 +1,19 @@
 /** Assembles end-to-end protection for publications and rumours: sealer, opener and group key exchange. */
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import type { MeshError } from '../../../protocols/errors.ts'
 import { EXPIRED_KEYS_FEATURE, REVOKED } from '../../../protocols/sealed/constants.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { KeyCertificate, PublicationKeys } from '../keys/types.ts'
 import { SealedExchange, type SealedRequest, type SealedResponse } from './exchange.ts'
-import { agentKeyOf, GroupSecrets } from './group-secrets.ts'
+import { agentKeyOf, GroupSecrets, type GroupSecretsComponents } from './group-secrets.ts'
 import { Opener } from './opener.ts'
 import { Sealer } from './sealer.ts'
 import { SignerResolver } from './signer-resolver.ts'
 
-export interface SealingServiceComponents {
+export interface SealingServiceComponents
+  extends Pick<GroupSecretsComponents, 'root' | 'refusal' | 'refused' | 'reads'> {
   readonly clock: Clock
   readonly rng: RandomSource
   readonly links: Links
@@ -22,18 +22,9 @@ export interface SealingServiceComponents {
   readonly limit: DecodeLimit
   /** Tolerated clock difference in ms. */
   readonly clockSkew: number
-  /** A 32-byte host secret that is stable across restarts. */
-  readonly root: Uint8Array
-  /** Group key lifetime in ms. Default one hour. A key also rotates when a reader leaves. */
-  readonly rotateAfter?: number | undefined
-  /** Returns an error if the agent may not read the topic. */
-  readonly refusal: (reader: KeyCertificate, topic: string) => MeshError | undefined
-  /** Reports a denied key request. */
-  readonly refused: (refusal: MeshError) => void
-  /** Whether a local agent still subscribes to the topic. */
-  readonly reads: (reader: string, topic: string) => boolean
 }
 
+/** A group key also rotates when a reader leaves. */
 const ROTATE_AFTER_MS = 3_600_000
 /** Matches how long pubsub retains messages for an unreachable host. */
 const KEY_TIMEOUT_MS = 60_000
@@ -48,7 +39,7 @@ export class SealingService {
   readonly #unsubscribe: () => void
 
   constructor(components: SealingServiceComponents) {
-    const { clock, links, membership, keys, rotateAfter = ROTATE_AFTER_MS } = components
+    const { clock, links, membership, keys } = components
     const self = (this.#self = membership.self.peer)
     this.#keys = keys
     const ask = (peer: string, question: SealedRequest, timeoutMs = KEY_TIMEOUT_MS): Promise<SealedResponse> =>
@@ -56,7 +47,7 @@ export class SealingService {
     const members = (): string[] =>
       Array.from(membership.members(), ({ record }) => record.peer).filter((peer) => peer !== self)
     this.#exchange = new SealedExchange({ clock, links, answer: (...request) => this.#answer(...request) })
-    this.secrets = new GroupSecrets({ ...components, self, rotateAfter, ask })
+    this.secrets = new GroupSecrets({ ...components, self, rotateAfter: ROTATE_AFTER_MS, ask })
     this.sealer = new Sealer({ self, clock, keys, secrets: this.secrets })
     const signers = new SignerResolver({ self, clock, keys, ask, members })
     this.opener = new Opener({ ...components, self, signers, secrets: this.secrets })

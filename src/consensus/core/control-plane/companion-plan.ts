@@ -1,6 +1,6 @@
 /** Plans the membership changes by which a companion group follows the control plane. */
 
-import type { TargetConfiguration } from '../raft/configuration.ts'
+import { isSameSet, type TargetConfiguration } from '../raft/configuration.ts'
 
 /** What a live node announces about its replica of the companion group. */
 export interface ReplicaReport {
@@ -43,8 +43,4 @@ function mayChangeVoters({ current, wanted, barrier, report }: CompanionView): b
   if (current.voters.every((peer) => wanted.voters.includes(peer))) return true
   if (wanted.voters.some((peer) => report(peer)?.complete === false)) return false
   return wanted.voters.filter(isCurrent).length > wanted.voters.length / 2
-}
-
-export function isSameSet(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((peer) => b.includes(peer))
 }

@@ -49,3 +49,7 @@ export function enterJoint(
 export function leaveJoint({ voters, learners }: Configuration): Configuration {
   return { voters, outgoing: [], learners }
 }
+
+export function isSameSet(a: readonly string[], b: readonly string[]): boolean {
+  return a.length === b.length && a.every((peer) => b.includes(peer))
+}

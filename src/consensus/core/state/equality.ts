@@ -11,7 +11,8 @@ export function equal(a: unknown, b: unknown): boolean {
     return Array.isArray(a) && Array.isArray(b) && a.length === b.length && a.every((item, i) => equal(item, b[i]))
   }
   if (a instanceof Map || b instanceof Map) return a instanceof Map && b instanceof Map && equalEntries(a, b)
-  if (a instanceof Set || b instanceof Set) return a instanceof Set && b instanceof Set && equalItems(a, b)
+  if (a instanceof Set || b instanceof Set)
+    return a instanceof Set && b instanceof Set && equalEntries(keysOf(a), keysOf(b))
   if (isDate(a) || isDate(b)) return isDate(a) && isDate(b) && a.getTime() === b.getTime()
   return equalMembers(a as Record<string, unknown>, b as Record<string, unknown>)
 }
@@ -68,19 +69,8 @@ function equalEntries(a: ReadonlyMap<unknown, unknown>, b: ReadonlyMap<unknown, 
   return true
 }
 
-function equalItems(a: ReadonlySet<unknown>, b: ReadonlySet<unknown>): boolean {
-  if (a.size !== b.size) return false
-  const rest = [...b].filter(hasParts)
-  for (const item of a) {
-    if (!hasParts(item)) {
-      if (!b.has(item)) return false
-      continue
-    }
-    const at = rest.findIndex((other) => equal(item, other))
-    if (at < 0) return false
-    rest.splice(at, 1)
-  }
-  return true
+function keysOf(items: ReadonlySet<unknown>): Map<unknown, true> {
+  return new Map(items.values().map((item) => [item, true]))
 }
 
 function hasParts(value: unknown): boolean {

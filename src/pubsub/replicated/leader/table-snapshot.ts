@@ -1,7 +1,6 @@
 /** The snapshot format of the topic table. */
 
 import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
-import { MeshError } from '../../../../protocols/errors.ts'
 import { COMMAND_VERSION } from '../../../../protocols/replicated-topics/constants.ts'
 import {
   readChanges,
@@ -12,20 +11,15 @@ import {
   writeFingerprint,
   writeList
 } from '../../../../protocols/replicated-topics/fields.ts'
+import { readOrFail, type TableSnapshot } from '../../../consensus/paged/paged-state.ts'
 import type { Loss, TopicLog } from '../core/topic-log.ts'
 import { TopicTable } from '../core/topic-table.ts'
-
-/** `fragments` are the entries of a command that is not complete yet. */
-export interface TableSnapshot {
-  readonly table: TopicTable
-  readonly fragments: readonly Uint8Array[]
-}
 
 /**
  * Layout, in varints: version, fragments, the log's counters, its maps, its batches and the consumers. Version 2 adds
  * what describes the holes.
  */
-export function encodeTable({ table, fragments }: TableSnapshot): Uint8Array {
+export function encodeTable({ table, fragments }: TableSnapshot<TopicTable>): Uint8Array {
   const { log } = table
   const out = new ByteWriter(65_536).number(log.version)
   writeList(out, fragments, (fragment) => out.bytes(fragment))
@@ -79,16 +73,11 @@ function writeBatches(out: ByteWriter, log: TopicLog): void {
 }
 
 /** Throws `ERR_CORRUPT`. */
-export function decodeTable(bytes: Uint8Array): TableSnapshot {
-  try {
-    return readTable(new ByteReader(bytes))
-  } catch (cause) {
-    const problem = `The snapshot of the replicated topics is unreadable: ${(cause as Error).message}.`
-    throw new MeshError('ERR_CORRUPT', `${problem} If a later release wrote it, upgrade this node.`, { cause })
-  }
+export function decodeTable(bytes: Uint8Array): TableSnapshot<TopicTable> {
+  return readOrFail(() => readTable(new ByteReader(bytes)), 'The snapshot of the replicated topics')
 }
 
-function readTable(input: ByteReader): TableSnapshot {
+function readTable(input: ByteReader): TableSnapshot<TopicTable> {
   const table = new TopicTable()
   const { log } = table
   const text = (): string => readText(input)

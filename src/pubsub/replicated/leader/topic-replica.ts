@@ -1,15 +1,18 @@
 /** This node's member of the topics group, and the periods in which it leads. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
-import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { encodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
 import type { Call, Section, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { Timer } from '../../../base/ports.ts'
-import { type Leader, PagedReplica, type PagedReplicaComponents } from '../../../consensus/paged/paged-replica.ts'
+import {
+  type Leader,
+  PagedReplica,
+  type PagedReplicaComponents,
+  type PagedTerm
+} from '../../../consensus/paged/paged-replica.ts'
 import { Proposer, type ProposerComponents } from '../../../consensus/paged/proposer.ts'
-import type { Replica } from '../../../consensus/replica/replica.ts'
 import { randomId } from '../../common/random-id.ts'
 import { Consumers } from './consumers.ts'
 import { Evictor } from './evictor.ts'
@@ -36,11 +39,10 @@ export class TopicReplica extends PagedReplica<Call, TopicState, TopicProposer, 
   constructor(components: LeaderComponents, member: PagedReplicaComponents) {
     super(
       {
-        subject: TOPIC_CALLS.subject,
         createState: (parts) => new TopicState(parts),
         createProposer: (parts, state) =>
           new TopicProposer(randomId(components.rng) + 1, components.limits.retention, state, parts),
-        lead: (replica, state, proposer) => new Leadership(components, replica, state, proposer)
+        lead: (term) => new Leadership(components, term)
       },
       member
     )
@@ -100,7 +102,6 @@ function sizeOf(section: Section): number {
   return changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0) + 8, 256)
 }
 
-/** It begins once the leader's first command is applied, so the table has all that earlier leaders committed. */
 class Leadership implements Leader<Call> {
   readonly consumers: Consumers
   readonly letters: GroupLetters
@@ -112,12 +113,11 @@ class Leadership implements Leader<Call> {
   #timer: Timer | undefined
   /** Monotonic ms. */
   #evictAt = 0
-  #stopped = false
 
-  constructor(components: LeaderComponents, replica: Replica, state: TopicState, proposer: TopicProposer) {
-    const checkLeading = (): void => {
-      if (this.#stopped) throw new MeshError('ERR_NOT_LEADER', 'This node no longer leads the replicated topics.')
-    }
+  constructor(
+    components: LeaderComponents,
+    { state, proposer, checkLeading, confirm }: PagedTerm<TopicState, TopicProposer>
+  ) {
     const { retention, messageBytes } = components.limits
     const queueBytes = Math.max(MIN_QUEUE_BYTES, 4 * messageBytes, Math.min(retention.bytes / 4, MAX_QUEUE_BYTES))
     const logClock = new LogClock(components.clock)
@@ -139,10 +139,7 @@ class Leadership implements Leader<Call> {
       letterRoom: () => proposer.disks.maxInTable,
       commit: (...sections) => proposer.commit(sections),
       addLetter: (...letter) => this.letters.add(...letter),
-      confirm: async () => {
-        await replica.reached(await replica.readIndex())
-        checkLeading()
-      },
+      confirm,
       checkReader: (peer, pattern) => {
         validatePattern(pattern)
         if (components.admission.reads(peer, pattern)) return
@@ -237,11 +234,8 @@ class Leadership implements Leader<Call> {
   }
 
   stop(): void {
-    const { table, pages } = this.#term.state
-    this.#stopped = true
     this.#timer?.cancel()
-    table.onStored = undefined
-    pages.clearCache()
+    this.#term.state.table.onStored = undefined
     this.#reads.stop()
     this.consumers.stop()
   }

@@ -60,7 +60,7 @@ export class TopicState extends PagedState<Command> {
     return this.usableVersion() > 1 ? this.usage.unread(this.table) : this.usage.tail(this.table)
   }
 
-  override get version(): number {
+  get version(): number {
     return this.table.log.version
   }
 

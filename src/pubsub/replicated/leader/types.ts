@@ -4,6 +4,7 @@ import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Section, StoredPublication, TopicRetention } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Limiter } from '../../../base/limiter.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
+import type { PagedTerm } from '../../../consensus/paged/paged-replica.ts'
 import type { DeadLetter, DeadLetterQueue } from '../../../delivery/sender/dead-letters.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
@@ -38,8 +39,9 @@ export interface LeaderComponents {
 }
 
 /** The parts that belong to one leadership. */
-export interface Term extends LeaderComponents {
-  readonly state: TopicState
+export interface Term
+  extends LeaderComponents,
+    Pick<PagedTerm<TopicState, unknown>, 'state' | 'checkLeading' | 'confirm'> {
   readonly owners: PositionOwners
   /** Each read of the log takes a turn, because one publication can wake thousands of readers. */
   readonly reading: Limiter
@@ -57,10 +59,6 @@ export interface Term extends LeaderComponents {
   letterRoom(): number
   /** Proposes the sections in one command. Resolves once they and all earlier ones are applied. */
   commit(...sections: Section[]): Promise<unknown>
-  /** Resolves once a majority has confirmed that this node still leads. */
-  confirm(): Promise<void>
-  /** Throws `ERR_NOT_LEADER` once the leadership has ended. */
-  checkLeading(): void
   /** Throws `ERR_INVALID_TOPIC` or `ERR_FORBIDDEN`. */
   checkReader(peer: string, pattern: string): void
 }

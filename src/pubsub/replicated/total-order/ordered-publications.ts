@@ -3,24 +3,14 @@
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { encodeAcknowledgement } from '../../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
-import type { Clock } from '../../../base/ports.ts'
+import { atMost } from '../../../base/deadline.ts'
 import { groupEntry } from '../../../consensus/total-order/sequences.ts'
-import type { Membership } from '../../../membership/types.ts'
 import type { PublishResult } from '../../../messaging/types.ts'
-import type { Coalescer } from '../../../telemetry/coalesce.ts'
-import type { Acknowledgements } from '../../common/acknowledgements.ts'
-import type { PubSubLimits } from '../../common/limits.ts'
 import type { PublicationOrdering } from '../../common/ordered-types.ts'
-import type { PublisherLinks } from '../../common/publisher-links.ts'
-import type { PubSubStats } from '../../common/stats.ts'
-import type { PublishOptions, PubSubEvent, SubscribeOptions } from '../../common/types.ts'
-import type { InterestView } from '../../interest/interest-view.ts'
+import type { PublishOptions, SubscribeOptions } from '../../common/types.ts'
 import type { CursorStorage } from '../../log/cursor-store.ts'
 import type { QueueDispatcher } from '../../queue/queue-dispatcher.ts'
-import type { LocalSubscriptions } from '../../subscription/local-subscriptions.ts'
 import type { OrderedSubscription } from '../../subscription/ordered-subscription.ts'
-import type { ReliableSubscription } from '../../subscription/reliable-subscription.ts'
-import type { LocalSubscription } from '../../subscription/subscription.ts'
 import type { WayContext } from '../../way.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
@@ -28,22 +18,9 @@ import { OrderedSubscriptions } from './ordered-subscriptions.ts'
 /** A subscription is announced after this delay even if a group has not supplied its start position. */
 const MAX_ANNOUNCE_DELAY_MS = 500
 
-interface OrderedPublicationsComponents {
-  readonly self: string
-  readonly clock: Clock
+interface OrderedPublicationsComponents extends WayContext {
   readonly ordering: PublicationOrdering
-  readonly local: LocalSubscriptions<LocalSubscription>
-  readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
-  readonly acknowledgements: Acknowledgements
-  readonly outbound: PublisherLinks
-  readonly publisher: WayContext['publisher']
   readonly queues: QueueDispatcher
-  readonly stats: PubSubStats
-  readonly limits: PubSubLimits
-  readonly view: InterestView
-  readonly membership: Pick<Membership, 'member'>
-  readonly coalescer: Coalescer
-  emit(event: PubSubEvent): void
 }
 
 /** Publications are appended to a consensus group's log, from which all subscribers read them. */
@@ -91,14 +68,7 @@ export class OrderedPublications {
   ): Promise<void> {
     const reading = this.#subscriptions.join(subscription, options, storage)
     if (reading === undefined) return announce()
-    const { promise: soon, resolve } = Promise.withResolvers<void>()
-    const timer = this.#components.clock.after(MAX_ANNOUNCE_DELAY_MS, resolve)
-    const announced = Promise.race([reading, soon]).then(announce)
-    try {
-      await Promise.all([announced, reading])
-    } finally {
-      timer.cancel()
-    }
+    await Promise.all([atMost(reading, this.#components.clock, MAX_ANNOUNCE_DELAY_MS).then(announce), reading])
   }
 
   leave(subscription: OrderedSubscription): Promise<void> {

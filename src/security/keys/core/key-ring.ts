@@ -1,6 +1,6 @@
 /** Validity periods and the rotation schedule of one agent's keys. */
 
-/** Times are in epoch ms. */
+/** Times are Unix time in ms. */
 export interface Validity {
   /** Peers accept the key from this time. */
   readonly from: number

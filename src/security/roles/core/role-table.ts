@@ -2,7 +2,7 @@
 
 import type { AdmissionReason } from '../../../../protocols/roles/messages.ts'
 
-/** What a verified proof grants. Times are epoch ms. */
+/** What a verified proof grants. Times are Unix time in ms. */
 export interface Grant {
   /** Undefined if the certificate's name cannot be a role. */
   readonly role: string | undefined
