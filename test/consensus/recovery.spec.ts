@@ -71,7 +71,7 @@ describe('restored voters', () => {
     })
   }
 
-  it('continue again when a majority is restored from before the last epoch [slow]', async () => {
+  it('continue again when a majority is restored from before the last recovery [slow]', async () => {
     await using site = await started(3)
     const backups = [await site.backup(0), await site.backup(1)]
     for (const value of ['first', 'second']) {
@@ -107,7 +107,7 @@ describe('restored voters', () => {
     assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
   })
 
-  it('start no epoch while the intact voters can still elect a leader [slow]', async () => {
+  it('start no recovery while the intact voters can still elect a leader [slow]', async () => {
     await using site = await started(5)
     for (const i of [0, 1]) await site.restore(i, await site.backup(i))
     site.mesh.partition([0, 1, 2], [3, 4])
@@ -274,7 +274,7 @@ describe('voters with an empty disk [slow]', () => {
     for (const [i, volume] of volumes.entries()) await site.copyBack(i, volume)
     await site.restart(0, 1)
     assert.equal(await site.groups[0]!.read('key', WAIT), 'old')
-    assert.ok(site.groups[0]!.status().commit < 100, 'no new epoch')
+    assert.ok(site.groups[0]!.status().commit < 100, 'no recovery')
   })
 
   it('wait for an operator if they are a majority, and are added again after the recovery', async () => {

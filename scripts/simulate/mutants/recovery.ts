@@ -44,7 +44,7 @@ export const recovery: readonly Mutant[] = [
     name: 'restored voters continue from the oldest backup',
     guarantee,
     scenario,
-    file: 'src/consensus/core/raft/epoch-election.ts',
+    file: 'src/consensus/core/raft/recovery-election.ts',
     find: 'id < peer : lead > 0',
     replace: 'id < peer : lead < 0'
   },
@@ -53,7 +53,7 @@ export const recovery: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/consensus/core/raft/recovery-guard.ts',
-    find: 'if (known || isRival) this.#enterEpoch(epoch, from)',
+    find: 'if (known || isRival) this.#enterRecovery(recoveryIndex, from)',
     replace: ''
   },
   {
@@ -65,19 +65,19 @@ export const recovery: readonly Mutant[] = [
     replace: 'if (!this.#guard.fenced) this.#saving = this.#save().catch('
   },
   {
-    name: 'one backup restored twice gives the same epoch',
+    name: 'one backup restored twice gives the same recovery index',
     guarantee,
     scenario,
-    file: 'src/consensus/core/raft/epoch.ts',
-    find: 'usable ? fromClock : highest + EPOCH_STEP',
-    replace: 'highest + EPOCH_STEP'
+    file: 'src/consensus/core/raft/recovery-index.ts',
+    find: 'usable ? fromClock : highest + RECOVERY_STEP',
+    replace: 'highest + RECOVERY_STEP'
   },
   {
-    name: 'sequence numbers are reused in a new epoch',
+    name: 'sequence numbers are reused after a recovery',
     guarantee,
     scenario,
     file: 'src/consensus/replica/raft-driver.ts',
-    find: 'state.startEpoch?.(epoch)',
+    find: 'state.recover?.(recoveryIndex)',
     replace: ''
   },
   {
@@ -113,10 +113,10 @@ export const recovery: readonly Mutant[] = [
     replace: 'serial: this.#own.serial'
   },
   {
-    name: 'an epoch starts without an absent voter',
+    name: 'a recovery starts without an absent voter',
     guarantee,
     scenario: 'consensus-voter-disks',
-    file: 'src/consensus/core/raft/epoch-election.ts',
+    file: 'src/consensus/core/raft/recovery-election.ts',
     find: 'if (heard === undefined || heard.tick < this.#neededSince!) return false',
     replace: 'if (heard === undefined) return true'
   },

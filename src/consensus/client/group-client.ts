@@ -115,7 +115,7 @@ export class GroupClient {
     const pending = this.#calls.pending<ProposalReply>(wait, this.#calls.noQuorum)
     if (pending.settled) return pending.promise
     const { seen } = this
-    // A single voter can start a new epoch before it handles the proposal. A larger group can only report the loss.
+    // A single voter can start a recovery before it handles the proposal. A larger group can only report the loss.
     if (this.#lostLeader && this.#members.voters.length === 1) this.#reportSeen(wait)
     try {
       checkReadable(body, this.#components.outdatedPeer())
@@ -266,10 +266,12 @@ export class GroupClient {
 
   /** An unknown sender may belong to a newer configuration, which the known members can confirm. */
   #checkUnknownPeer(): void {
-    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, async () => {
-      if (!this.closed) await this.#refreshMembers()
-      this.#asking = undefined
-    })
+    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, () => void this.#askAboutPeer())
+  }
+
+  async #askAboutPeer(): Promise<void> {
+    if (!this.closed) await this.#refreshMembers()
+    this.#asking = undefined
   }
 
   /** Any call refreshes the member list, because redirects include it. */

@@ -70,7 +70,7 @@ export class LeaderReads {
           for (const { reader } of together) reader.failed(error)
         }
       )
-    // Runs after the replica's end-of-turn callback has sent the heartbeats.
+    // Runs after the replica's end-of-iteration callback has sent the heartbeats.
     this.#clock.endOfTurn(() => this.#prepare(together))
   }
 

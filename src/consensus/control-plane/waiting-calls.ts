@@ -32,7 +32,7 @@ export class WaitingCalls {
     const { promise, resolve, reject } = Promise.withResolvers<{ result: Promise<T> }>()
     const resume = (): void => {
       const result = call({ signal, timeout: end && Math.max(1, Math.ceil(end - this.#clock.monotonic())) })
-      // The caller may have given up in this turn.
+      // The caller may have given up in this event loop iteration.
       result.catch(() => {})
       resolve({ result })
     }

@@ -96,7 +96,7 @@ const NO_RECOVERY: RecoveryRecord = {
   restored: false,
   request: undefined,
   restoreId: '',
-  epoch: 0,
+  recoveryIndex: 0,
   announcer: '',
   former: []
 }

@@ -20,7 +20,7 @@ export interface LogWatchersComponents {
   snapshot(): Snapshot
 }
 
-/** Each watcher has its own position and gets one batch per turn. */
+/** Each watcher has its own position and gets one batch per event loop iteration. */
 export class LogWatchers {
   readonly #components: LogWatchersComponents
   #all: Watcher[] = []

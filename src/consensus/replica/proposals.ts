@@ -12,7 +12,7 @@ interface Proposal extends PromiseWithResolvers<Committed> {
 export class LeaderProposals {
   readonly #maxCount: number
   readonly #maxBytes: number
-  /** The proposals of the current turn. */
+  /** The proposals of the current event loop iteration. */
   #gathered: Proposal[] = []
   /** Proposals in the log, oldest first and all from one term. Those before `#head` are settled. */
   #logged: { readonly index: number; readonly proposal: Proposal }[] = []
@@ -42,7 +42,7 @@ export class LeaderProposals {
   }
 
   /**
-   * The commands of this turn, to be `accepted` or `refused` next. They are copied into one exact buffer, because the
+   * The commands of this iteration, to be `accepted` or `refused` next. They are copied into one exact buffer, because the
    * log keeps them and the originals are views of frames or encoder buffers.
    */
   get gathered(): Uint8Array[] {

@@ -4,9 +4,9 @@ import type { MeshError } from '../../../protocols/errors.ts'
 import { attemptAll } from '../../base/attempt-all.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import { nextEpoch } from '../core/raft/epoch.ts'
 import { Raft, type RaftEffect, type RaftInput, type RaftView, type Status } from '../core/raft/raft.ts'
 import type { Ready } from '../core/raft/ready.ts'
+import { nextRecoveryIndex } from '../core/raft/recovery-index.ts'
 import type { Configuration, Entry, Message, Role, Snapshot } from '../core/raft/types.ts'
 import { Applier } from './applier.ts'
 import { ClusterChanges } from './cluster-changes.ts'
@@ -69,7 +69,7 @@ export class RaftDriver {
   #ticks = 0
   #saveTimer: Timer | undefined
   /** The state machine is ahead of the commit index, so no ordinary snapshot may be taken. */
-  #startingEpoch = false
+  #recovering = false
 
   /** Throws `ERR_CORRUPT` if the snapshot cannot be restored. */
   constructor(components: RaftDriverComponents) {
@@ -98,7 +98,7 @@ export class RaftDriver {
       snapshot,
       history: this.applier.history,
       describe: (index) => {
-        if (this.#startingEpoch) return undefined
+        if (this.#recovering) return undefined
         // Raft may not have the latest applied index yet.
         this.#reportApplied()
         return this.#raft.describe(index)
@@ -167,27 +167,27 @@ export class RaftDriver {
   }
 
   /**
-   * Applies the whole log, committed or not, and replaces it with the snapshot of a new epoch above `previous`.
-   * Resolves with the epoch once that is on disk; the replica then still abstains. The caller must withhold messages
+   * Applies the whole log, committed or not, and replaces it with a snapshot at a recovery index above `previous`.
+   * Resolves with that index once that is on disk; the replica then still abstains. The caller must withhold messages
    * meanwhile.
    */
-  async startEpoch(configuration: Configuration, previous: number): Promise<number> {
+  async recover(configuration: Configuration, previous: number): Promise<number> {
     const { clock, state } = this.#components
-    this.#startingEpoch = true
+    this.#recovering = true
     this.abstain(true)
     // Stepping down rejects pending proposals. They must not be acknowledged by the entries applied below.
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     this.checkAlive()
     const { log, term } = this.view
-    const epoch = nextEpoch(Math.max(log.last, term, previous), clock.now())
+    const recoveryIndex = nextRecoveryIndex(Math.max(log.last, term, previous), clock.now())
     this.applier.apply(log.slice(this.applier.index + 1, log.last, Infinity))
-    state.startEpoch?.(epoch)
+    state.recover?.(recoveryIndex)
     const data = await this.snapshots.capture()
-    this.input({ kind: 'start-epoch', snapshot: { index: epoch, term: epoch, configuration, data } })
+    this.input({ kind: 'recover', snapshot: { index: recoveryIndex, term: recoveryIndex, configuration, data } })
     this.checkAlive()
-    await this.applier.waiters.wait(epoch, {})
-    this.#startingEpoch = false
-    return epoch
+    await this.applier.waiters.wait(recoveryIndex, {})
+    this.#recovering = false
+    return recoveryIndex
   }
 
   input(input: RaftInput, sink = IGNORE): void {
@@ -214,7 +214,7 @@ export class RaftDriver {
     if (this.ended !== undefined) throw this.ended
   }
 
-  /** Submits this turn's proposals and reads as one batch at the end of the turn. */
+  /** Submits the proposals and reads of this event loop iteration as one batch at its end. */
   gather(): void {
     if (this.#gathering) return
     this.#gathering = true
@@ -308,7 +308,7 @@ export class RaftDriver {
     this.changes.stepsDown()
   }
 
-  /** Reports the batch as applied at the end of the turn, so that other work can run between batches. */
+  /** Reports the batch as applied at the end of the iteration, so that other work can run between batches. */
   #apply(entries: readonly Entry[]): void {
     this.applier.apply(entries)
     this.#components.clock.endOfTurn(() => {

@@ -107,13 +107,20 @@ export interface RecoveryRecord extends RecoveryState {
 
 const MAX_RESTORE_ID_BYTES = 4_096
 
-export function encodeRecovery({ restored, request, restoreId, epoch, announcer, former }: RecoveryRecord): Uint8Array {
+export function encodeRecovery({
+  restored,
+  request,
+  restoreId,
+  recoveryIndex,
+  announcer,
+  former
+}: RecoveryRecord): Uint8Array {
   const writer = new ByteWriter()
     .number(VERSION)
     .number(Number(restored))
     .number(Number(request !== undefined))
   if (request !== undefined) writer.text(request)
-  writer.text(restoreId).number(epoch).text(announcer).number(former.length)
+  writer.text(restoreId).number(recoveryIndex).text(announcer).number(former.length)
   for (const peer of former) writer.text(peer)
   return new Uint8Array(writer.view())
 }
@@ -124,7 +131,7 @@ export function decodeRecovery(bytes: Uint8Array): RecoveryRecord {
     restored: reader.number(1) === 1,
     request: reader.number(1) === 1 ? reader.text(MAX_RESTORE_ID_BYTES, 0) : undefined,
     restoreId: reader.text(MAX_RESTORE_ID_BYTES, 0),
-    epoch: reader.number(),
+    recoveryIndex: reader.number(),
     announcer: reader.text(MAX_PEER_BYTES, 0),
     former: Array.from({ length: reader.number(MAX_FORMER_MEMBERS) }, () => reader.text(MAX_PEER_BYTES))
   }))

@@ -65,7 +65,7 @@ export async function planRecovery(
   const found = await inspect(store, group, marks)
   const { base, log, recovery, configuration } = found
   const last = log.entries.at(-1) ?? base.snapshot
-  if (last.index === 0 && recovery.epoch === 0) {
+  if (last.index === 0 && recovery.recoveryIndex === 0) {
     const isCompanion = COMPANIONS.some((name) => name === group)
     const advice = isCompanion
       ? `Recover "${CONTROL_PLANE}", which includes it.`
@@ -88,7 +88,7 @@ export async function planRecovery(
       lastTerm: last.term,
       lastIndex: last.index,
       unconfirmed: Math.max(0, last.index - Math.max(log.hardState.commit, base.snapshot.index)),
-      superseded: last.index < recovery.epoch,
+      superseded: last.index < recovery.recoveryIndex,
       groups
     },
     confirm: () => store.write(changes)

@@ -35,14 +35,14 @@ export function explainRecovery(status: RecoveryStatus): string {
   return status === 'restored' ? `${MESSAGES.restored} ${MESSAGES.waiting}` : MESSAGES.fenced
 }
 
-/** Driver of `RecoveryGuard`: stores its state, keeps Raft from campaigning, starts epochs and reports events. */
+/** Driver of `RecoveryGuard`: stores its state, keeps Raft from campaigning, starts recoveries and reports events. */
 export class Recovery {
   readonly #components: RecoveryComponents
   readonly #engine: RaftDriver
   readonly #guard: RecoveryGuard
   #status: RecoveryStatus | undefined
-  #startingEpoch = false
-  #startedEpoch = false
+  #recovering = false
+  #hasRecovered = false
   #reportedConflict = false
   /** Settles once the guard's state is on disk. */
   #saving: Promise<void> = Promise.resolve()
@@ -74,27 +74,27 @@ export class Recovery {
   async start(): Promise<void> {
     const { self, loaded } = this.#components
     const { request, restoreId } = loaded.recovery
-    if (request === restoreId) await this.#startEpoch({ voters: [self], outgoing: [], learners: [] })
+    if (request === restoreId) await this.#recover({ voters: [self], outgoing: [], learners: [] })
     else this.#refresh()
   }
 
   admit(message: Message, known: boolean, store: string | undefined): boolean {
-    return !this.#startingEpoch && this.#guard.admit(message, known, store)
+    return !this.#recovering && this.#guard.admit(message, known, store)
   }
 
   receiveStores(from: string, known: boolean, list: StoreList): void {
-    if (!this.#startingEpoch) this.#guard.receiveStores(from, known, list)
+    if (!this.#recovering) this.#guard.receiveStores(from, known, list)
   }
 
   tick(): void {
-    if (this.#startingEpoch || this.#engine.ended !== undefined) return
+    if (this.#recovering || this.#engine.ended !== undefined) return
     this.#guard.tick()
     this.#refresh()
   }
 
   /**
    * A client has seen `index` committed. If the group's log ends before it, all voters went back without being marked
-   * as restored. The claim cannot be verified, so it starts an epoch only where that loses nothing: on a single voter,
+   * as restored. The claim cannot be verified, so it starts a recovery only where that loses nothing: on a single voter,
    * and once per process.
    */
   clientSaw(index: number, peer: string): void {
@@ -102,7 +102,7 @@ export class Recovery {
     if (index <= log.last || this.#status !== undefined || this.#engine.ended !== undefined) return
     const { voters, outgoing } = configuration
     if (voters.length === 1 && voters[0] === id && outgoing.length === 0) {
-      if (!this.#startedEpoch) void this.#startEpoch(configuration)
+      if (!this.#hasRecovered) void this.#recover(configuration)
     } else if (role === 'leader' && !this.#reportedConflict) {
       // A deposed leader is behind too, so a quorum must confirm this one first.
       this.#engine.reads.add().then(
@@ -119,7 +119,7 @@ export class Recovery {
         this.#components.send(effect.message)
         break
       case 'save':
-        if (this.#startingEpoch) break
+        if (this.#recovering) break
         this.#saving = this.#save().catch((error) => this.#engine.fail(error))
         this.#refresh()
         break
@@ -128,8 +128,8 @@ export class Recovery {
           if (this.#engine.ended === undefined) this.#components.sendStores(effect.to, effect.list)
         })
         break
-      case 'start-epoch':
-        void this.#startEpoch(this.#engine.view.configuration)
+      case 'recover':
+        void this.#recover(this.#engine.view.configuration)
         break
       case 'waiting': {
         const missing = effect.peers.length === 0 ? '' : ` Absent or without their data: ${effect.peers.join(', ')}.`
@@ -143,18 +143,18 @@ export class Recovery {
   }
 
   /** The record is saved after the snapshot, so a crash in between repeats the recovery. A failure ends the replica. */
-  async #startEpoch(configuration: Configuration): Promise<void> {
+  async #recover(configuration: Configuration): Promise<void> {
     const engine = this.#engine
     const { last } = engine.view.log
-    this.#startingEpoch = this.#startedEpoch = true
+    this.#recovering = this.#hasRecovered = true
     try {
-      this.#guard.startedEpoch(await engine.startEpoch(configuration, this.#guard.state.epoch))
+      this.#guard.recovered(await engine.recover(configuration, this.#guard.state.recoveryIndex))
       await this.#save()
     } catch (error) {
       engine.fail(error)
       return
     }
-    this.#startingEpoch = false
+    this.#recovering = false
     this.#status = undefined
     engine.abstain(false)
     engine.input({ kind: 'campaign' })

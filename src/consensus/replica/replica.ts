@@ -55,7 +55,7 @@ export class Replica {
   }
 
   /**
-   * Proposes a command on the leader, batched per turn. The bytes must not change afterwards.
+   * Proposes a command on the leader, batched per event loop iteration. The bytes must not change afterwards.
    *
    * Rejects with `ERR_NOT_LEADER` (see `details.leader`), `ERR_PROPOSAL_LOST` (the outcome is unknown),
    * `ERR_QUEUE_FULL`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT` (the state is too large). A stopped replica rejects with
@@ -210,7 +210,7 @@ export class Replica {
   }
 
   /**
-   * Delivers all applied entries from `from` on, one batch per turn. A snapshot replaces compacted entries. Returns a
+   * Delivers all applied entries from `from` on, one batch per iteration. A snapshot replaces compacted entries. Returns a
    * cancel function that may be called at any time.
    */
   follow(from: number, onEntries: (followed: Followed) => void): () => void {

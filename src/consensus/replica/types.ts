@@ -36,8 +36,8 @@ export interface Replicated {
   addsData?(command: Uint8Array): boolean
   /** Throws `ERR_CORRUPT`. */
   restore(bytes: Uint8Array): void
-  /** Raises counters that are not log indexes to `epoch`, after committed entries may have been lost. */
-  startEpoch?(epoch: number): void
+  /** Raises counters that are not log indexes to `recoveryIndex`, after committed entries may have been lost. */
+  recover?(recoveryIndex: number): void
 }
 
 /** The result of an applied proposal. */

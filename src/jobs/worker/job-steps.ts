@@ -257,7 +257,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return (isSuccess ? this.#unsubmitted.size : this.#active) > 0
   }
 
-  /** Acts at the end of the turn, when the handler has made its next calls. */
+  /** Acts at the end of the event loop iteration, when the handler has made its next calls. */
   review(): void {
     if (this.#isBusy() || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
     this.#isReviewDue = true

@@ -4,7 +4,7 @@ import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 
 /**
- * Gives the handler one value in each turn of the event loop, in the order in which the values were stored. Parallel
+ * Gives the handler one value in each event loop iteration, in the order in which the values were stored. Parallel
  * branches of a retry then make their next calls in the order of the first attempt, and get the same numbers.
  */
 export class StepOrder {
@@ -13,7 +13,7 @@ export class StepOrder {
   /** The calls whose values are ready, by position. */
   readonly #ready = new DeadlineHeap<Due & { resolve(): void }>()
   #isReleasing = false
-  /** The handler has made a call in this turn. */
+  /** The handler has made a call in this iteration. */
   #isCalling = false
 
   constructor(clock: Clock, reclaimSlot: () => Promise<void> | undefined) {
@@ -21,7 +21,7 @@ export class StepOrder {
     this.#reclaimSlot = reclaimSlot
   }
 
-  /** Records a call. Returns false if timing may decide its place: it follows neither a call nor a value of this turn. */
+  /** Records a call. Returns false if timing may decide its place: it follows neither a call nor a value of this iteration. */
   called(): boolean {
     if (this.#isCalling || this.#isReleasing) return true
     this.#isCalling = true
@@ -29,7 +29,7 @@ export class StepOrder {
     return false
   }
 
-  /** Resolves when the handler may have the value. A value of an earlier attempt first waits for the turn's other calls. */
+  /** Resolves when the handler may have the value. A value of an earlier attempt first waits for the iteration's other calls. */
   wait(position: number, isNew: boolean): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#ready.add({ at: position, slot: -1, resolve })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { RevocationList } from '../../../src/security/keys/core/revocations.ts'
 import { KeysExchange } from '../../../src/security/keys/exchange.ts'
 import { linkHosts } from '../../links/fixtures.ts'
 
@@ -7,7 +8,7 @@ describe('KeysExchange', () => {
     const { a, b, time } = await linkHosts(2, { queueBytes: 8 * 2 ** 20 })
     const heard: number[] = []
     const [told] = [a, b].map(({ table, place }) => {
-      const nothing = { fingerprint: 0, blobs: [] }
+      const nothing = new RevocationList()
       return new KeysExchange({
         clockSkew: 60_000,
         clock: place.clock,

@@ -8,7 +8,7 @@ const FAULTS = 3
 
 /**
  * Voters are restored from backups, and majorities are lost and come back, while one client keeps running. Restoring a
- * minority loses no acknowledged write. A new epoch keeps what its source had. Indexes and fencing tokens always rise,
+ * minority loses no acknowledged write. A recovery keeps what its source had. Indexes and fencing tokens always rise,
  * new ordered publications arrive, former members are fenced, and all voters end up with the same state.
  */
 export const consensusRecovery: Scenario = {

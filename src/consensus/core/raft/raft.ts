@@ -46,8 +46,8 @@ export type RaftInput =
   | { kind: 'campaign' }
   /** While it abstains, the replica neither leads nor campaigns. */
   | { kind: 'abstain'; abstains: boolean }
-  /** Replaces the log with the first snapshot of a new epoch. */
-  | { kind: 'start-epoch'; snapshot: Snapshot }
+  /** Replaces the log with the first snapshot of a recovery. */
+  | { kind: 'recover'; snapshot: Snapshot }
 
 /** A live view of the state, for reading only. */
 export type RaftView = Readonly<
@@ -147,7 +147,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
         state.abstains = input.abstains
         if (input.abstains) state.becomeFollower(state.term, undefined)
         break
-      case 'start-epoch':
+      case 'recover':
         state.becomeFollower(input.snapshot.term, undefined)
         install(state, input.snapshot)
         break

@@ -3,21 +3,21 @@
 import type { StoreList } from '../../../../protocols/raft/messages.ts'
 import type { Sink } from '../../../base/core/machine.ts'
 import { isMember, isPair, isVoter, members } from './configuration.ts'
-import { EPOCH_STEP, fencedEpoch, opensEpoch, predatesEpoch } from './epoch.ts'
-import { EpochElection, isRestoreNotice } from './epoch-election.ts'
 import { KnownStores, type KnownStoresEffect, type KnownStoresOptions, type KnownStoresState } from './known-stores.ts'
 import type { RaftView } from './raft.ts'
+import { isRestoreNotice, RecoveryElection } from './recovery-election.ts'
+import { fencedIndex, opensRecovery, predatesRecovery, RECOVERY_STEP } from './recovery-index.ts'
 import type { Message, MessageContent, MessageOf } from './types.ts'
 
 /** The durable state of a `RecoveryGuard`. */
 export interface RecoveryState {
   /** The replica may have forgotten votes or acknowledged entries. */
   readonly restored: boolean
-  /** The latest known epoch, or 0. A replica whose log ends before it is fenced. */
-  readonly epoch: number
-  /** The peer that announced the epoch. A fenced replica refers clients to it. */
+  /** The latest known recovery index, or 0. A replica whose log ends before it is fenced. */
+  readonly recoveryIndex: number
+  /** The peer that announced the recovery. A fenced replica refers clients to it. */
   readonly announcer: string
-  /** The members before the epoch, most recent first. */
+  /** The members before the recovery, most recent first. */
   readonly former: readonly string[]
 }
 
@@ -26,8 +26,8 @@ export type RecoveryEffect =
   | { readonly kind: 'send'; readonly message: Message }
   /** `state` or `stores` has changed. Both must reach the disk before any later write of the log. */
   | { readonly kind: 'save' }
-  /** This voter has won the `EpochElection`. It must start an epoch with the same members. */
-  | { readonly kind: 'start-epoch' }
+  /** This voter has won the `RecoveryElection`. It must start a recovery with the same members. */
+  | { readonly kind: 'recover' }
   /** The group has long had no leader. `peers` are the voters that are absent or have lost their data. */
   | { readonly kind: 'waiting'; readonly peers: readonly string[] }
   /** The peer belongs to another history of the group, and cannot be fenced because it is no former member. */
@@ -62,7 +62,7 @@ const STALLED_TICKS = 30
  * A replica with an empty disk cannot know that it has lost data. The members that knew its previous store ignore it
  * and tell it so. It then counts as restored, and its new store is accepted once it follows such a leader.
  *
- * A fenced replica ignores earlier epochs and does not campaign. It keeps its log until a leader of the new epoch adds
+ * A fenced replica ignores logs from before the recovery and does not campaign. It keeps its log until a recovered leader adds
  * it to the group and sends a snapshot.
  */
 export class RecoveryGuard {
@@ -74,11 +74,11 @@ export class RecoveryGuard {
   /** Leaders from this term on were elected after the restore. */
   #trustedTerm = Infinity
   readonly #stores: KnownStores
-  readonly #epochElection: EpochElection
+  readonly #election: RecoveryElection
   /** The latest heartbeat. Its commit index is never above what this replica has acknowledged in its term. */
   #heartbeat: MessageOf<'heartbeat'> | undefined
-  /** The epoch that this replica has voted for. Its leader is about to send the snapshot. */
-  #votedEpoch = 0
+  /** The recovery that this replica has voted for. Its leader is about to send the snapshot. */
+  #votedIndex = 0
   #peersHaveEntries = false
   #receivedEntries = false
   #stalledTicks = 0
@@ -89,7 +89,7 @@ export class RecoveryGuard {
     this.#options = options
     this.#raft = options.raft
     this.#stores = new KnownStores(options)
-    this.#epochElection = new EpochElection(options.raft)
+    this.#election = new RecoveryElection(options.raft)
     this.#state = { ...options.state, restored: options.state.restored || this.#stores.replaced }
   }
 
@@ -103,12 +103,12 @@ export class RecoveryGuard {
 
   /** Why the replica must not campaign, if so. */
   get status(): 'restored' | 'fenced' | undefined {
-    if (this.fenced) return this.#state.epoch === this.#votedEpoch ? 'restored' : 'fenced'
+    if (this.fenced) return this.#state.recoveryIndex === this.#votedIndex ? 'restored' : 'fenced'
     return this.#state.restored ? 'restored' : undefined
   }
 
   get fenced(): boolean {
-    return this.#raft.applied < this.#state.epoch
+    return this.#raft.applied < this.#state.recoveryIndex
   }
 
   /**
@@ -117,16 +117,16 @@ export class RecoveryGuard {
    */
   admit(message: Message, known: boolean, store: string | undefined): boolean {
     const { kind, from } = message
-    const announced = fencedEpoch(message)
+    const announced = fencedIndex(message)
     if (announced !== undefined) {
       this.#onFence(from, announced, known)
       return false
     }
     // A member with a new store needs an election before that store can be accepted.
     if (known && store !== undefined && !this.#stores.check(from, store) && kind !== 'timeout-now') return false
-    if (known && kind === 'vote' && message.pre) this.#epochElection.heard(message)
-    if (predatesEpoch(message, this.#state.epoch)) {
-      this.#onEarlierEpoch(message)
+    if (known && kind === 'vote' && message.pre) this.#election.heard(message)
+    if (predatesRecovery(message, this.#state.recoveryIndex)) {
+      this.#onEarlierLog(message)
       return false
     }
     if (!known) {
@@ -165,31 +165,31 @@ export class RecoveryGuard {
     // An earlier store of this node with the group's entries is as good as a backup.
     if (log.last > 0 && !this.fenced) this.#stores.supersede()
     this.#stores.tick()
-    this.#epochElection.tick(this.#state.restored)
+    this.#election.tick(this.#state.restored)
     if (this.#ticks - this.#quietSince === WAITING_TICKS) this.#reportWaiting()
     if (++this.#ticks % ANNOUNCE_TICKS !== 0) return
     if (!this.#state.restored && !this.fenced) this.#fenceFormerMembers()
     // A lost store may have had the newest log, so only an operator may decide to go on without it.
-    if (this.#trustedTerm === Infinity && !this.#stores.replaced) this.#seekEpoch()
+    if (this.#trustedTerm === Infinity && !this.#stores.replaced) this.#seekRecovery()
   }
 
-  /** This replica has started an epoch, and the snapshot is on disk. */
-  startedEpoch(epoch: number): void {
-    this.#enterEpoch(epoch, this.#raft.id)
+  /** This replica has started a recovery, and the snapshot is on disk. */
+  recovered(recoveryIndex: number): void {
+    this.#enterRecovery(recoveryIndex, this.#raft.id)
     this.#setRestored(false)
   }
 
   // ---- fencing -----------------------------------------------------------------------------------------------------
 
-  #onFence(from: string, epoch: number, known: boolean): void {
+  #onFence(from: string, recoveryIndex: number, known: boolean): void {
     const { log, configuration } = this.#raft
-    if (epoch <= Math.max(log.last, this.#state.epoch)) return
+    if (recoveryIndex <= Math.max(log.last, this.#state.recoveryIndex)) return
     // If two survivors were recovered, the later one wins. A group that has grown again ignores former members.
     const isRival = this.#state.former.includes(from) && (this.fenced || configuration.voters.length === 1)
-    if (known || isRival) this.#enterEpoch(epoch, from)
+    if (known || isRival) this.#enterRecovery(recoveryIndex, from)
   }
 
-  #onEarlierEpoch({ kind, from, term }: Message): void {
+  #onEarlierLog({ kind, from, term }: Message): void {
     if (this.#state.former.includes(from)) this.#fence(from, term)
     else if (kind !== 'vote' && !this.fenced) this.#options.sink.push({ kind: 'conflict', peer: from })
   }
@@ -202,22 +202,22 @@ export class RecoveryGuard {
   }
 
   #fence(peer: string, peerTerm: number): void {
-    const { epoch } = this.#state
-    this.#send(peer, Math.max(epoch, peerTerm), { kind: 'heartbeat', commit: epoch, round: 0 })
+    const { recoveryIndex } = this.#state
+    this.#send(peer, Math.max(recoveryIndex, peerTerm), { kind: 'heartbeat', commit: recoveryIndex, round: 0 })
   }
 
-  #enterEpoch(epoch: number, announcer: string): void {
+  #enterRecovery(recoveryIndex: number, announcer: string): void {
     const former = withFormerMembers(this.#state, members(this.#raft.configuration))
-    this.#update({ epoch, announcer, former })
+    this.#update({ recoveryIndex, announcer, former })
   }
 
   /**
    * Nodes with empty disks have founded the group a second time. Both histories start with term 1, so Raft would take
-   * their entries for equal. A fence lets only the snapshot of an epoch replace this log.
+   * their entries for equal. A fence lets only the snapshot of a recovery replace this log.
    */
   #leaveForeignHistory(peer: string): void {
-    const epoch = Math.max(EPOCH_STEP, this.#raft.log.last + 1, this.#state.epoch)
-    this.#update({ restored: true, epoch, announcer: peer, former: [] })
+    const recoveryIndex = Math.max(RECOVERY_STEP, this.#raft.log.last + 1, this.#state.recoveryIndex)
+    this.#update({ restored: true, recoveryIndex, announcer: peer, former: [] })
     this.#options.sink.push({ kind: 'conflict', peer })
   }
 
@@ -279,9 +279,9 @@ export class RecoveryGuard {
     if (vote.lastIndex > 0) this.#peersHaveEntries = true
     if (isRestoreNotice(vote)) return false
     const { replaced } = this.#stores
-    if (opensEpoch(vote) && vote.lastIndex > log.last && !replaced) {
-      this.#votedEpoch = vote.lastIndex
-      this.#enterEpoch(vote.lastIndex, vote.from)
+    if (opensRecovery(vote) && vote.lastIndex > log.last && !replaced) {
+      this.#votedIndex = vote.lastIndex
+      this.#enterRecovery(vote.lastIndex, vote.from)
     } else {
       // With two voters, the other one took part in every election and every commit.
       const seemsPair = isPair(configuration) && isVoter(configuration, vote.from) && !replaced
@@ -293,10 +293,10 @@ export class RecoveryGuard {
     return true
   }
 
-  /** Reveals the end of the log where Raft's own pre-votes do not, and starts an epoch if this voter wins. */
-  #seekEpoch(): void {
+  /** Reveals the end of the log where Raft's own pre-votes do not, and starts a recovery if this voter wins. */
+  #seekRecovery(): void {
     const { id, term, log, configuration } = this.#raft
-    const election = this.#epochElection
+    const election = this.#election
     if (!this.#state.restored && !election.hasNotices) return
     const { others } = election
     const votes = isVoter(configuration, id)
@@ -308,13 +308,13 @@ export class RecoveryGuard {
     }
     // A lone voter whose program names other voters has probably been joined by them since the backup.
     if (others.length === 0 && this.#options.founders.some((peer) => peer !== id)) return
-    if (votes && !this.fenced && this.#isQuiet && election.won) this.#options.sink.push({ kind: 'start-epoch' })
+    if (votes && !this.fenced && this.#isQuiet && election.won) this.#options.sink.push({ kind: 'recover' })
   }
 
   #reportWaiting(): void {
-    if (this.fenced || !(this.#state.restored || this.#epochElection.hasNotices)) return
+    if (this.fenced || !(this.#state.restored || this.#election.hasNotices)) return
     const own = this.#stores.replaced ? [this.#raft.id] : []
-    this.#options.sink.push({ kind: 'waiting', peers: [...own, ...this.#epochElection.silent] })
+    this.#options.sink.push({ kind: 'waiting', peers: [...own, ...this.#election.silent] })
   }
 
   get #isQuiet(): boolean {
@@ -323,7 +323,7 @@ export class RecoveryGuard {
 
   #setRestored(restored: boolean): void {
     this.#challenged.clear()
-    this.#epochElection.reset()
+    this.#election.reset()
     this.#trustedTerm = Infinity
     // If only the first of these two changes reaches the disk, the replica is still restored.
     if (!restored) this.#stores.supersede()

@@ -85,8 +85,8 @@ export class ReplicatedState {
   }
 
   /** Moves sequence numbers past those of lost entries. All other counters are log indexes and need no change. */
-  startEpoch(epoch: number): void {
-    for (const part of this.#parts.values()) if (part instanceof Sequences) part.skipTo(epoch)
+  recover(recoveryIndex: number): void {
+    for (const part of this.#parts.values()) if (part instanceof Sequences) part.skipTo(recoveryIndex)
   }
 
   /** Like `capture`, but encodes everything at once. */

@@ -70,7 +70,7 @@ export class Consumers {
   /** The interest is a consumer's key. */
   readonly #held: HeldCalls<string>
   readonly #queues = new Map<string, SharedQueue>()
-  readonly #changing = new Map<string, { readonly turns: Limiter; users: number }>()
+  readonly #changing = new Map<string, { readonly lock: Limiter; users: number }>()
   readonly #released = new BoundedSet<string>(MAX_RELEASED)
   /** The members that may still work on what an earlier leader gave them. */
   readonly #inherited: Set<string>
@@ -132,11 +132,11 @@ export class Consumers {
   }
 
   async #change(key: string, change: () => Promise<unknown>): Promise<void> {
-    const entry = this.#changing.get(key) ?? { turns: new Limiter(1), users: 0 }
+    const entry = this.#changing.get(key) ?? { lock: new Limiter(1), users: 0 }
     this.#changing.set(key, entry)
     entry.users++
     try {
-      await entry.turns.run(change)
+      await entry.lock.run(change)
     } finally {
       if (--entry.users === 0) this.#changing.delete(key)
     }

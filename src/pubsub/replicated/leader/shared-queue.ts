@@ -147,12 +147,12 @@ export class SharedQueue {
     if (outbox.last !== undefined && (!isCurrent || call.serial < outbox.last.serial)) return outbox.last
     this.#replies.add(-sizeOf(outbox.last?.assignments))
     outbox.last = undefined
-    const turn = ++outbox.calls
+    const number = ++outbox.calls
     if (isCurrent && outbox.assignments.length === 0 && !this.#hasGapFor(outbox))
       await this.#pulls.hold(POLL_MS, member)
     this.#term.checkLeading()
     const reply = { session: this.session, after: finishedOf(this.#consumer), run: this.#term.state.table.log.run }
-    if (turn !== outbox.calls || this.#outboxes.get(member) !== outbox)
+    if (number !== outbox.calls || this.#outboxes.get(member) !== outbox)
       return { ...reply, serial: call.serial, assignments: [] }
     const serial = ++outbox.serial
     const messages = this.#hasGapFor(outbox) ? this.#window.missed - this.#told : 0

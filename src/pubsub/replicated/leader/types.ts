@@ -43,7 +43,7 @@ export interface Term
   extends LeaderComponents,
     Pick<PagedTerm<TopicState, unknown>, 'state' | 'checkLeading' | 'confirm'> {
   readonly owners: PositionOwners
-  /** Each read of the log takes a turn, because one publication can wake thousands of readers. */
+  /** Limits the reads of the log, because one publication can wake thousands of readers. */
   readonly reading: Limiter
   /** For the publications that queue groups have read and not finished, for the replies that carry them, and for held ones. */
   readonly budgets: Readonly<Record<'backlogs' | 'replies' | 'holds', MemoryBudget>>

@@ -1,4 +1,4 @@
-/** Chooses the voter that starts a new epoch when too many voters were restored for an ordinary election. */
+/** Chooses the voter that starts a recovery when too many voters were restored for an ordinary election. */
 
 import { isPair } from './configuration.ts'
 import { voteResult } from './quorum.ts'
@@ -15,12 +15,12 @@ const PRE_VOTE_TICKS = 25
  * its pre-votes. Once the intact voters are no quorum, no log can grow. A voter that has heard from all the others
  * since then can tell whether its own log is the newest, and at most one voter finds that it is.
  */
-export class EpochElection {
+export class RecoveryElection {
   readonly #raft: RaftView
   /** The latest restore notice or pre-vote of each peer, while it is valid. */
   readonly #heard = new Map<string, { readonly vote: MessageOf<'vote'>; readonly tick: number }>()
   #ticks = 0
-  /** The tick since which an epoch has been needed. */
+  /** The tick since which a recovery has been needed. */
   #neededSince: number | undefined
 
   constructor(raft: RaftView) {
@@ -48,7 +48,7 @@ export class EpochElection {
     return this.others.filter((peer) => !this.#heard.has(peer))
   }
 
-  /** Whether an epoch is needed and this voter has the newest log. */
+  /** Whether a recovery is needed and this voter has the newest log. */
   get won(): boolean {
     return this.needed && this.others.every((peer) => this.#outranks(peer))
   }
@@ -65,7 +65,7 @@ export class EpochElection {
       if (this.#ticks - tick > (vote.force ? NOTICE_TICKS : PRE_VOTE_TICKS)) this.#heard.delete(peer)
       else if (vote.force) restored.set(peer, false)
     }
-    if (restored.size > 0 && this.#needsEpoch(restored)) this.#neededSince ??= this.#ticks
+    if (restored.size > 0 && this.#needsRecovery(restored)) this.#neededSince ??= this.#ticks
     else this.#neededSince = undefined
   }
 
@@ -74,7 +74,7 @@ export class EpochElection {
     this.#neededSince = undefined
   }
 
-  #needsEpoch(restored: ReadonlyMap<string, false>): boolean {
+  #needsRecovery(restored: ReadonlyMap<string, false>): boolean {
     const { log, configuration } = this.#raft
     if (configuration.voters.every((peer) => restored.has(peer))) return true
     // A restored voter may vote for its only peer, and in a new group.
