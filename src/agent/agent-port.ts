@@ -6,9 +6,10 @@ import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import type { Template } from '../messaging/templates.ts'
-import type { MessageOptions, PublishResult, Receipt, WaitOptions } from '../messaging/types.ts'
+import type { MessageOptions, PublishResult, Receipt } from '../messaging/types.ts'
 import type { PublishOptions, SubscribeOptions } from '../pubsub/common/types.ts'
 import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
+import type { Resolver } from '../routing/resolver.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentEvent } from './events.ts'
 
@@ -42,17 +43,12 @@ export interface AgentNode {
   readonly jobResult: JobResult
   /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
-  /** The instances known now. If `instance` is undefined, the receiving node chooses one. */
-  members(name: string): { peer: string; instance: string | undefined }[]
-  /** Keeps an agent reachable on a node that has withdrawn it. */
-  routeToUnlisted(name: string, peer: string): void
+  readonly resolver: Pick<Resolver, 'members' | 'resolve' | 'routeToUnlisted'>
   /** Makes a drain wait for the work, as it does for a request. */
   counted<T>(work: () => Promise<T>): Promise<T>
-  /** Looks the name up in the directory. Rejects with `ERR_NO_RESPONDERS`. */
-  resolve(name: string, options: WaitOptions): Promise<void>
   request(template: Template, data: unknown, options: AgentCallOptions): Promise<Message>
   stream(template: Template, data: unknown, options: AgentCallOptions): AsyncIterable<Message>
-  /** `parent` is the trace to continue, by default the result of `parent()`. */
+  /** `parent` is the trace to continue, by default that of the options or of the message being handled. */
   publish(
     source: string,
     topic: string,
@@ -68,9 +64,6 @@ export interface AgentNode {
     closed: (subscription: UnsealedSubscription) => void
   ): UnsealedSubscription
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string
-  /** Returns the given trace, or else that of the message being handled. Throws `ERR_INVALID_MESSAGE`. */
-  parent(named: MessageOptions['trace']): Message['trace']
-  wallClock(): number
   readonly clock: Clock
   emit(event: AgentEvent): void
   readonly discovery: Pick<Discovery, 'discover' | 'onChange'>
@@ -78,5 +71,4 @@ export interface AgentNode {
   invalidPublication(owner: string, pattern: string, error: Error): void
   /** Withdraws the calling agent from the mesh, and resolves once that is announced. */
   closeAgent(): Promise<void>
-  withDeadline<T>(promise: Promise<T>, options: WaitOptions): Promise<T>
 }

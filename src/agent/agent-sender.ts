@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types'
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
-import { aborted } from '../base/deadline.ts'
+import { aborted, withDeadline } from '../base/deadline.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import { checkMessage, checkSendOptions, isDuration } from '../messaging/options.ts'
 import { unsupportedForJobs } from '../messaging/replicated-options.ts'
@@ -33,11 +33,11 @@ export class AgentSender {
     const template = this.#templates.for(target, options)
     const overrides =
       template.group === undefined
-        ? overridesOf(this.#node, template, options)
-        : orderedOverrides(this.#node, template, options, sequence)
+        ? overridesOf(this.#node.clock, template, options)
+        : orderedOverrides(this.#node.clock, template, options, sequence)
     if (options.signal?.aborted) throw aborted(options.signal)
     if (isScheduled(options)) {
-      return this.#node.schedule(template, data, overrides, scheduleOf(options, this.#node.wallClock()))
+      return this.#node.schedule(template, data, overrides, scheduleOf(options, this.#node.clock.now()))
     }
     return template.delivery === 'at-most-once'
       ? this.#node.post(template, data, overrides)
@@ -53,18 +53,24 @@ export class AgentSender {
     const template = this.#templates.for(target, rest)
     if (template.group === undefined) {
       const send = (member: Target): Promise<Receipt> => this.one(member, data, rest)
-      return awaitedTogether(() => fanOut(this.#node, template, options, send))
+      return awaitedTogether(() => fanOut(this.#node.resolver, template, options, send))
     }
     const kept = cloneData(data)
     const sequence = (): Promise<number> => this.#sequenceForAll(template, options)
-    return fanOut(this.#node, template, options, (member, number) => this.one(member, kept, rest, number), sequence)
+    return fanOut(
+      this.#node.resolver,
+      template,
+      options,
+      (member, number) => this.one(member, kept, rest, number),
+      sequence
+    )
   }
 
   /** Obtains one sequence number for all copies. */
   #sequenceForAll(template: Template, options: SendOptions): Promise<number> {
     const { id, key = '', timeout = Number.POSITIVE_INFINITY, signal } = options
     const sequence = this.#node.nextSequence(template, id, key, Math.min(timeout, template.timeout))
-    return this.#node.withDeadline(sequence, { signal })
+    return withDeadline(sequence, this.#node.clock, { signal })
   }
 }
 

@@ -2,6 +2,7 @@ import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
+import { withDeadline } from '../base/deadline.ts'
 import { createClient } from '../contracts/client.ts'
 import { isTopicContract } from '../contracts/define.ts'
 import { runValidator } from '../contracts/run-validator.ts'
@@ -20,7 +21,7 @@ import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import { checkMessage, checkProtection, checkRequestOptions, checkWait, checkWaitKeys } from '../messaging/options.ts'
 import { NO_OPTIONS } from '../messaging/options-cache.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
-import { currentAgent, currentRun, isThenable } from '../messaging/trace-context.ts'
+import { currentAgent, currentRun, isThenable, parentOf } from '../messaging/trace-context.ts'
 import type {
   MessageOptions,
   PublishResult,
@@ -85,7 +86,7 @@ export class Agent {
   static {
     awaitedByDrain = (agent, work) => agent.#node.counted(work)
     targetForContinuing = (agent, name, peer) => {
-      agent.#node.routeToUnlisted(name, peer)
+      agent.#node.resolver.routeToUnlisted(name, peer)
       return { name, peer }
     }
   }
@@ -137,7 +138,7 @@ export class Agent {
     const typed = typeof typeOrHandler === 'string'
     const handler = typed ? handlerOrOptions : typeOrHandler
     if (typeof handler !== 'function') throw new MeshError('ERR_CONFIG', '`receive()` needs a handler function.')
-    if (typeOrHandler === '') throw emptyType()
+    if (typeOrHandler === '') throw invalidOption('type', 'a non-empty string')
     const handlerOptions = (typed ? options : (handlerOrOptions as HandlerOptions | undefined)) ?? {}
     this.#assertOpen()
     this.#inbox.receive(typed ? typeOrHandler : undefined, handler, handlerOptions)
@@ -160,15 +161,10 @@ export class Agent {
         '`handle()` needs a message type and a handler function. Use the type "*" to handle every request.'
       )
     }
-    if (type === '') throw emptyType()
+    if (type === '') throw invalidOption('type', 'a non-empty string')
     if (isExactlyOnce(options)) {
-      throw new MeshError(
-        'ERR_CONFIG',
-        '`handle()` has no option "delivery". For exactly-once handling, use `receive()`.',
-        {
-          details: { key: 'delivery' }
-        }
-      )
+      const message = '`handle()` has no option "delivery". For exactly-once handling, use `receive()`.'
+      throw new MeshError('ERR_CONFIG', message, { details: { key: 'delivery' } })
     }
     this.#assertOpen()
     this.#inbox.handle(type, handler, options)
@@ -201,7 +197,7 @@ export class Agent {
       const { to } = options
       if (to === undefined || to === 'one') return this.#sends.one(target, data, options)
       if (to === 'all') return this.#sends.all(target, data, options)
-      throw new MeshError('ERR_CONFIG', `to must be 'one' or 'all'`, { details: { key: 'to' } })
+      throw invalidOption('to', "'one' or 'all'")
     } catch (error) {
       return Promise.reject(error)
     }
@@ -217,9 +213,7 @@ export class Agent {
    * await planner.cancel(id)
    */
   async cancel(id: string): Promise<boolean> {
-    if (typeof id !== 'string' || id === '') {
-      throw new MeshError('ERR_CONFIG', 'id must be a non-empty string, such as receipt.id', { details: { key: 'id' } })
-    }
+    if (typeof id !== 'string' || id === '') throw invalidOption('id', 'a non-empty string, such as receipt.id')
     this.#assertOpen()
     return this.#node.cancel(this.#sends.source, id)
   }
@@ -288,8 +282,10 @@ export class Agent {
     // Building the template reports a bad attribute once, instead of once per instance.
     this.#requests.for(target, options)
     const copy = cloneData(data)
-    const shared = { ...options, trace: this.#node.parent(options.trace) }
-    return gather(this.#node, target, shared, (member, signal) => this.request(member, copy, { ...shared, signal }))
+    const shared = { ...options, trace: parentOf(options.trace) }
+    return gather(this.#node.resolver, target, shared, (member, signal) =>
+      this.request(member, copy, { ...shared, signal })
+    )
   }
 
   /**
@@ -482,12 +478,12 @@ export class Agent {
       members.includes(one) ? one.finish().catch(() => {}) : void one.close().catch(() => {})
     )
     this.#closing ??= this.#close()
-    const announced = this.#node.withDeadline(this.#closing, options)
+    const announced = withDeadline(this.#closing, this.#node.clock, options)
     // A handler that closes its own agent would wait for itself.
     const caller = currentAgent() ?? (currentRun() as ReceiveContext | undefined)?.owner?.agent
     if (!drain || this.#inbox.active + members.length === 0 || caller === this.name) return announced
     const work = Promise.all([this.#inbox.finished(), ...closing])
-    const finished = this.#node.withDeadline(work, { timeout, signal }).catch((error: MeshError) => {
+    const finished = withDeadline(work, this.#node.clock, { timeout, signal }).catch((error: MeshError) => {
       for (const member of members) member.close().catch(() => {})
       if (error.code !== 'ERR_TIMEOUT') throw error
     })
@@ -516,11 +512,7 @@ export class Agent {
   #callOptions(template: Template, options: RequestOptions): AgentCallOptions {
     this.#assertOpen()
     const { signal, timeout, idempotent = false } = options
-    const overrides = overridesOf(this.#node, template, options)
+    const overrides = overridesOf(this.#node.clock, template, options)
     return { overrides, constraints: overrides?.constraints, timeout, signal, idempotent }
   }
-}
-
-function emptyType(): MeshError {
-  return new MeshError('ERR_CONFIG', 'type must be a non-empty string', { details: { key: 'type' } })
 }

@@ -120,16 +120,11 @@ class Run implements Context {
   #conflicted = false
   #commit: Promise<void> | undefined
 
-  constructor(
-    context: ReceiveContext,
-    transaction: Transaction,
-    deliveryRecord: Transaction | undefined,
-    locks: KeyLocks
-  ) {
+  constructor(context: ReceiveContext, transaction: Transaction, record: Transaction | undefined, locks: KeyLocks) {
     this.#locks = locks
     this.#context = context
     this.#transaction = transaction
-    this.#deliveryRecord = deliveryRecord
+    this.#deliveryRecord = record
   }
 
   /** Ends the run, waits for its commit and resolves with whether that conflicted. */

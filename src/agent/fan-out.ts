@@ -11,7 +11,7 @@ import type { AgentNode } from './agent-port.ts'
  * `ERR_NO_RESPONDERS`, or as `receiptsOf` does.
  */
 export async function fanOut(
-  node: Pick<AgentNode, 'members' | 'resolve'>,
+  resolver: AgentNode['resolver'],
   template: Template,
   wait: WaitOptions,
   send: (member: Target, number: number | undefined) => Promise<Receipt>,
@@ -19,8 +19,8 @@ export async function fanOut(
 ): Promise<Receipt[]> {
   const { name } = template
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
-  if (node.members(name).length === 0) await node.resolve(name, wait)
-  const members = copyTargets(matchingMembers(node.members(name), template), template)
+  if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, wait)
+  const members = copyTargets(matchingMembers(resolver.members(name), template), template)
   const number = nextSequence === undefined ? undefined : await nextSequence()
   // `async` keeps a synchronous throw from preventing the other sends.
   const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))

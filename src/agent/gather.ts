@@ -36,7 +36,7 @@ export function checkGatherOptions(options: GatherOptions): void {
 
 /** Scatter-gather. The requests leave when iteration starts, and unanswered ones are cancelled when it ends. */
 export function gather(
-  node: Pick<AgentNode, 'members' | 'resolve'>,
+  resolver: AgentNode['resolver'],
   target: Target,
   { signal: callerSignal, timeout }: GatherOptions,
   request: (member: Target, signal: AbortSignal) => Promise<Message<Payload>>
@@ -44,8 +44,8 @@ export function gather(
   const { name } = partsOf(target)
   return cancellableIterable(callerSignal, async function* (signal) {
     if (signal.aborted) throw aborted(signal)
-    if (node.members(name).length === 0) await node.resolve(name, { signal, timeout })
-    const members = matchingMembers(node.members(name), { ...partsOf(target), name })
+    if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, { signal, timeout })
+    const members = matchingMembers(resolver.members(name), { ...partsOf(target), name })
     // Every request listens to this signal.
     setMaxListeners(0, signal)
     const arrivals = members.map(() => Promise.withResolvers<GatherResult>())

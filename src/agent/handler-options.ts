@@ -1,7 +1,6 @@
 /** Validates the options of `receive()` and `handle()`. */
 
-import { MeshError } from '../../protocols/errors.ts'
-import { invalidOption } from '../base/core/option-errors.ts'
+import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { isDuration } from '../messaging/options.ts'
 import type { HandlerOptions } from './types.ts'
 
@@ -21,10 +20,8 @@ export function borrows({ borrow = false }: HandlerOptions): boolean {
 export function concurrencyOf(options: HandlerOptions, fallback: number): number {
   const { concurrency = fallback, delivery: _, maxDuration: __, borrow: ___, ...unknown } = options
   const [key] = Object.keys(unknown)
-  if (key !== undefined) throw new MeshError('ERR_CONFIG', `A handler has no option "${key}".`, { details: { key } })
-  if (!Number.isInteger(concurrency) || concurrency < 1) {
-    throw new MeshError('ERR_CONFIG', 'concurrency must be a positive integer', { details: { key: 'concurrency' } })
-  }
+  if (key !== undefined) throw unknownOption('A handler', key)
+  if (!Number.isInteger(concurrency) || concurrency < 1) throw invalidOption('concurrency', 'a positive integer')
   return concurrency
 }
 

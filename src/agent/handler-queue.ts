@@ -66,7 +66,7 @@ export interface HandlerQueueHost {
   readonly offers: SlotOffers
   readonly slots?: ExternalSlots | undefined
   readonly handling: ActiveHandlers
-  readonly protection?: Pick<ProtectionGate, 'revocation'> | undefined
+  readonly protection: Pick<ProtectionGate, 'revocation'>
   /** The attributes of this agent's replies to requests of a type. */
   attributes(type: string): AttributeSet
   handlerFailed(message: Message, attempt: number, error: unknown): void
@@ -239,6 +239,13 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
       this.#trim(false)
       if (this.length > 0 && !this.prefetch.slow) this.watchQueue()
     })
+  }
+
+  /** The error for an item whose ttl has expired, or whose key was revoked, while it waited. */
+  protected refusalAtStart(item: WorkItem): MeshError | undefined {
+    const expires = item.message.qos?.deadline
+    if (expires === undefined || this.#host.clock.now() <= expires) return this.#host.protection.revocation(item)
+    return new MeshError('ERR_TTL', `The ${isCall(item) ? 'request' : 'message'}'s ttl expired before it was handled.`)
   }
 
   /** Call before the handler. Returns the argument for `afterCall`. */

@@ -15,13 +15,13 @@ import { DEFAULT_MAX_DURATION_MS } from './handler-queue.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from './types.ts'
-import { isCall, isMovable, type WorkItem } from './work-item.ts'
+import { isCall, isMovable, reject, type WorkItem } from './work-item.ts'
 
 export interface InboxHost extends ReceiverHost, ResponderHost {
   /** Whether the rules would let the item's sender use another type. */
   permits(item: WorkItem, type: string): boolean
   /** The agent can be moved to another node. */
-  readonly placed: boolean
+  readonly placed?: boolean
 }
 
 const FINISH_POLL_MS = 20
@@ -137,14 +137,16 @@ export class Inbox {
 
   /** `type` is undefined for a catch-all handler. */
   handlers(): { request: boolean; type: string | undefined; queue: ReceiverQueue | ResponderQueue }[] {
+    const responders = Array.from(this.#responders, ([key, queue]) => ({
+      request: true,
+      type: key === '*' ? undefined : key,
+      queue
+    }))
+    const catchAll = this.#receiver === undefined ? [] : [{ request: false, type: undefined, queue: this.#receiver }]
     return [
       ...Array.from(this.#receivers, ([type, queue]) => ({ request: false, type, queue })),
-      ...(this.#receiver === undefined ? [] : [{ request: false, type: undefined, queue: this.#receiver }]),
-      ...Array.from(this.#responders, ([type, queue]) => ({
-        request: true,
-        type: type === '*' ? undefined : type,
-        queue
-      }))
+      ...catchAll,
+      ...responders
     ]
   }
 
@@ -174,9 +176,7 @@ export class Inbox {
 
   /** The ids of the operations that have a handler. */
   get operations(): number[] {
-    const messages = [...this.#receivers.keys(), ...(this.#receiver === undefined ? [] : ['*'])]
-    const requests = Array.from(this.#responders.keys(), (type) => operationId('handle', type))
-    return [...messages.map((type) => operationId('receive', type)), ...requests]
+    return this.handlers().map(({ request, type = '*' }) => operationId(request ? 'handle' : 'receive', type))
   }
 
   /** Throws `ERR_CONFIG` if an operation has no handler. A catch-all handler does not count for a validated type. */
@@ -209,10 +209,16 @@ export class Inbox {
     if (arrivals === undefined) return
     this.#arrivals = undefined
     for (const start of this.#starts.splice(0)) start()
-    for (const item of arrivals) {
-      if (isCall(item)) this.serve(item)
-      else this.deliver(item)
-    }
+    for (const item of arrivals) this.#dispatch(item)
+  }
+
+  #dispatch(item: WorkItem): void {
+    if (isCall(item)) this.serve(item)
+    else this.deliver(item)
+  }
+
+  #takeEarly(matches: (item: WorkItem) => boolean = () => true): WorkItem[] {
+    return [...this.#early.extract(matches), ...this.#earlyCalls.extract(matches)]
   }
 
   #open(): void {
@@ -225,10 +231,7 @@ export class Inbox {
     this.#state = 'opening'
     queueMicrotask(() => {
       this.#state = 'open'
-      for (let inbound = this.#early.shift(); inbound !== undefined; inbound = this.#early.shift()) {
-        this.deliver(inbound)
-      }
-      for (let call = this.#earlyCalls.shift(); call !== undefined; call = this.#earlyCalls.shift()) this.serve(call)
+      for (const item of this.#takeEarly()) this.#dispatch(item)
     })
   }
 
@@ -241,18 +244,12 @@ export class Inbox {
     if (this.#state !== 'open') {
       inbound.detach()
       if (this.#early.push(inbound, inbound.bytes)) inbound.release()
-      else
-        this.#reject(
-          inbound,
-          new MeshError('ERR_QUEUE_FULL', `Agent "${inbound.target}" has no handler yet, and its queue is full.`)
-        )
+      else reject(this.#host, inbound, earlyQueueFull(inbound))
       return
     }
     const queue = this.#receivers.get(inbound.message.type) ?? this.#receiver
     if (queue !== undefined) queue.push(inbound)
-    else {
-      this.#reject(inbound, this.#noHandler(inbound, 'receive', this.#receivers.keys()))
-    }
+    else reject(this.#host, inbound, this.#noHandler(inbound, 'receive', this.#receivers.keys()))
   }
 
   serve(call: ServedCall): void {
@@ -261,9 +258,7 @@ export class Inbox {
       return
     }
     if (this.#state !== 'open') {
-      if (!this.#earlyCalls.push(call, call.bytes)) {
-        call.fail(new MeshError('ERR_QUEUE_FULL', `Agent "${call.target}" has no handler yet, and its queue is full.`))
-      }
+      if (!this.#earlyCalls.push(call, call.bytes)) call.fail(earlyQueueFull(call))
       return
     }
     const queue = this.#responders.get(call.message.type) ?? this.#responders.get('*')
@@ -334,8 +329,7 @@ export class Inbox {
   /** Another instance of the agent has joined. */
   rebalance(): void {
     for (const queue of this.#queues()) queue.rebalance()
-    for (const item of [...this.#early.extract(isMovable), ...this.#earlyCalls.extract(isMovable)])
-      this.#host.offers.giveBack(item)
+    for (const item of this.#takeEarly(isMovable)) this.#host.offers.giveBack(item)
   }
 
   /** The node is draining. */
@@ -371,15 +365,11 @@ export class Inbox {
   /** Rejects queued items so that their senders try another instance. Running handlers continue. */
   handBack(reason: MeshError): void {
     this.#start()
-    for (let inbound = this.#early.shift(); inbound !== undefined; inbound = this.#early.shift())
-      this.#reject(inbound, reason)
-    for (let call = this.#earlyCalls.shift(); call !== undefined; call = this.#earlyCalls.shift()) call.fail(reason)
+    for (const item of this.#takeEarly()) {
+      if (isCall(item)) item.fail(reason)
+      else reject(this.#host, item, reason)
+    }
     for (const queue of this.#queues()) queue.close(reason)
-  }
-
-  #reject(inbound: Inbound, error: MeshError): void {
-    if (inbound.timeout === undefined) this.#host.dropped(inbound, error)
-    inbound.refuse(error)
   }
 
   *#queues(): Iterable<ReceiverQueue | ResponderQueue> {
@@ -398,6 +388,10 @@ export class Inbox {
 function kindOf(item: WorkItem): HandlerKind {
   const isMessage = !isCall(item) || (item.job === undefined && item.message.routing?.pattern === 'point-to-point')
   return isMessage ? 'receive' : 'handle'
+}
+
+function earlyQueueFull({ target }: WorkItem): MeshError {
+  return new MeshError('ERR_QUEUE_FULL', `Agent "${target}" has no handler yet, and its queue is full.`)
 }
 
 function alreadyRegistered(type: string): MeshError {

@@ -25,17 +25,13 @@ interface KeyLocksComponents {
 
 /** Creates the key locks for the runs of one message. */
 export function keyLocksOf(
-  {
-    name,
-    clock,
-    state,
-    coordinator
-  }: { name: string; clock: Clock; state: AgentStateStore; coordinator?: Coordinator | undefined },
+  host: { name: string; clock: Clock; state: AgentStateStore },
   run: KeyLocksComponents['run']
 ): KeyLocks {
-  const { prefix, stateBackend } = state
+  const { name, clock } = host
+  const { prefix, stateBackend } = host.state
   if (stateBackend.ordered) return new LocalKeyLocks({ clock, prefix, run }, stateBackend.locks)
-  return new ReplicatedKeyLocks({ clock, prefix, run }, coordinator!, name)
+  return new ReplicatedKeyLocks({ clock, prefix, run }, stateBackend.coordinator, name)
 }
 
 /**
@@ -63,10 +59,8 @@ export abstract class KeyLocks {
   async lock(reads: readonly string[]): Promise<void> {
     const { clock, prefix } = this.components
     const keys = reads.length > MAX_LOCKS || reads.includes(prefix) ? [prefix] : reads
-    await this.take(
-      keys.map((key) => this.nameOf(key)),
-      true
-    )
+    const names = keys.map((key) => this.nameOf(key))
+    await this.take(names, true)
     this.#startedAt = clock.monotonic()
   }
 

@@ -24,16 +24,14 @@ export function mailboxOf(options: HandlerOptions, { messages, bytes, ...marks }
   const { overflow = 'reject', redirect, delivery } = options
   if (!OVERFLOW_STRATEGIES.includes(overflow))
     throw optionError('overflow', `must be one of ${OVERFLOW_STRATEGIES.join(', ')}`)
-  if (overflow === 'redirect' && delivery === 'exactly-once') {
+  if (overflow === 'redirect' && delivery === 'exactly-once')
     throw optionError(
       'overflow',
       "cannot be 'redirect' for an exactly-once handler, whose messages must stay with one instance"
     )
-  }
   if (redirect !== undefined && overflow !== 'redirect') throw optionError('redirect', "requires overflow: 'redirect'")
   const limits = queueLimitsOf(options, { ...marks, maxQueue: { messages, bytes } })
-  if (redirect === undefined) return { overflow, limits, diversion: GROUP }
-  return { overflow, limits, diversion: partsOf(redirect) }
+  return { overflow, limits, diversion: redirect === undefined ? GROUP : partsOf(redirect) }
 }
 
 export function withoutMailbox(options: HandlerOptions): Omit<HandlerOptions, keyof MailboxOptions> {

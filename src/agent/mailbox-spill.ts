@@ -12,11 +12,13 @@ import { RestoredInbound } from '../messaging/restored-inbound.ts'
 import { markVerified, toOutgoing } from '../messaging/to-outgoing.ts'
 import type { Spill } from '../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
+import { reject } from './work-item.ts'
 
 export interface MailboxSpillHost {
   /** `type` is undefined for the catch-all handler. Throws `ERR_NO_DATA_DIR`. */
   openSpill(type: string | undefined, host: SpillHost<Inbound>): Spill<Inbound>
   closeSpill(queue: Spill<Inbound>): void
+  /** An at-most-once message was lost. */
   dropped(inbound: Inbound, error: unknown): void
   /** Reports the number of messages left on disk by a previous run. */
   reclaimed(messages: number): void
@@ -55,10 +57,7 @@ export class MailboxSpill {
         inbound.release()
         if (inbound.timeout !== undefined) (inbound.message as WireMessage).forget()
       },
-      failed: (inbound, error) => {
-        if (inbound.timeout === undefined) host.dropped(inbound, error)
-        inbound.refuse(error)
-      },
+      failed: (inbound, error) => reject(host, inbound, error),
       opened: (left) => {
         if (left > 0) host.reclaimed(left)
         this.refill()
@@ -115,13 +114,8 @@ export class MailboxSpill {
   }
 
   #restore(inbound: Inbound): void {
-    if (this.#closed) {
-      const error = new MeshError('ERR_NO_RESPONDERS', 'the agent is closed')
-      if (inbound.timeout === undefined) this.#host.dropped(inbound, error)
-      inbound.refuse(error)
-    } else if (this.#ahead.length > 0 || !this.#queue.push(inbound, inbound.bytes)) {
-      this.#ahead.push(inbound)
-    }
+    if (this.#closed) reject(this.#host, inbound, new MeshError('ERR_NO_RESPONDERS', 'the agent is closed'))
+    else if (this.#ahead.length > 0 || !this.#queue.push(inbound, inbound.bytes)) this.#ahead.push(inbound)
   }
 
   /** Takes a message that was read back but did not fit the queue. */

@@ -8,12 +8,11 @@ import { PausedSenders } from '../messaging/paused-senders.ts'
 import type { MailboxOverflow, MailboxRedirect } from '../messaging/types.ts'
 import type { MailboxPlan } from './mailbox-options.ts'
 import { MailboxSpill, type MailboxSpillHost } from './mailbox-spill.ts'
+import { reject } from './work-item.ts'
 
 export interface MailboxHost extends MailboxSpillHost {
   /** The agent's queue passed its high watermark. */
   slow(queued: number): void
-  /** An at-most-once message was lost. */
-  dropped(inbound: Inbound, error: unknown): void
   /** The mailbox overflowed. With 'drop-oldest', `inbound` is the evicted message. */
   overflowed(strategy: MailboxOverflow, reason: string, inbound: Inbound): void
   /** Forwards the message. Returns false if no other instance can take it. */
@@ -99,10 +98,7 @@ export class Mailbox {
   close(reason: MeshError): void {
     const waiting = [...(this.#spill?.close() ?? [])]
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) waiting.push(next)
-    for (const inbound of [...waiting, ...this.#excess.splice(0)]) {
-      if (inbound.timeout === undefined) this.#host.dropped(inbound, reason)
-      inbound.refuse(reason)
-    }
+    for (const inbound of [...waiting, ...this.#excess.splice(0)]) reject(this.#host, inbound, reason)
     this.#paused.resume()
   }
 
@@ -117,21 +113,16 @@ export class Mailbox {
 
   /** Applies the overflow strategy. Returns false if it could not take the message. */
   #overflow(inbound: Inbound): boolean {
-    const { overflow, diversion } = this.#plan
-    switch (this.#rules.divertTo) {
-      case 'disk':
-        if (this.#excess.length > 0 || !this.#spill!.push(inbound)) return false
-        this.#host.overflowed(overflow, 'queue-full', inbound)
-        return true
-      case 'agent':
-        // Only the leader may send a replicated job to another worker.
-        if (inbound.job !== undefined || !this.#host.redirect(inbound, diversion)) return false
-        this.#host.overflowed(overflow, 'queue-full', inbound)
-        return true
-      default:
-        // A dropping queue has already disposed of the message.
-        return this.#rules.queue !== 'reject'
-    }
+    const { queue, divertTo } = this.#rules
+    // A dropping queue has already disposed of the message.
+    if (divertTo === undefined) return queue !== 'reject'
+    // Only the leader may send a replicated job to another worker.
+    const isDiverted =
+      divertTo === 'disk'
+        ? this.#excess.length === 0 && this.#spill!.push(inbound)
+        : inbound.job === undefined && this.#host.redirect(inbound, this.#plan.diversion)
+    if (isDiverted) this.#host.overflowed(this.#plan.overflow, 'queue-full', inbound)
+    return isDiverted
   }
 
   /** Keeps the message if its sender's credit bounds it, and rejects it otherwise. */
@@ -149,11 +140,8 @@ export class Mailbox {
     this.#refuse(inbound, `The message ${why} because the mailbox of agent "${inbound.target}" is full.`)
   }
 
-  /** An at-most-once sender gets no answer, so its loss is reported here. Other senders retry. */
   #refuse(inbound: Inbound, why: string): void {
-    const error = new MeshError('ERR_QUEUE_FULL', why)
-    if (inbound.timeout === undefined) this.#host.dropped(inbound, error)
-    inbound.refuse(error)
+    reject(this.#host, inbound, new MeshError('ERR_QUEUE_FULL', why))
   }
 
   #pauseSender(inbound: Inbound): void {

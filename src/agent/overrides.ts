@@ -1,17 +1,16 @@
 /** Extracts the send options that apply to a single message and are not part of its template. */
 
+import type { Clock } from '../base/ports.ts'
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import { checkMessage } from '../messaging/options.ts'
 import { checkRerun, PARENT, TURN_NOTE, type TurnOptions } from '../messaging/replicated-options.ts'
 import type { Template } from '../messaging/templates.ts'
+import { parentOf } from '../messaging/trace-context.ts'
 import type { SendOptions } from '../messaging/types.ts'
-import type { AgentNode } from './agent-port.ts'
-
-type Sender = Pick<AgentNode, 'parent' | 'wallClock'>
 
 /** Returns undefined if there are none, which is the common fast path. */
-export function overridesOf(node: Sender, template: Template, options: TurnOptions): SendOverrides | undefined {
-  const parent = node.parent(options.trace)
+export function overridesOf(clock: Clock, template: Template, options: TurnOptions): SendOverrides | undefined {
+  const parent = parentOf(options.trace)
   const { id, key, ttl, timeout, signal, time, extensions, rerun } = options
   const pinned = template.peer !== undefined || template.instance !== undefined
   const urgent = template.lane === 'control' && template.ordering === 'none'
@@ -32,7 +31,7 @@ export function overridesOf(node: Sender, template: Template, options: TurnOptio
   }
   checkMessage(options)
   if (rerun !== undefined) checkRerun(options)
-  const deadline = ttl === undefined ? undefined : node.wallClock() + ttl
+  const deadline = ttl === undefined ? undefined : clock.now() + ttl
   const plain = key === undefined && deadline === undefined && extensions === undefined
   const extra = plain ? undefined : { key, deadline, extensions }
   const { peer, instance } = template
@@ -48,12 +47,12 @@ export function overridesOf(node: Sender, template: Template, options: TurnOptio
  * of a `to: 'all'` send.
  */
 export function orderedOverrides(
-  node: Sender,
+  clock: Clock,
   template: Template,
   options: SendOptions,
   sequence: number | undefined
 ): SendOverrides | undefined {
-  const overrides = overridesOf(node, template, options.key === undefined ? { ...options, key: '' } : options)!
+  const overrides = overridesOf(clock, template, options.key === undefined ? { ...options, key: '' } : options)!
   if (sequence === undefined) return overrides
   return { ...overrides, extra: { ...overrides.extra, sequence, series: 'all' } }
 }

@@ -24,13 +24,13 @@ import { Mailbox, type MailboxHost } from './mailbox.ts'
 import { type MailboxPlan, mailboxOf, withoutMailbox } from './mailbox-options.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import type { HandlerOptions, Receiver } from './types.ts'
-import { isReturnable } from './work-item.ts'
+import { isReturnable, reject } from './work-item.ts'
 
 export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost, HandlerQueueHost {
   readonly limits: MailboxLimits
   /** Times out handlers. */
   readonly timerQueue: TimerQueue<ReceiveContext>
-  readonly recorder?: HandlerRecorder | undefined
+  readonly recorder: HandlerRecorder
 }
 
 const ignore = (): void => {}
@@ -69,8 +69,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     super(concurrencyOf(withoutMailbox(options), 1), host)
     this.#exactlyOnce = isExactlyOnce(options)
     const run = this.#exactlyOnce ? exactlyOnce(handler, host) : handler
-    const checked = validating<ReceiveContext>(run, input)
-    this.#handler = host.recorder?.wrap(checked) ?? checked
+    this.#handler = host.recorder.wrap(validating<ReceiveContext>(run, input))
     this.#asynchronous = isAsynchronous(run)
     this.#maxDuration = maxDurationOf(options)
     this.#borrows = borrows(options)
@@ -116,7 +115,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#host.offers.giveBack(inbound)
       return
     }
-    this.#host.recorder?.queued(inbound.message)
+    this.#host.recorder.queued(inbound.message)
     mailbox.push(inbound)
     // A slot may be free while normal messages wait for the disk.
     if (urgency !== undefined) this.advance()
@@ -164,10 +163,10 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#next.push(this.#exclusive!)
       this.#exclusive = undefined
     }
-    for (const inbound of this.#byKey.extract(() => true)) this.#refuse(inbound, reason)
+    for (const inbound of this.#byKey.extract(() => true)) reject(this.#host, inbound, reason)
     for (const inbound of this.#next.splice(0)) {
       this.#nextForKey(inbound.message.routing?.key)
-      this.#refuse(inbound, reason)
+      reject(this.#host, inbound, reason)
     }
     for (const mailbox of this.#mailboxes.all()) mailbox.close(reason)
   }
@@ -191,7 +190,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #start(inbound: Inbound): void {
     const key = this.concurrency > 1 || this.#exactlyOnce ? inbound.message.routing?.key : undefined
     if (key !== undefined && !this.#byKey.enter(key, inbound)) {
-      this.#host.recorder?.queued(inbound.message)
+      this.#host.recorder.queued(inbound.message)
       inbound.detach()
     } else this.#work(inbound, key)
   }
@@ -204,15 +203,9 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   /** Returns true if the run has already finished. The caller must then release its key. */
   #run(inbound: Inbound, key: string | undefined): boolean {
-    const expires = inbound.message.qos?.deadline
-    if (expires !== undefined && this.#host.clock.now() > expires) {
-      const error = new MeshError('ERR_TTL', "The message's ttl expired before it was handled.")
-      this.#refuse(inbound, error)
-      return true
-    }
-    const revocation = this.#host.protection?.revocation(inbound)
-    if (revocation !== undefined) {
-      this.#refuse(inbound, revocation)
+    const refusal = this.refusalAtStart(inbound)
+    if (refusal !== undefined) {
+      reject(this.#host, inbound, refusal)
       return true
     }
     const { lease } = inbound
@@ -301,12 +294,6 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     handling.history.ended(context, ms)
     if (context.refusal !== undefined) handling.history.refused(context, context.startedAt)
     if (context.failed && offers.instances(name).local > 1) handling.history.failed(context.inbound, this)
-  }
-
-  /** Rejects an unstarted message, and reports its loss if it is at-most-once. */
-  #refuse(inbound: Inbound, error: MeshError): void {
-    if (inbound.timeout === undefined) this.#host.dropped(inbound, error)
-    inbound.refuse(error)
   }
 
   #call(context: ReceiveContext): Promise<unknown> | undefined {

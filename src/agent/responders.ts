@@ -32,7 +32,7 @@ export interface ResponderHost extends ContextHost, HandlerQueueHost {
   shed(peer: string, priority: Priority | undefined): MeshError
   /** Reports a request rejected because the queue is full. */
   refused(peer: string): void
-  readonly recorder?: HandlerRecorder | undefined
+  readonly recorder: HandlerRecorder
 }
 
 const DEFAULT_CONCURRENCY = 256
@@ -46,13 +46,6 @@ const UNREAD_TIMEOUT_MS = 1_000
  */
 const BACKPRESSURE_FACTOR = 16
 
-/** A reply that is blocked because its caller is not reading. */
-interface Unread {
-  readonly call: ServedCall
-  /** Monotonic ms. */
-  readonly since: number
-}
-
 /** One call that holds a slot. */
 interface Run extends ActiveCall {
   readonly call: ServedCall
@@ -60,6 +53,7 @@ interface Run extends ActiveCall {
   stopStream: (() => Promise<void> | undefined) | undefined
 }
 
+/** A call that waits for a slot, or for its caller to read the reply. */
 interface Waiting {
   readonly call: ServedCall
   /** Monotonic ms. */
@@ -78,8 +72,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #host: ResponderHost
   readonly #stats: OperationStats
   readonly #queue: UrgencyQueue<Waiting, BoundedQueue<Waiting>>
-  /** Oldest first. */
-  readonly #unread = new Set<Unread>()
+  /** The replies that are blocked because their callers are not reading, oldest first. */
+  readonly #unread = new Set<Waiting>()
   #overload: OverloadDetector | undefined
   #asynchronous: boolean
   /** Queued calls that were cancelled and are not removed yet. */
@@ -88,8 +82,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost, input?: StandardSchemaV1) {
     super(concurrencyOf(options, DEFAULT_CONCURRENCY), host)
     this.kind = isGeneratorFunction(handler) ? 'stream' : 'request'
-    const checked = validating(handler, input)
-    this.#handler = host.recorder?.wrap(checked) ?? checked
+    this.#handler = host.recorder.wrap(validating(handler, input))
     this.#asynchronous = isAsynchronous(handler)
     this.maxDuration = maxDurationOf(options)
     this.#borrows = borrows(options)
@@ -158,19 +151,15 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const bytes = slowsCaller ? Math.ceil(call.bytes / BACKPRESSURE_FACTOR) : call.bytes
     if (this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, bytes)) {
       call.onCancel = this.#onQueuedCancel
-      this.#host.recorder?.queued(call.message)
+      this.#host.recorder.queued(call.message)
       this.watchQueue()
       // The leader bounds its jobs itself, and needs the credit for those of other handlers.
       if (call.job !== undefined) call.release()
     } else if (call.job !== undefined) this.#host.offers.giveBack(call)
     else {
       this.#host.refused(call.peer)
-      call.fail(
-        new MeshError(
-          'ERR_QUEUE_FULL',
-          `The queue of agent "${call.target}" is full with ${this.#queue.length} requests.`
-        )
-      )
+      const message = `The queue of agent "${call.target}" is full with ${this.#queue.length} requests.`
+      call.fail(new MeshError('ERR_QUEUE_FULL', message))
     }
   }
 
@@ -182,14 +171,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #run(call: ServedCall): void {
     call.release()
     if (call.finished) return
-    const expires = call.message.qos?.deadline
-    if (expires !== undefined && this.#host.clock.now() > expires) {
-      call.fail(new MeshError('ERR_TTL', "The request's ttl expired before it was handled."))
-      return
-    }
-    const revocation = this.#host.protection?.revocation(call)
-    if (revocation !== undefined) {
-      call.fail(revocation)
+    const refusal = this.refusalAtStart(call)
+    if (refusal !== undefined) {
+      call.fail(refusal)
       return
     }
     call.onCancel = undefined
@@ -362,14 +346,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (oldest === undefined || now - oldest.since < UNREAD_TIMEOUT_MS) return
     const { call } = oldest
     this.#unread.delete(oldest)
+    const message = 'The reply was dropped because the caller did not read it and other requests were waiting.'
     // The handler has run, so the request must not be retried elsewhere.
-    call.fail(
-      new MeshError(
-        'ERR_QUEUE_FULL',
-        'The reply was dropped because the caller did not read it and other requests were waiting.'
-      ),
-      true
-    )
+    call.fail(new MeshError('ERR_QUEUE_FULL', message), true)
     call.onCancel?.()
   }
 
@@ -377,12 +356,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (call.finished) return
     const attributes = this.#host.attributes(call.message.type)
     try {
-      if (call.stream) {
-        asOutput(() => call.part(attributes, value))
-        call.end()
-      } else {
-        asOutput(() => call.reply(attributes, value))
-      }
+      asOutput(() => (call.stream ? call.part(attributes, value) : call.reply(attributes, value)))
+      if (call.stream) call.end()
     } catch (error) {
       // Sending the reply failed. This is not a handler error.
       call.fail(error)

@@ -69,18 +69,17 @@ export class Transaction implements AgentState {
 
   /** May throw synchronously; see the backend's `store`. */
   commit(changes: readonly StateChange[], inbound: Committed | undefined): Promise<void> {
-    const stateBackend = this.#stateBackend
-    return stateBackend.store(
-      this.#reads,
-      this.#space.encode(changes, stateBackend.ordered ? stateBackend : this),
-      inbound
-    )
+    return this.#stateBackend.store(this.#reads, this.#encode(changes), inbound)
+  }
+
+  #encode(changes: readonly StateChange[]): Change[] {
+    return this.#space.encode(changes, this.#stateBackend.ordered ? this.#stateBackend : this)
   }
 
   /** Commits for a replicated job, and starts a new transaction. `guard` may supply a backend that records the delivery. */
   commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown, guard?: CommitGuard): Promise<void> {
     const own = this.#stateBackend
-    const encoded = this.#space.encode(changes, own.ordered ? own : this)
+    const encoded = this.#encode(changes)
     const reads = new Map(this.#reads)
     this.reset()
     const write = (record: Change[]): Promise<void> => {

@@ -50,6 +50,16 @@ export function refuse(item: WorkItem, error: MeshError): void {
   else item.refuse(error)
 }
 
+/** Refuses a message. An at-most-once sender gets no answer, so its loss is reported to `host`. */
+export function reject(
+  host: { dropped(inbound: Inbound, error: unknown): void },
+  inbound: Inbound,
+  error: unknown
+): void {
+  if (inbound.timeout === undefined) host.dropped(inbound, error)
+  inbound.refuse(error)
+}
+
 /** Shared by all returned items, because a stack trace costs more than the return itself. */
 export const RETURNED: MeshError = new MeshError('ERR_RETURNED', 'The worker returned the job without starting it.')
 

@@ -197,16 +197,14 @@ function orderOfJob(agent: string, key: string | undefined): Hash {
 /** Its key is left out, because any free worker may take a job. */
 function describeJob({ agent, job }: JobWait): Wait {
   const { source, id, type, key } = job.record!
-  const order = orderOfJob(agent, key)
+  const anywhere = { key: null, peer: null, instance: null }
   return {
     agent,
     request: false,
     type: hashText(type),
     id: hashOf(source, id),
-    key: null,
-    order,
-    peer: null,
-    instance: null
+    order: orderOfJob(agent, key),
+    ...anywhere
   }
 }
 

@@ -1,7 +1,8 @@
 /** Records which run of a handler waits for which sends, requests, streams and replicated jobs. */
 
+import { handled } from '../../base/deadline.ts'
 import type { AgentCallOptions } from '../../delivery/requests/outgoing-request.ts'
-import type { SendOverrides } from '../../delivery/sender/send-policy.ts'
+import { NO_OVERRIDES, type SendOverrides } from '../../delivery/sender/send-policy.ts'
 import type { Draft, MessageOverrides } from '../../messaging/message-builder.ts'
 import { type ReceiptLog, StoredReceipt } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'
@@ -176,16 +177,7 @@ export class SendTracker implements JobWaits {
     const watched = (run.watched ??= new Map()).set(wait, interest)
     this.#onWatch()
     // The caller gets the derived promise, so that a rejection that it ignores is still unhandled.
-    const derived = result.then(
-      (value) => {
-        watched.delete(wait)
-        return value
-      },
-      (error: unknown) => {
-        watched.delete(wait)
-        throw error
-      }
-    )
+    const derived = result.finally(() => watched.delete(wait))
     if (copies === undefined) return watch(derived, interest)
     copies.watched = true
     return derived
@@ -202,10 +194,8 @@ export class SendTracker implements JobWaits {
   #trackEnd(send: HandlerSend, end: Promise<Receipt>): Promise<Receipt> {
     const run = sendingRun()
     if (run === undefined) return end
-    const tracked = this.#track(run, send, end)
     // Reading `settled` must not cause an unhandled rejection.
-    tracked.catch(() => {})
-    return tracked
+    return handled(this.#track(run, send, end))
   }
 
   /** A stream is waited for while its next part is. */
@@ -231,10 +221,11 @@ function sendingRun(): SendingRun | undefined {
 }
 
 function sendOf(template: Template, overrides: MessageOverrides | undefined): HandlerSend {
+  const key = overrides?.extra?.key
   return {
     agent: template.name,
     template,
-    key: overrides?.extra?.key,
+    key,
     draft: undefined,
     since: undefined,
     result: undefined,
@@ -256,15 +247,4 @@ function recording(overrides: SendOverrides | undefined, send: HandlerSend): Sen
 function recordingCall(options: AgentCallOptions, send: HandlerSend): AgentCallOptions {
   options.overrides = recording(options.overrides as SendOverrides | undefined, send)
   return options
-}
-
-const NO_OVERRIDES: SendOverrides = {
-  id: undefined,
-  parent: undefined,
-  extra: undefined,
-  key: undefined,
-  constraints: undefined,
-  ttl: undefined,
-  timeout: undefined,
-  signal: undefined
 }

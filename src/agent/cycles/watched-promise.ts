@@ -1,9 +1,4 @@
-/**
- * Observes whether a promise is awaited, without changing how or when it settles.
- *
- * `await`, `Promise.resolve` and combinators such as `Promise.all` read the promise's `constructor`. Resolving another
- * promise with it passes built-in functions to `then`. A caller that only attaches callbacks does neither.
- */
+/** Observes whether a promise is awaited. */
 
 import { inspect } from 'node:util'
 
@@ -12,59 +7,38 @@ export interface Interest {
   awaited: boolean
 }
 
-const interests = new WeakMap<object, Interest>()
-/** True during `then` and `finally`, whose own use of the promise is not an await. */
-let deriving = false
+/**
+ * `await`, combinators such as `Promise.all` and a promise that adopts this one all call `then` on a subclass, with the
+ * built-in resolving functions. A caller that only attaches callbacks passes its own.
+ */
+class WatchedPromise<T> extends Promise<T> {
+  interest!: Interest
 
-/** `Promise.prototype` and promise instances stay unmodified, because V8 would otherwise slow down every promise. */
-const WATCHED: object = Object.create(Promise.prototype, {
-  constructor: {
-    get(this: object): PromiseConstructor {
-      markAwaited(this)
-      return Promise
-    }
-  },
-  // biome-ignore lint/suspicious/noThenProperty: this is a promise prototype
-  then: {
-    writable: true,
-    value(this: Promise<unknown>, onFulfilled?: () => unknown, onRejected?: () => unknown): Promise<unknown> {
-      if (isResolver(onFulfilled) || isResolver(onRejected)) markAwaited(this)
-      return derive(this, () => Promise.prototype.then.call(this, onFulfilled, onRejected))
-    }
-  },
-  finally: {
-    writable: true,
-    value(this: Promise<unknown>, onFinally?: () => void): Promise<unknown> {
-      return derive(this, () => Promise.prototype.finally.call(this, onFinally))
-    }
+  // biome-ignore lint/suspicious/noThenProperty: this is a promise
+  override then<A = T, B = never>(
+    onFulfilled?: ((value: T) => A | PromiseLike<A>) | null,
+    onRejected?: ((error: unknown) => B | PromiseLike<B>) | null
+  ): Promise<A | B> {
+    if (isResolver(onFulfilled) || isResolver(onRejected)) this.interest.awaited = true
+    return Object.assign(super.then(onFulfilled, onRejected), { interest: this.interest })
   }
-})
 
-/** Sets `interest.awaited` once the promise, or one derived from it, is awaited. Returns the same promise. */
+  /** The inherited method passes built-in functions to `then`, which would count as an await. */
+  override finally(onFinally?: (() => void) | null): Promise<T> {
+    const plain = new Promise<T>((resolve, reject) => void super.then(resolve, reject))
+    return watch(plain.finally(onFinally), this.interest)
+  }
+}
+
+/** Returns a promise with the same outcome, which sets `interest.awaited` once it, or one derived from it, is awaited. */
 export function watch<T>(promise: Promise<T>, interest: Interest): Promise<T> {
-  interests.set(promise, interest)
-  return Object.setPrototypeOf(promise, WATCHED)
+  return Object.assign(new WatchedPromise<T>((resolve, reject) => void promise.then(resolve, reject)), { interest })
 }
 
 /** Slow. Unlike attaching a callback, it does not hide an unhandled rejection. */
 export function isPending(promise: Promise<unknown>): boolean {
   const text = inspect(promise, { depth: 0, colors: false, customInspect: false, maxStringLength: 0 })
   return /^[^{]*\{\s*<pending>/.test(text)
-}
-
-function markAwaited(promise: object): void {
-  const interest = interests.get(promise)
-  if (interest !== undefined && !deriving) interest.awaited = true
-}
-
-function derive(promise: Promise<unknown>, create: () => Promise<unknown>): Promise<unknown> {
-  const before = deriving
-  deriving = true
-  try {
-    return watch(create(), interests.get(promise)!)
-  } finally {
-    deriving = before
-  }
 }
 
 /** The `resolve` and `reject` functions of a promise are anonymous built-ins. */

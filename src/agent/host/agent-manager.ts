@@ -4,19 +4,10 @@ import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { durationsOf, MAX_ANNOUNCED_OPERATIONS } from '../../../protocols/jobs/operations.ts'
 import { pipelineOf } from '../../../protocols/pipeline/constants.ts'
-import type { ActiveHandlers } from '../../agent/active-handlers.ts'
-import { Agent } from '../../agent/agent.ts'
-import type { AgentNode } from '../../agent/agent-port.ts'
-import type { ReceiveContext } from '../../agent/context.ts'
-import { Inbox, type InboxHost } from '../../agent/inbox.ts'
-import type { HandlerRecorder } from '../../agent/recorder.ts'
-import type { SlotOffers } from '../../agent/slot-offers.ts'
-import { AgentStateStore } from '../../agent/state.ts'
-import { ReplicatedStateBackend, type StateBackend } from '../../agent/state-backend.ts'
-import type { AgentHandlers } from '../../agent/types.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
-import type { Clock, Coordinator, RandomSource } from '../../base/ports.ts'
+import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
@@ -30,7 +21,6 @@ import type { Directory } from '../../directory/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { MessageBuilder } from '../../messaging/message-builder.ts'
 import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
-import type { GroupFor } from '../../messaging/ordering.ts'
 import type { Origin } from '../../messaging/source.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import { type Protect, Templates } from '../../messaging/templates.ts'
@@ -42,16 +32,27 @@ import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
 import type { ProtectionGate } from '../../security/protection-gate.ts'
 import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
+import type { Tracer } from '../../telemetry/types.ts'
+import type { ActiveHandlers } from '../active-handlers.ts'
+import { Agent } from '../agent.ts'
+import type { AgentNode } from '../agent-port.ts'
+import type { ReceiveContext } from '../context.ts'
 import type { AgentEvent } from '../events.ts'
 import type { ExternalSlots } from '../handler-queue.ts'
+import { Inbox, type InboxHost } from '../inbox.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
+import { HandlerRecorder } from '../recorder.ts'
+import type { SlotOffers } from '../slot-offers.ts'
+import { AgentStateStore } from '../state.ts'
+import { ReplicatedStateBackend, type StateBackend } from '../state-backend.ts'
+import type { AgentHandlers } from '../types.ts'
 import { checkHandlers, checkName, groupOf, installHandlers, isEnabled } from './handlers.ts'
 import type { LoadShedder } from './load-shedder.ts'
 import type { LocalStateMonitor } from './local-state-monitor.ts'
-import type { Mailboxes } from './mailboxes.ts'
+import { type MailboxComponents, mailboxHost } from './mailboxes.ts'
 import type { AgentRegistry, LocalAgent } from './registry.ts'
 
-export interface AgentManagerComponents {
+export interface AgentManagerComponents extends MailboxComponents {
   self: string
   clock: Clock
   rng: RandomSource
@@ -66,28 +67,21 @@ export interface AgentManagerComponents {
   handling: ActiveHandlers
   offers: SlotOffers
   /** The state backend of agents that are not coordinated. */
-  stateBackend: () => StateBackend
-  /** Whether this node has no data folder. */
-  ephemeral: () => boolean
-  /** The coordinator of a group, by default the control plane. Throws `ERR_NO_CONSENSUS` or `ERR_CONFIG`. */
-  coordinator: (group: unknown) => { coordinator: Coordinator; parts: GroupComponents }
-  /** Calls `call` once the group is open, with the rest of the timeout. */
-  withGroup: ConsensusGroups['withGroup']
+  state: () => StateBackend
+  store: () => { readonly durable: boolean }
+  consensus: Pick<ConsensusGroups, 'coordinator' | 'withGroup' | 'groupFor'>
   limits: Limits
-  groupFor: GroupFor
   /** `protect` applies to this node's agents, and `protectProxy` to external clients. */
   protect: Protect
   protectProxy: Protect
   protection: Pick<ProtectionGate, 'revocation'>
-  mailboxes: Mailboxes
   shedder: LoadShedder
   localState: LocalStateMonitor
   work: AgentMetrics
   node: Omit<AgentNode, 'closeAgent'>
   emit: (event: AgentChange | AgentEvent | DeliveryEvent) => void
   authority: Pick<Authorizer, 'mayHost' | 'roles' | 'refusalOfOwn'>
-  /** Omitted when tracing is off. */
-  recorder?: ((agent: string) => HandlerRecorder) | undefined
+  tracer: Tracer
 }
 
 /** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */
@@ -100,6 +94,9 @@ interface Hosted extends LocalAgent {
   placed: PlacedAgent | undefined
   unwatchState?: () => void
 }
+
+/** Bounds the cached attribute sets of an instance's replies, because callers choose the types of a catch-all handler. */
+const MAX_REPLY_TYPES = 1_024
 
 /** Keeps the local registry, the membership record and the directory in step with the node's agents. */
 export class AgentManager {
@@ -129,21 +126,16 @@ export class AgentManager {
     const { receive, handle, coordinated, placed, signal, timeout, ...mailbox } = checkHandlers(handlers)
     let options: WaitOptions = { signal, timeout, ...wait }
     checkWait(options)
-    const { registry, clock, localState } = this.#components
-    const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
+    const { registry, clock, localState, consensus } = this.#components
+    const instance = this.#newInstance()
     const by = isEnabled(placed) ? placed : coordinated
     if (isEnabled(by)) options = await this.#groupOpened(groupOf(by), options)
-    const shared = isEnabled(by) ? this.#components.coordinator(groupOf(by)) : undefined
+    const shared = isEnabled(by) ? consensus.coordinator(groupOf(by)) : undefined
     if (isEnabled(placed)) this.#checkSingleInstance(name)
-    const state = new AgentStateStore(
-      name,
-      shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.stateBackend()
-    )
-    const inbox = new Inbox(
-      { ...this.#inboxHost(name, instance, state, shared?.coordinator, isEnabled(placed), () => agent), slots },
-      mailbox,
-      contract
-    )
+    const backend = shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.state()
+    const state = new AgentStateStore(name, backend)
+    const host = { ...this.#inboxHost(name, instance, state, () => agent), placed: isEnabled(placed), slots }
+    const inbox = new Inbox(host, mailbox, contract)
     const agent: Agent = this.#agent(name, instance, state, inbox)
     const usesLocalState = (): boolean => localState.usesState(name)
     const local: Hosted = {
@@ -155,7 +147,7 @@ export class AgentManager {
       placed: undefined,
       usesLocalState
     }
-    installHandlers(agent, receive, handle)
+    installHandlers(agent, { receive, handle })
     inbox.checkContract()
     inbox.deferStart()
     if (isEnabled(placed)) local.placed = this.#placed(local, shared!.parts)
@@ -179,14 +171,15 @@ export class AgentManager {
    * subscribe, but is not announced to the mesh.
    */
   proxyAgent(name: string, origin: Origin = {}): Agent {
-    const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
-    const state = new AgentStateStore(name, this.#components.stateBackend())
-    const inbox = new Inbox(
-      this.#inboxHost(name, instance, state, undefined, false, () => agent),
-      {}
-    )
+    const instance = this.#newInstance()
+    const state = new AgentStateStore(name, this.#components.state())
+    const inbox = new Inbox(this.#inboxHost(name, instance, state, () => agent))
     const agent: Agent = this.#agent(name, instance, state, inbox, { source: name, ...origin })
     return agent
+  }
+
+  #newInstance(): string {
+    return Buffer.from(this.#components.rng.bytes(5)).toString('hex')
   }
 
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string {
@@ -195,7 +188,8 @@ export class AgentManager {
 
   /** Waits until a consensus group is open on this node, and returns the rest of the wait. */
   async #groupOpened(group: unknown, wait: WaitOptions): Promise<WaitOptions> {
-    const opened = (): Promise<WaitOptions> => this.#components.withGroup(group, wait, async (_, rest) => rest)
+    const opened = (): Promise<WaitOptions> =>
+      this.#components.consensus.withGroup(group, wait, async (_, rest) => rest)
     this.#awaitingGroup++
     try {
       return await (Number.isFinite(wait.timeout) ? opened() : awaitVoters(opened))
@@ -221,7 +215,7 @@ export class AgentManager {
 
   /** Tells the router and the mesh which types an instance handles. Returns the version of its membership entry. */
   #publish({ name, instance, inbox, coordinated }: Hosted): number {
-    const { routeSync, membership, catalog, ephemeral, authority } = this.#components
+    const { routeSync, membership, catalog, store, authority } = this.#components
     const { operations } = inbox
     // Such an agent still serves this node. Without the report, a worker with the wrong certificate would look healthy.
     if (operations.length > 0 && authority.roles !== undefined) authority.refusalOfOwn('host', name)
@@ -233,7 +227,7 @@ export class AgentManager {
       ...(operations.length <= MAX_ANNOUNCED_OPERATIONS && { types: operations }),
       ...(durations.length > 0 && { durations }),
       ...(contract !== undefined && { contract: true }),
-      ...(ephemeral() && { ephemeral: true })
+      ...(!store().durable && { ephemeral: true })
     }
     routeSync.localUp(name, instance, announcement)
     // The catalog's digest is set first, so that the version covers it. A pipeline's internal agent is not listed.
@@ -362,28 +356,16 @@ export class AgentManager {
     await membership.announced(version).catch(() => {})
   }
 
-  #agent(
-    name: string,
-    instance: string,
-    state: AgentStateStore,
-    inbox: Inbox,
-    { source: own, hops }: Origin = {}
-  ): Agent {
-    const { self, messageBuilder, limits, node, groupFor } = this.#components
-    const source = sourceOf(self, name, own)
+  #agent(name: string, instance: string, state: AgentStateStore, inbox: Inbox, origin: Origin = {}): Agent {
+    const { self, messageBuilder, limits, node, consensus } = this.#components
+    const { lineage } = messageBuilder
+    const { hops } = origin
+    const source = sourceOf(self, name, origin.source)
     const routing = hops === undefined ? {} : { hops }
     const closing: AgentNode = Object.assign(Object.create(node) as AgentNode, { closeAgent: () => this.#close(agent) })
     const protect = hops === undefined ? this.#components.protect : this.#components.protectProxy
-    const sends = new Templates(source, messageBuilder.lineage, 'point-to-point', limits, routing, groupFor, protect)
-    const requests = new Templates(
-      source,
-      messageBuilder.lineage,
-      'request-response',
-      limits,
-      routing,
-      undefined,
-      protect
-    )
+    const sends = new Templates(source, lineage, 'point-to-point', limits, routing, consensus.groupFor, protect)
+    const requests = new Templates(source, lineage, 'request-response', limits, routing, undefined, protect)
     const agent = new Agent(name, instance, closing, state, inbox, sends, requests)
     return agent
   }
@@ -396,32 +378,12 @@ export class AgentManager {
     )
   }
 
-  #inboxHost(
-    name: string,
-    instance: string,
-    state: AgentStateStore,
-    coordinator: Coordinator | undefined,
-    placed: boolean,
-    agent: () => Agent
-  ): InboxHost {
-    const {
-      self,
-      clock,
-      rng,
-      limits,
-      timerQueue,
-      handling,
-      messageBuilder,
-      mailboxes,
-      shedder,
-      registry,
-      work,
-      recorder
-    } = this.#components
+  #inboxHost(name: string, instance: string, state: AgentStateStore, agent: () => Agent): InboxHost {
+    const { self, clock, rng, limits, timerQueue, handling, offers, shedder, registry, work } = this.#components
+    const { messageBuilder, tracer, counters, emit } = this.#components
     const source = sourceOf(self, name)
-    const replies = new Map<string, AttributeSet>()
-    const { offers, emit } = this.#components
-    const ownRecorder = recorder?.(name)
+    const replies = new BoundedMap<string, AttributeSet>(MAX_REPLY_TYPES)
+    const recorder = new HandlerRecorder(tracer, name, clock)
     return {
       name,
       self,
@@ -432,7 +394,7 @@ export class AgentManager {
       protection: this.#components.protection,
       handlerFailed: (message, attempt, error) => {
         emit({ kind: 'handler-failed', agent: name, type: message.type, id: message.id, attempt, error })
-        ownRecorder?.failed(message, attempt, error)
+        recorder.failed(message, attempt, error)
       },
       handlerStuck: ({ type, id }, runningMs, reason) =>
         emit({ kind: 'handler-stuck', agent: name, type, id, runningMs, reason }),
@@ -442,29 +404,23 @@ export class AgentManager {
       timerQueue,
       handling,
       state,
-      coordinator,
+      coordinator: state.stateBackend.coordinator,
       watchOrphan: (context) => handling.watchOrphan(context),
       hasLegacyHost: () => this.#hasLegacyHost(name),
-      placed,
-      recorder: ownRecorder,
+      recorder,
       random: () => rng.random(),
       attributes: (type) => {
         let set = replies.get(type)
         if (set === undefined) {
-          if (replies.size >= 1024) replies.clear()
-          set = {
-            source,
-            type: `${type}.reply`,
-            routing: { pattern: 'request-response' },
-            lineage: messageBuilder.lineage
-          }
+          const { lineage } = messageBuilder
+          set = { source, type: `${type}.reply`, routing: { pattern: 'request-response' }, lineage }
           replies.set(type, set)
         }
         return set
       },
       shed: (peer, priority) => shedder.shed(name, peer, priority),
-      refused: () => mailboxes.refused(),
-      ...mailboxes.hostFor(name, instance)
+      refused: () => void counters.refused++,
+      ...mailboxHost(this.#components, name, instance)
     }
   }
 }

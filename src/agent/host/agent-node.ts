@@ -4,9 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
-import type { AgentNode, JobSubmissions } from '../../agent/agent-port.ts'
 import { protectionOf } from '../../base/core/protection.ts'
-import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Caller } from '../../delivery/requests/caller.ts'
 import type { DeliveryService } from '../../delivery/sender/delivery-service.ts'
@@ -27,6 +25,7 @@ import { needsGroupKey, type Sealer } from '../../security/sealed/sealer.ts'
 import type { TopicReaders } from '../../security/sealed/topic-readers.ts'
 import type { Unsealer } from '../../security/sealed/unsealer.ts'
 import type { Tracer } from '../../telemetry/types.ts'
+import type { AgentNode, JobSubmissions } from '../agent-port.ts'
 import { TracedReader } from '../tracing/traced-reader.ts'
 
 /** Feeds monitoring reports to a subscription. Returns undefined if it gets none. Throws `ERR_FORBIDDEN` or `ERR_CONFIG`. */
@@ -41,7 +40,7 @@ export interface ReportFeed {
   close(): void
 }
 
-interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPublication' | 'emit'> {
+export interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPublication' | 'emit'> {
   clock: Clock
   resolver: Resolver
   delivery: DeliveryService
@@ -84,11 +83,8 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
     jobResult: (agent, type, id, options) => jobs.result(agent, type, id, options),
     nextSequence: (template, id, key, timeout) => delivery.nextSequence(template, id, key, timeout),
-    routeToUnlisted: (name, peer) => resolver.routeToUnlisted(name, peer),
+    resolver,
     counted: (work) => caller.counted(work),
-    members: (name) => resolver.members(name),
-    resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),
-    withDeadline: (promise, options) => withDeadline(promise, clock, options),
     request: (template, data, options) => caller.request(template, data, options),
     stream: (template, data, options) => caller.stream(template, data, options),
     publish: (source, topic, data, options, parent = parentOf(options.trace)) => {
@@ -149,10 +145,8 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
       return opened
     },
     delegate: (agent, holder, options) => delegate({ peer: self, agent }, holder, options, clock.now(), identity.sign),
-    parent: parentOf,
     discovery: components.discovery,
     invalidPublication: components.invalidPublication,
-    wallClock: () => clock.now(),
     clock,
     emit: components.emit
   }

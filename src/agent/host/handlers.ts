@@ -2,16 +2,9 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_NAME_BYTES } from '../../../protocols/point-to-point/constants.ts'
-import type { Agent } from '../../agent/agent.ts'
-import type {
-  AgentHandlers,
-  Grouped,
-  HandlerOptions,
-  Receiver,
-  RequestHandler,
-  WithOptions
-} from '../../agent/types.ts'
 import { isOAuthName, RESERVED_NAME } from '../../base/core/oauth-name.ts'
+import type { Agent } from '../agent.ts'
+import type { AgentHandlers, Grouped, HandlerOptions, Receiver, RequestHandler, WithOptions } from '../types.ts'
 
 const KEYS = new Set([
   'receive',
@@ -45,15 +38,9 @@ export function checkHandlers(handlers: AgentHandlers): AgentHandlers {
   return handlers
 }
 
-export function installHandlers(
-  agent: Agent,
-  receive: AgentHandlers['receive'],
-  handle: AgentHandlers['handle']
-): void {
+export function installHandlers(agent: Agent, { receive, handle }: AgentHandlers): void {
   if (isHandler(receive)) agent.receive(...optionsOf<Receiver>(receive))
-  else {
-    for (const [type, given] of Object.entries(receive ?? {})) agent.receive(type, ...optionsOf<Receiver>(given))
-  }
+  else for (const [type, given] of Object.entries(receive ?? {})) agent.receive(type, ...optionsOf<Receiver>(given))
   for (const [type, given] of Object.entries(handle ?? {})) agent.handle(type, ...optionsOf<RequestHandler>(given))
 }
 
@@ -107,13 +94,8 @@ export function checkName(name: string): void {
     Buffer.byteLength(name) <= MAX_NAME_BYTES &&
     !/\p{Cc}/u.test(name)
   if (!valid) {
-    throw new MeshError(
-      'ERR_CONFIG',
-      `An agent name must be a string of 1 to ${MAX_NAME_BYTES} bytes without control characters.`,
-      {
-        details: { key: 'name' }
-      }
-    )
+    const message = `An agent name must be a string of 1 to ${MAX_NAME_BYTES} bytes without control characters.`
+    throw new MeshError('ERR_CONFIG', message, { details: { key: 'name' } })
   }
   if (isOAuthName(name)) {
     throw new MeshError('ERR_CONFIG', `The agent name "${name}" ${RESERVED_NAME}.`, { details: { key: 'name' } })

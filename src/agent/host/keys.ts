@@ -1,6 +1,6 @@
 /** The public `node.keys` API. */
 
-import { MeshError } from '../../../protocols/errors.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { KeysDriver } from '../../security/keys/driver.ts'
 import type { ProvenMessage } from '../../security/keys/proof.ts'
@@ -83,19 +83,13 @@ export function agentKeys(keys: KeysDriver, hosts: (agent: string) => boolean, r
     },
     revoke: async (keyOrPeer) => {
       running()
-      if (typeof keyOrPeer !== 'string' || keyOrPeer === '') {
-        throw new MeshError('ERR_CONFIG', '`revoke()` needs a key id or a peer ID.', {
-          details: { key: 'key' }
-        })
-      }
+      if (typeof keyOrPeer !== 'string' || keyOrPeer === '') throw invalidOption('key', 'a key id or a peer ID')
       const { peer, key, issuer, until } = await keys.revoke(keyOrPeer)
       return { peer, key, issuer, until }
     },
     verify: (proof) => {
       if (proof instanceof Uint8Array) return keys.verify(proof)
-      throw new MeshError('ERR_CONFIG', '`verify()` needs the Uint8Array from `message.security.proof`.', {
-        details: { key: 'proof' }
-      })
+      throw invalidOption('proof', 'the Uint8Array from `message.security.proof`')
     }
   }
 }

@@ -1,6 +1,5 @@
 /** Connects mailboxes to the node's counters, events, spill folders and forwarder. */
 
-import type { MailboxHost } from '../../agent/mailbox.ts'
 import { OVERFLOW_RULES } from '../../base/core/overflow.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Forwarder } from '../../delivery/sender/forwarder.ts'
@@ -9,48 +8,36 @@ import type { Inbound } from '../../messaging/inbound.ts'
 import { noDataDirError } from '../../storage/errors.ts'
 import type { SpillFolders } from '../../storage/spill-folders.ts'
 import type { AgentEvent } from '../events.ts'
+import type { MailboxHost } from '../mailbox.ts'
 
-export interface MailboxesComponents extends LossComponents {
+export interface MailboxComponents extends LossComponents {
   emit: (event: AgentEvent | DeliveryEvent) => void
   /** Returns undefined without a `dataDir`. */
   spills: () => SpillFolders | undefined
-  forwarder: () => Forwarder
+  forwarder: Forwarder
 }
 
-export class Mailboxes {
-  readonly #components: MailboxesComponents
-
-  constructor(components: MailboxesComponents) {
-    this.#components = components
-  }
-
-  /** Counts a request rejected by a full queue. */
-  refused(): void {
-    this.#components.counters.refused++
-  }
-
-  hostFor(agent: string, instance: string): MailboxHost {
-    const { counters, coalescer, spills, forwarder, emit } = this.#components
-    return {
-      slow: (queued) => emit({ kind: 'slow-consumer', agent, queued }),
-      dropped: (inbound, error) => lost(this.#components, agent, inbound, error),
-      overflowed: (strategy, reason, { peer }) => {
-        counters[OVERFLOW_RULES[strategy].counter]++
-        coalescer.note(`overflow ${strategy} ${reason} ${peer} ${agent}`, 0, (count) =>
-          emit({ kind: 'overflow', agent, strategy, count, reason, peer })
-        )
-      },
-      redirect: (inbound, to) => forwarder().redirect(inbound, instance, to),
-      openSpill: (type, host) => {
-        const folders = spills()
-        if (folders === undefined) throw noDataDirError()
-        return folders.open<Inbound>(['agent', agent, type ?? ''], host)
-      },
-      closeSpill: (queue) => spills()?.close(queue),
-      reclaimed: (messages) => {
-        counters.reclaimed += messages
-        emit({ kind: 'reclaimed', agent, messages })
-      }
+export function mailboxHost(components: MailboxComponents, agent: string, instance: string): MailboxHost {
+  const { counters, coalescer, spills, forwarder, emit } = components
+  return {
+    slow: (queued) => emit({ kind: 'slow-consumer', agent, queued }),
+    dropped: (inbound, error) => lost(components, agent, inbound, error),
+    overflowed: (strategy, reason, { peer }) => {
+      counters[OVERFLOW_RULES[strategy].counter]++
+      coalescer.note(`overflow ${strategy} ${reason} ${peer} ${agent}`, 0, (count) =>
+        emit({ kind: 'overflow', agent, strategy, count, reason, peer })
+      )
+    },
+    redirect: (inbound, to) => forwarder.redirect(inbound, instance, to),
+    openSpill: (type, host) => {
+      const folders = spills()
+      if (folders === undefined) throw noDataDirError()
+      return folders.open<Inbound>(['agent', agent, type ?? ''], host)
+    },
+    closeSpill: (queue) => spills()?.close(queue),
+    reclaimed: (messages) => {
+      counters.reclaimed += messages
+      emit({ kind: 'reclaimed', agent, messages })
     }
   }
 }

@@ -4,17 +4,18 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { HandlerKind } from '../../../protocols/jobs/operations.ts'
 import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
-import type { Inbox } from '../../agent/inbox.ts'
-import type { RunHistory } from '../../agent/run-history.ts'
-import type { SlotOffers } from '../../agent/slot-offers.ts'
-import { affinityKeyOf, isCall, isMovable, type WorkItem } from '../../agent/work-item.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import type { ServedCall } from '../../messaging/served-call.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { InboundAuthorizer } from '../../security/authorization/inbound-authorizer.ts'
+import type { ProtectionGate } from '../../security/protection-gate.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
+import type { Inbox } from '../inbox.ts'
+import type { RunHistory } from '../run-history.ts'
+import type { SlotOffers } from '../slot-offers.ts'
+import { affinityKeyOf, isCall, isMovable, reject, type WorkItem } from '../work-item.ts'
 import type { LoadShedder } from './load-shedder.ts'
 
 export interface LocalAgent {
@@ -26,7 +27,18 @@ export interface LocalAgent {
   usesLocalState?(): boolean
 }
 
-type Gate = Pick<InboundAuthorizer, 'defers' | 'refusal' | 'leaderRefusal' | 'permits'>
+export interface RegistryComponents {
+  readonly self: string
+  /** The maximum number of instances. */
+  readonly limit: number
+  readonly shedder: LoadShedder
+  readonly protection: ProtectionGate
+  readonly gate: InboundAuthorizer
+  readonly offers: SlotOffers
+  readonly history: RunHistory
+  /** Reports an at-most-once message that no agent gets. */
+  dropped(inbound: Inbound, error: unknown): void
+}
 
 interface Entry {
   readonly agent: LocalAgent
@@ -48,33 +60,12 @@ export class AgentRegistry {
   /** Takes the replicated jobs that arrive, and passes them to `admit` or `serve` when they may run. */
   onJob: ((inbound: Inbound) => void) | undefined
   readonly #groups = new Map<string, Entry[]>()
-  readonly #self: string
-  readonly #limit: number
-  readonly #shedder: Pick<LoadShedder, 'level' | 'refuses'>
-  readonly #lost: (inbound: Inbound, error: MeshError) => void
-  readonly #gate: Gate
-  readonly #offers: SlotOffers | undefined
-  readonly #history: RunHistory | undefined
+  readonly #components: RegistryComponents
   #size = 0
   #cursor = 0
 
-  /** `lost` reports an at-most-once message that no agent gets. The default `gate` admits everything. */
-  constructor(
-    self: string,
-    limit: number,
-    shedder: Pick<LoadShedder, 'level' | 'refuses'> = NEVER_OVERLOADED,
-    lost: (inbound: Inbound, error: MeshError) => void = () => {},
-    gate: Gate = OPEN,
-    offers?: SlotOffers,
-    history?: RunHistory
-  ) {
-    this.#history = history
-    this.#offers = offers
-    this.#gate = gate
-    this.#shedder = shedder
-    this.#lost = lost
-    this.#self = self
-    this.#limit = limit
+  constructor(components: RegistryComponents) {
+    this.#components = components
   }
 
   get size(): number {
@@ -108,10 +99,11 @@ export class AgentRegistry {
   }
 
   add(agent: LocalAgent): void {
-    if (this.#size >= this.#limit)
-      throw new MeshError('ERR_LIMIT', `This node has reached its limit of ${this.#limit} agents. Raise limits.agents.`)
+    const { self, limit } = this.#components
+    if (this.#size >= limit)
+      throw new MeshError('ERR_LIMIT', `This node has reached its limit of ${limit} agents. Raise limits.agents.`)
     const group = this.#groups.get(agent.name)
-    const entry = { agent, hash: memberHash(this.#self, agent.instance) }
+    const entry = { agent, hash: memberHash(self, agent.instance) }
     if (group === undefined) this.#groups.set(agent.name, [entry])
     else group.push(entry)
     this.#size++
@@ -128,7 +120,7 @@ export class AgentRegistry {
 
   readonly deliver = (inbound: Inbound): void => {
     if (inbound.message.guarantee?.job !== undefined) this.onJob?.(inbound)
-    else if (!this.#gate.defers('send', inbound, this.deliver)) this.admit(inbound)
+    else if (!this.#components.gate.defers('send', inbound, this.deliver)) this.admit(inbound)
   }
 
   /** The kind of handler that runs a replicated job. It is the same for all instances on this node. */
@@ -142,36 +134,36 @@ export class AgentRegistry {
 
   /** Delivers a message if the gate lets it pass. */
   admit(inbound: Inbound): void {
-    const refusal = this.#gate.refusal('send', inbound)
+    const refusal = this.#refusal('send', inbound)
     const undecoded = (inbound.message as WireMessage).refusal
     if (refusal !== undefined) inbound.refuse(refusal)
     else if (undecoded === undefined) this.accept(inbound)
-    else {
-      if (inbound.timeout === undefined) this.#lost(inbound, undecoded)
-      inbound.refuse(undecoded)
-    }
+    else reject(this.#components, inbound, undecoded)
+  }
+
+  /** Protection is checked first, so that authorization knows which claims are verified. */
+  #refusal(action: 'send' | 'request', item: WorkItem): MeshError | undefined {
+    return this.#components.protection.refusal(item) ?? this.#components.gate.refusal(action, item)
   }
 
   /** Delivers a message that has already passed the gate, such as a redirected one. */
   readonly accept = (inbound: Inbound): void => {
-    if (inbound.attempt > 1 && (this.#history?.adopt(inbound) || this.#retryElsewhere(inbound))) return
-    if (this.#offers?.intercept(inbound)) return
+    const { history, offers } = this.#components
+    if (inbound.attempt > 1 && (history.adopt(inbound) || this.#retryElsewhere(inbound))) return
+    if (offers.intercept(inbound)) return
     const agent = this.#pick(inbound)
     if (agent === undefined) {
-      if (this.#offers?.giveBackFromClosed(inbound)) return
-      const gone = noAgentError(inbound.target)
-      if (inbound.timeout === undefined) this.#lost(inbound, gone)
-      inbound.refuse(gone)
+      if (!offers.giveBackFromClosed(inbound)) reject(this.#components, inbound, noAgentError(inbound.target))
       return
     }
-    const error = this.#shedder.level > 0 ? this.#refuses(inbound) : undefined
+    const error = this.#overload(inbound)
     if (error === undefined) agent.inbox.deliver(inbound)
     else inbound.refuse(error)
   }
 
   /** Gives a message that one local instance has failed to another, even a busy one. */
   #retryElsewhere(inbound: Inbound): boolean {
-    const failedBy = this.#history?.failedBy(inbound) ?? []
+    const failedBy = this.#components.history.failedBy(inbound)
     if (failedBy.length === 0 || !isMovable(inbound)) return false
     const [queue] = this.#queuesFor(inbound)
       .filter((one) => one.takesReservations && one.hung === undefined && !failedBy.includes(one))
@@ -188,19 +180,19 @@ export class AgentRegistry {
   readonly serve = (call: ServedCall): void => {
     const reserves = call.instance === RESERVATION_INSTANCE
     const action = reserves && call.message.routing?.pattern === 'point-to-point' ? 'send' : 'request'
-    if (this.#gate.defers(action, call, this.serve)) return
+    const { gate, offers } = this.#components
+    if (gate.defers(action, call, this.serve)) return
     // A leader reserves for the jobs of many submitters. Each job is judged when it arrives.
     const isLeader = reserves && call.message.guarantee?.job !== undefined
     const refusal =
-      (isLeader ? this.#gate.leaderRefusal(call.peer) : this.#gate.refusal(action, call)) ??
-      (call.message as WireMessage).refusal
+      (isLeader ? gate.leaderRefusal(call.peer) : this.#refusal(action, call)) ?? (call.message as WireMessage).refusal
     if (refusal !== undefined) call.fail(refusal)
     else if (reserves) this.#reserve(call)
-    else if (!this.#offers?.intercept(call)) this.#serve(call)
+    else if (!offers.intercept(call)) this.#serve(call)
   }
 
   permits(item: WorkItem, type: string): boolean {
-    return this.#gate.permits(isCall(item) ? 'request' : 'send', item, type)
+    return this.#components.gate.permits(isCall(item) ? 'request' : 'send', item, type)
   }
 
   /** The number of instances of an agent on this node. */
@@ -217,22 +209,23 @@ export class AgentRegistry {
     const open = this.#queuesFor(call).filter((queue) => queue.takesReservations)
     const working = open.filter((queue) => queue.hung === undefined)
     if (working.length === 0 && open.length > 0) call.fail(open[0]!.hung)
-    else this.#offers?.reserve(call, working)
+    else this.#components.offers.reserve(call, working)
   }
 
   #serve(call: ServedCall): void {
     const agent = this.#pick(call)
     if (agent === undefined) {
-      if (!this.#offers?.giveBackFromClosed(call)) call.fail(noAgentError(call.target))
+      if (!this.#components.offers.giveBackFromClosed(call)) call.fail(noAgentError(call.target))
       return
     }
-    const error = this.#shedder.level > 0 ? this.#refuses(call) : undefined
+    const error = this.#overload(call)
     if (error === undefined) agent.inbox.serve(call)
     else call.fail(error)
   }
 
-  #refuses({ target, peer, message }: Inbound | ServedCall): MeshError | undefined {
-    return this.#shedder.refuses(target, peer, message.routing?.priority)
+  #overload(item: WorkItem): MeshError | undefined {
+    const { shedder } = this.#components
+    return shedder.level === 0 ? undefined : shedder.refuses(item.target, item.peer, item.message.routing?.priority)
   }
 
   #pick(item: WorkItem): LocalAgent | undefined {
@@ -267,14 +260,6 @@ export class AgentRegistry {
     return best
   }
 }
-
-const OPEN: Gate = {
-  defers: () => false,
-  refusal: () => undefined,
-  leaderRefusal: () => undefined,
-  permits: () => true
-}
-const NEVER_OVERLOADED = { level: 0, refuses: () => undefined }
 
 /** Rendezvous hashing among local instances. It must match the router's choice, including ties. */
 function ownerOf(key: string, group: readonly Entry[]): LocalAgent | undefined {

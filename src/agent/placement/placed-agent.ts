@@ -1,11 +1,11 @@
 /** Activates, deactivates and hands over a local agent according to its placement record. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Inbox } from '../../agent/inbox.ts'
 import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import { MEMBERS, type PlacementRecord, recordOf } from '../../consensus/placement-record.ts'
+import type { Inbox } from '../inbox.ts'
 
 export interface PlacedAgentComponents {
   readonly name: string

@@ -95,10 +95,7 @@ export class Placements implements Placement {
       const now = recordOf(known)
       if (now !== undefined && now.since < since) continue
       if (now !== undefined && now.at === to && (now.since > since || from === to)) return placedOf(agent, now)
-      if (now?.at !== from)
-        throw new MeshError('ERR_CONFLICT', `The placement of agent "${agent}" was changed during the move.`, {
-          details: { agent }
-        })
+      if (now?.at !== from) throw conflict(agent, `The placement of agent "${agent}" was changed during the move.`)
       if (now.to === undefined) {
         // The record may come from a deposed leader, so confirm it with a strong read.
         const sure = await recordIn(client, agent, left())
@@ -106,10 +103,7 @@ export class Placements implements Placement {
         const message = `Agent "${agent}" stays on ${from}, which does not see it registered on ${to}.`
         throw new MeshError('ERR_NO_RESPONDERS', message, { details: { agent } })
       }
-      if (now.to !== to)
-        throw new MeshError('ERR_CONFLICT', `Agent "${agent}" is being moved to a different node.`, {
-          details: { agent }
-        })
+      if (now.to !== to) throw conflict(agent, `Agent "${agent}" is being moved to a different node.`)
     }
   }
 
@@ -160,6 +154,10 @@ export class Placements implements Placement {
       wait: { signal, timeout: rest.timeout ?? given }
     }))
   }
+}
+
+function conflict(agent: string, message: string): MeshError {
+  return new MeshError('ERR_CONFLICT', message, { details: { agent } })
 }
 
 function checkAgent(agent: unknown): void {

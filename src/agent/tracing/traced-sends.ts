@@ -1,12 +1,14 @@
 import type { TraceContext } from '../../../protocols/envelope/message.ts'
-import type { AgentNode } from '../../agent/agent-port.ts'
 import { hasCode } from '../../delivery/failures.ts'
-import { asking, described, NOTHING, tracedRequest } from '../../delivery/requests/traced-request.ts'
+import { asking, described, tracedRequest } from '../../delivery/requests/traced-request.ts'
+import { NO_OVERRIDES } from '../../delivery/sender/send-policy.ts'
 import { StoredReceipt } from '../../messaging/receipt.ts'
+import { parentOf } from '../../messaging/trace-context.ts'
 import type { PublishResult, Receipt } from '../../messaging/types.ts'
 import { observeIterable } from '../../telemetry/observe-iterable.ts'
 import type { Attributes, SettledJob, Tracer } from '../../telemetry/types.ts'
 import { withSpan } from '../../telemetry/with-span.ts'
+import type { AgentNode } from '../agent-port.ts'
 
 type Node = Omit<AgentNode, 'closeAgent'>
 
@@ -35,11 +37,11 @@ export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: stri
       const parent = options.overrides?.parent
       if (!tracer.samples(parent, 'agent', template.name)) return node.stream(template, data, options)
       const span = tracer.start(asking(template, 'stream'), parent)
-      const overrides = { ...NOTHING, ...options.overrides, parent: span.trace }
+      const overrides = { ...NO_OVERRIDES, ...options.overrides, parent: span.trace }
       return observeIterable(node.stream(template, data, { ...options, overrides }), (error) => span.end(error))
     },
     publish: (source, topic, data, options) => {
-      const parent = node.parent(options.trace)
+      const parent = parentOf(options.trace)
       if (!tracer.samples(parent, 'topic', topic)) return node.publish(source, topic, data, options, parent)
       return recordedPublish(tracer, node, source, topic, data, options, parent)
     }
@@ -56,7 +58,7 @@ function recordedSend(
   const span = tracer.start({ name: 'send', type: 'send', destination, attributes: facts }, overrides?.parent)
   return withSpan(
     span,
-    (trace) => send(template, data, { ...NO_SEND_OVERRIDES, ...overrides, parent: trace }),
+    (trace) => send(template, data, { ...NO_OVERRIDES, ...overrides, parent: trace }),
     (receipt) => {
       if (receipt instanceof StoredReceipt) recordOutcome(tracer, receipt, destination, attributes.type, span.trace)
       return sentFacts(receipt)
@@ -116,13 +118,4 @@ function publishedFacts({ id, path, subscribers, sequence, duplicate }: PublishR
     'phoenix.sequence': sequence,
     'phoenix.status': duplicate && 'duplicate'
   }
-}
-
-const NO_SEND_OVERRIDES = {
-  ...NOTHING,
-  key: undefined,
-  constraints: undefined,
-  ttl: undefined,
-  timeout: undefined,
-  signal: undefined
 }

@@ -2,10 +2,13 @@
 
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec'
 import type { JsonSchema } from '../types.ts'
-import { type ExportSettings, libraryOptionsOf } from './library-options.ts'
+import { ARKTYPE_OPTIONS, correctArktype } from './arktype.ts'
+import type { ExportSettings } from './corrections.ts'
 import { admitsAll, merge } from './merge.ts'
 import { BARE_OBJECT, LOOSE_TYPES, OPTIONAL, taggedForm, tagOf } from './tagged-forms.ts'
-import { isSchema, mapChildren, mapSchemas, mapValues, schemasIn } from './traverse.ts'
+import { isSchema, mapChildren, mapSchemas, schemasIn } from './traverse.ts'
+import { valibotOptions } from './valibot.ts'
+import { zodOptions } from './zod.ts'
 
 /** MCP clients enforce formats. Their rules for others, such as `uri` and `email`, are stricter than a validator's. */
 const REPLY_FORMATS = new Set<unknown>(['date', 'date-time', 'uuid'])
@@ -68,36 +71,16 @@ function exported(validator: StandardSchemaV1, settings: ExportSettings): JsonSc
     const libraryOptions = libraryOptionsOf(vendor, settings)
     const schema = jsonSchema?.[settings.side]({ target: 'draft-2020-12', libraryOptions })
     if (schema === undefined) return undefined
-    // Arktype leaves `undefined` out of a union.
-    const optional = vendor === 'arktype' && (validator as unknown as ArktypeSchema).overlaps('undefined')
-    const whole = vendor === 'arktype' && settings.isEnforced ? correctArktype(schema, validator as never) : schema
-    return mapSchemas(optional ? { ...whole, [OPTIONAL]: true } : whole, compilable)
+    return mapSchemas(vendor === 'arktype' ? correctArktype(schema, validator as never, settings) : schema, compilable)
   } catch {
     return undefined
   }
 }
 
-interface ArktypeSchema {
-  readonly json: unknown
-  overlaps(definition: string): boolean
-}
-
-/** Finds the nested unions with `undefined` in arktype's own description. It tells them apart only by their keys. */
-function correctArktype(schema: JsonSchema, { json }: ArktypeSchema): JsonSchema {
-  const keys = new Set<unknown>()
-  JSON.stringify(json, function (this: { key?: string }, _, value: unknown) {
-    if (value !== json && Array.isArray(value) && value.some((it) => it?.unit === 'undefined')) keys.add(this.key)
-    return value
-  })
-  const mark = (child: unknown, key?: string): unknown =>
-    keys.has(key) ? { ...Object(child), [OPTIONAL]: true } : child
-  return mapSchemas(schema, ({ format, ...each }) => ({
-    // It gives this format to any text that `Date` can parse.
-    ...(format !== undefined && format !== 'date-time' && { format }),
-    ...mapChildren(each, (child, keyword) => (/items$/i.test(keyword) ? mark(child) : child)),
-    ...(isSchema(each.properties) && { properties: mapValues(each.properties, mark) }),
-    ...(tagOf(each) === '$date' && taggedForm('$date'))
-  }))
+function libraryOptionsOf(vendor: string, settings: ExportSettings): Record<string, unknown> {
+  if (vendor === 'zod') return zodOptions(settings)
+  if (vendor === 'valibot') return valibotOptions(settings)
+  return vendor === 'arktype' ? ARKTYPE_OPTIONS : {}
 }
 
 /** Removes what a client's validator would fail to compile. It reads patterns in Unicode mode. */

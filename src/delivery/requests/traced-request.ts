@@ -7,6 +7,7 @@ import { authorOf } from '../../messaging/source.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Operation, Tracer } from '../../telemetry/types.ts'
 import { withSpan } from '../../telemetry/with-span.ts'
+import { NO_OVERRIDES } from '../sender/send-policy.ts'
 import type { CallerComponents, CallOptions, OutgoingRequest } from './outgoing-request.ts'
 
 type TransportTo = (peer: string) => string
@@ -25,7 +26,7 @@ export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage,
     withSpan(
       start(asking(template, 'request'), options.overrides?.parent),
       (trace) =>
-        request(template, data, { ...options, overrides: { ...NOTHING, ...options.overrides, parent: trace } }),
+        request(template, data, { ...options, overrides: { ...NO_OVERRIDES, ...options.overrides, parent: trace } }),
       ({ source }) => {
         const { peer } = authorOf(source)
         return { 'phoenix.peer': peer, 'phoenix.transport': transportTo(peer) }
@@ -57,5 +58,3 @@ export function asking({ name: destination, attributes }: Template, name: string
 export function described({ type, source, routing }: Template['attributes']): Operation['attributes'] {
   return { 'cloudevents.event_type': type, 'cloudevents.event_source': source, 'phoenix.pipeline': routing?.pipeline }
 }
-
-export const NOTHING = { id: undefined, parent: undefined, extra: undefined }

@@ -63,6 +63,17 @@ export interface SendOverrides extends MessageOverrides {
   rerun?: boolean | undefined
 }
 
+export const NO_OVERRIDES: Readonly<SendOverrides> = {
+  id: undefined,
+  parent: undefined,
+  extra: undefined,
+  key: undefined,
+  constraints: undefined,
+  ttl: undefined,
+  timeout: undefined,
+  signal: undefined
+}
+
 /** Adds a preference for nodes that have neither paused the flow nor rejected the message. */
 export function constraintsFor(
   { pointToPoint: { paused } }: Pick<SendingComponents, 'pointToPoint'>,

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { AgentRegistry } from '../../../src/agent/host/registry.ts'
 import type { Inbox } from '../../../src/agent/inbox.ts'
 import type { Inbound } from '../../../src/messaging/inbound.ts'
+import { openRegistry } from './fixtures.ts'
 
 /** Instances with the given loads, which count their messages and load queries. */
 function group(pending: number[], hasHandler = (_index: number) => true) {
-  const registry = new AgentRegistry('self', 1_000)
+  const registry = openRegistry(1_000)
   const got: number[] = pending.map(() => 0)
   let asked = 0
   const agents = pending.map((_, i) => {

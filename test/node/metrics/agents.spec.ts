@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
-import { AgentRegistry } from '../../../src/agent/host/registry.ts'
 import type { Inbox } from '../../../src/agent/inbox.ts'
 import { agentMetrics } from '../../../src/node/metrics/agents.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { AgentMetrics } from '../../../src/telemetry/agent-metrics.ts'
+import { openRegistry } from '../../agent/host/fixtures.ts'
 
 describe('metrics of agents', () => {
   it('label the first 1,000 names and count all agents', () => {
-    const registry = new AgentRegistry('self', 5_000)
+    const registry = openRegistry(5_000)
     const work = new AgentMetrics(systemClock, false)
     for (let i = 0; i < 1_500; i++) {
       const inbox = { pending: 2, work: work.ofAgent() } as Inbox
