@@ -1,10 +1,11 @@
 /** Encodes and decodes the control frames of the causality protocol. */
 
+import * as b from '../envelope/binary-fields.ts'
 import { Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { DeliveryPath, MAX_CHANGES, MAX_NUMBERS } from './constants.ts'
 import { readDependency, readName, writeDependency } from './dependency.ts'
-import type { Dependency, Fill, Missing, Statement } from './messages.ts'
+import { type Dependency, type Fill, MISSING, PATH, type Statement } from './messages.ts'
 
 export function encodeStatements(statements: readonly Statement[]): Uint8Array {
   const bound = statements.reduce((size, { producer }) => size + 3 * MAX_VARINT + 3 * producer.length, 0)
@@ -28,29 +29,13 @@ export function decodeStatements(body: Uint8Array): Statement[] {
   return statements
 }
 
-export function encodeMissing({ epoch, way, passed, number }: Missing): Uint8Array {
-  return encodeNumbers([epoch, way, passed, number])
-}
+const coming = b.codecOf(b.struct({ epoch: b.count, way: PATH }), 'ignored')
 
-export function decodeMissing(body: Uint8Array): Missing {
-  const cursor = new Cursor().open(body)
-  return { epoch: cursor.varint(), way: readWay(cursor), passed: cursor.varint(), number: cursor.varint() }
-}
+export const { encode: encodeMissing, decode: decodeMissing } = b.codecOf(MISSING, 'ignored')
+export const decodeComing = coming.decode
 
 export function encodeComing(epoch: number, way: DeliveryPath): Uint8Array {
-  return encodeNumbers([epoch, way])
-}
-
-export function decodeComing(body: Uint8Array): { epoch: number; way: DeliveryPath } {
-  const cursor = new Cursor().open(body)
-  return { epoch: cursor.varint(), way: readWay(cursor) }
-}
-
-function encodeNumbers(numbers: readonly number[]): Uint8Array {
-  const out = Buffer.allocUnsafe(numbers.length * MAX_VARINT)
-  let at = 0
-  for (const number of numbers) at = writeVarint(out, at, number)
-  return out.subarray(0, at)
+  return coming.encode({ epoch, way })
 }
 
 function readWay(cursor: Cursor): DeliveryPath {

@@ -5,7 +5,7 @@ export * from './block-encoder.ts'
 export * from './codec.ts'
 export * from './constants.ts'
 export * from './dependency.ts'
-export * from './messages.ts'
+export type * from './messages.ts'
 
 // Former names, kept for compatibility.
 

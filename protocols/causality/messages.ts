@@ -1,6 +1,7 @@
 /** Types of causal stamps and of the causality protocol's frames. */
 
-import type { DeliveryPath, DestinationKind } from './constants.ts'
+import * as b from '../envelope/binary-fields.ts'
+import { DeliveryPath, type DestinationKind } from './constants.ts'
 
 /** A causal predecessor: message `number`, which the producer sent to the destination. */
 export interface Dependency {
@@ -94,13 +95,11 @@ export interface Statement {
   readonly number: number
 }
 
+export const PATH = b.indexed<DeliveryPath>([DeliveryPath.link, DeliveryPath.reliable, DeliveryPath.broadcast])
+export const MISSING = b.struct({ epoch: b.count, way: PATH, passed: b.count, number: b.count })
+
 /** A gap on one path: everything up to `passed` has arrived, and `number` is awaited. */
-export interface Missing {
-  readonly epoch: number
-  readonly way: DeliveryPath
-  readonly passed: number
-  readonly number: number
-}
+export type Missing = Readonly<b.Infer<typeof MISSING>>
 
 /**
  * Declares that the numbers in (`previous`, `number`] will not arrive. The range keeps those messages' dependencies.

@@ -1,19 +1,31 @@
-/** A client's call to a consensus replica. State values are encoded as MessagePack. */
+/** Calls to a consensus replica, and their answers. State values are encoded as MessagePack. */
 
-export type CallBody =
+import * as f from '../envelope/fields.ts'
+import { MAX_MEMBERS, MAX_PEER_BYTES } from '../raft/constants.ts'
+import { MAX_MESSAGE_BYTES, MAX_PART_BYTES } from './constants.ts'
+
+const part = f.text(MAX_PART_BYTES)
+const peer = f.text(MAX_PEER_BYTES)
+const peers = f.list(peer, MAX_MEMBERS)
+
+/** The arguments of each operation. */
+export const OPERATIONS = {
   /** Appends a command. Its session and number make retries idempotent. Leader only. */
-  | { readonly op: 'propose'; readonly command: Uint8Array }
+  propose: f.struct({ command: f.bytes() }),
   /** Returns a read index that covers everything committed so far. Leader only. */
-  | { readonly op: 'index' }
+  index: f.struct({}),
   /** Queries the state at index `least` or later. Without `least` the read is linearizable and leader only. */
-  | { readonly op: 'read'; readonly least: number | undefined; readonly part: string; readonly question: Uint8Array }
+  read: f.struct({ least: f.orNil(f.count), part, question: f.bytes() }),
   /** Long poll: returns when the result's bytes differ from `known`, or after `POLL`. Leader only. */
-  | { readonly op: 'await'; readonly part: string; readonly question: Uint8Array; readonly known: Uint8Array }
+  await: f.struct({ part, question: f.bytes(), known: f.bytes() }),
   /** Long poll: returns a part's commands from index `from`, or nothing after `POLL`. */
-  | { readonly op: 'follow'; readonly from: number; readonly bytes: number; readonly part: string }
-  | { readonly op: 'change'; readonly voters: readonly string[]; readonly learners: readonly string[] }
-  | { readonly op: 'transfer'; readonly to: string | undefined }
-  | { readonly op: 'snapshot' }
+  follow: f.struct({ from: f.count, bytes: f.count, part }),
+  change: f.struct({ voters: peers, learners: peers }),
+  transfer: f.struct({ to: f.orNil(peer) }),
+  snapshot: f.struct({})
+}
+
+export type CallBody = Readonly<f.Tagged<'op', typeof OPERATIONS>>
 
 /** The client chooses `id`, and the answer echoes it. */
 export type Call = { readonly id: number } & CallBody
@@ -23,25 +35,29 @@ export interface Calls {
   readonly calls: readonly Call[]
 }
 
-/** A successful answer. `index` and `term` are its log position, or 0 if it has none. */
-export interface Done {
-  readonly id: number
-  readonly index: number
-  readonly term: number
+export const DONE = f.struct({
+  id: f.count,
+  index: f.count,
+  term: f.count,
   /** MessagePack, or one chunk of a large value. */
-  readonly value: Uint8Array
+  value: f.bytes(),
   /** Bytes of the value that follow in later answers, in order. */
-  readonly rest: number
-}
+  rest: f.count
+})
+
+/** A successful answer. `index` and `term` are its log position, or 0 if it has none. */
+export type Done = Readonly<f.Infer<typeof DONE>>
+
+export const FAILED = f.struct({
+  id: f.count,
+  code: f.text(MAX_PART_BYTES),
+  message: f.text(MAX_MESSAGE_BYTES),
+  leader: f.orNil(peer),
+  members: f.orNil(peers)
+})
 
 /** An error answer. A non-leader includes the leader and the members, if known, to redirect the client. */
-export interface Failed {
-  readonly id: number
-  readonly code: string
-  readonly message: string
-  readonly leader: string | undefined
-  readonly members: readonly string[] | undefined
-}
+export type Failed = Readonly<f.Infer<typeof FAILED>>
 
 export type Answer = Done | Failed
 
@@ -54,25 +70,38 @@ export type FollowedEntry = readonly [index: number, term: number, record: Uint8
 /** The result of `follow`. Resume from the answer's `index`. A snapshot replaces all earlier entries. */
 export type FollowValue = readonly [snapshot: readonly [index: number, state: unknown] | null, ...FollowedEntry[]]
 
-/** A founder list of the control plane that the announcing node has stored. */
-export interface Proposal {
-  readonly id: string
+/** A group's list of voters. It may be empty. */
+export const VOTERS = f.refine(
+  f.list(f.name(MAX_PEER_BYTES), MAX_MEMBERS),
+  'distinct peer IDs',
+  (voters) => new Set(voters).size === voters.length && voters.every((voter) => voter.isWellFormed())
+)
+
+export const FOUNDERS = f.refine(VOTERS, 'a founder', ({ length }) => length > 0)
+
+export const PROPOSAL = f.map({
+  id: f.matching(/^[0-9a-f]{16}$/),
   /** The first founder is the proposer. */
-  readonly founders: readonly string[]
+  founders: FOUNDERS,
   /** The node has seen every founder accept the list. */
-  readonly confirmed: boolean
-}
+  confirmed: f.flag
+})
+
+/** A founder list of the control plane that the announcing node has stored. */
+export type Proposal = Readonly<f.Infer<typeof PROPOSAL>>
+
+export const DISK_REPORT = f.map({
+  free: f.count,
+  /** The space that its store has or could take. */
+  capacity: f.count,
+  /** The data that it can hold for all companion groups together. */
+  limit: f.count
+})
 
 /** The sender's disk, in bytes. */
-export interface DiskReport {
-  readonly free: number
-  /** The space that its store has or could take. */
-  readonly capacity: number
-  /** The data that it can hold for all companion groups together. */
-  readonly limit: number
-}
+export type DiskReport = Readonly<f.Infer<typeof DISK_REPORT>>
 
-export const VOTER_STATES = [
+const VOTER_STATES = [
   'unopened',
   'stopping',
   'failed',
@@ -85,13 +114,17 @@ export const VOTER_STATES = [
   'following'
 ] as const
 
-export interface VoterReport {
-  /** The asking node sets one of the last three for a voter that sends no report. */
-  readonly state: (typeof VOTER_STATES)[number] | 'absent' | 'silent' | 'outdated'
+/** The asking node sets one of the last three for a voter that sends no report. */
+type VoterState = (typeof VOTER_STATES)[number] | 'absent' | 'silent' | 'outdated'
+
+export const VOTER_REPORT = f.map({
+  state: f.oneOf<VoterState>(VOTER_STATES),
   /** The highest index that the voter knows to be committed, whether or not it has the entry. */
-  readonly commit: number
-  readonly applied: number
-  readonly voters: readonly string[]
+  commit: f.count,
+  applied: f.count,
+  voters: VOTERS,
   /** The previous voters, during a joint change. */
-  readonly outgoing: readonly string[]
-}
+  outgoing: VOTERS
+})
+
+export type VoterReport = Readonly<f.Infer<typeof VOTER_REPORT>>

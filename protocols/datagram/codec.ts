@@ -1,56 +1,12 @@
 /** Encodes and decodes the datagram key exchange, headers and acknowledgements. */
 
-import { Fields } from '../envelope/fields.ts'
-import { pack, unpackControl } from '../envelope/messagepack.ts'
+import { codecOf } from '../envelope/field-codecs.ts'
 import { type Cursor, writeVarint } from '../envelope/varint.ts'
-import { HEADER_BYTES, KEY_BYTES, MAX_ADDRESSES } from './constants.ts'
-import type { Acknowledgement, Answer, Endpoint, Offer } from './messages.ts'
+import { HEADER_BYTES } from './constants.ts'
+import { type Acknowledgement, ANSWER, OFFER } from './messages.ts'
 
-const fields = new Fields('datagram')
-const MAX_SESSION = 0xffff_ffff
-/** Fits the longest DNS name. */
-const MAX_ADDRESS = 253
-
-export function encodeOffer({ session, key }: Offer): Uint8Array {
-  return pack([session, key])
-}
-
-/** Throws `ERR_MALFORMED`. */
-export function decodeOffer(body: Uint8Array): Offer {
-  const [session, key] = fields.tuple(unpackControl(body), 2)
-  return { session: sessionOf(session), key: keyOf(key) }
-}
-
-export function encodeAnswer({ session, key, offered, addresses }: Answer): Uint8Array {
-  return pack([session, key, offered, addresses.map(({ address, port }) => [address, port])])
-}
-
-/** Throws `ERR_MALFORMED`. */
-export function decodeAnswer(body: Uint8Array): Answer {
-  const [session, key, offered, addresses] = fields.tuple(unpackControl(body), 4)
-  return {
-    session: sessionOf(session),
-    key: keyOf(key),
-    offered: sessionOf(offered),
-    addresses: fields.list(addresses, MAX_ADDRESSES, 'addresses').map(endpointOf)
-  }
-}
-
-function sessionOf(value: unknown): number {
-  return fields.count(value, 'a session', MAX_SESSION)
-}
-
-function keyOf(value: unknown): Uint8Array {
-  const key = fields.bytes(value, KEY_BYTES)
-  if (key.length !== KEY_BYTES) throw fields.malformed(`a key of ${KEY_BYTES} bytes`)
-  return key.slice()
-}
-
-function endpointOf(value: unknown): Endpoint {
-  const [address, port] = fields.tuple(value, 2)
-  if (port === 0) throw fields.malformed('a port')
-  return { address: fields.text(address, MAX_ADDRESS), port: fields.count(port, 'a port', 0xffff) }
-}
+export const { encode: encodeOffer, decode: decodeOffer } = codecOf('datagram offer', OFFER)
+export const { encode: encodeAnswer, decode: decodeAnswer } = codecOf('datagram answer', ANSWER)
 
 /** Writes the cleartext header. `out` must hold at least `HEADER_BYTES`. */
 export function writeHeader(out: Buffer, session: number, number: number): void {

@@ -1,4 +1,7 @@
-/** Types of the datagram key exchange and acknowledgements. */
+/** Messages of the datagram key exchange, and acknowledgements. */
+
+import * as f from '../envelope/fields.ts'
+import { KEY_BYTES, MAX_ADDRESSES } from './constants.ts'
 
 /** An IP address and a UDP port. */
 export interface Endpoint {
@@ -6,20 +9,32 @@ export interface Endpoint {
   readonly port: number
 }
 
-/** The first message of the key exchange. */
-export interface Offer {
+/** The address may be the longest DNS name. */
+const ENDPOINT: f.Field<Endpoint> = f.struct({ address: f.text(253), port: f.integer(1, 0xffff) })
+
+const session = f.integer(0, 0xffff_ffff)
+
+const KEYS = {
   /** Identifies the keys in incoming datagrams. The sender picks a new value for each exchange. */
-  readonly session: number
+  session,
   /** X25519, new for each offer. */
-  readonly key: Uint8Array
+  key: f.copiedBytes(KEY_BYTES, KEY_BYTES)
 }
 
-export interface Answer extends Offer {
+export const OFFER = f.struct(KEYS)
+
+/** The first message of the key exchange. */
+export type Offer = Readonly<f.Infer<typeof OFFER>>
+
+export const ANSWER = f.struct({
+  ...KEYS,
   /** The session that was offered. */
-  readonly offered: number
+  offered: session,
   /** The answering node's UDP endpoints. */
-  readonly addresses: readonly Endpoint[]
-}
+  addresses: f.list(ENDPOINT, MAX_ADDRESSES)
+})
+
+export type Answer = Readonly<f.Infer<typeof ANSWER>>
 
 /** A selective acknowledgement. */
 export interface Acknowledgement {

@@ -1,6 +1,7 @@
 /** Writes and parses delegation tokens: chains of signed grants. */
 
-import { Fields } from '../envelope/fields.ts'
+import { codecOf } from '../envelope/field-codecs.ts'
+import * as f from '../envelope/fields.ts'
 import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { DELEGATION_DOMAIN, MAX_DELEGATION_LENGTH, MAX_LINKS, MAX_NAME_BYTES } from './constants.ts'
 import type { Delegation, Grant, Holder } from './messages.ts'
@@ -17,20 +18,31 @@ export interface OpenedDelegation extends Delegation {
   readonly signed: readonly SignedGrant[]
 }
 
-const ACTIONS: readonly Grant['action'][] = ['request', 'send', 'publish', 'pipeline']
+const name = f.name(MAX_NAME_BYTES)
+const HOLDER = f.struct({ peer: name, agent: name })
+const SIGNED_GRANT = f.tuple(f.bytes(), f.bytes())
 
-const fields = new Fields('a delegation')
+const GRANT: f.Field<Grant> = f.struct({
+  peer: name,
+  agent: name,
+  action: f.indexed(['request', 'send', 'publish', 'pipeline']),
+  to: name,
+  type: f.orNil(name),
+  until: f.count
+})
+
+const grantCodec = codecOf('grant of a delegation', GRANT)
 const domain = new TextEncoder().encode(DELEGATION_DOMAIN)
 
 /** Delegates a permission of `from`, or extends the token `held`. Throws `ERR_MALFORMED`. */
 export function writeDelegation(
   from: Holder,
   held: string | undefined,
-  { peer, agent, action, to, type, until }: Grant,
+  grant: Grant,
   sign: (input: Uint8Array) => Uint8Array
 ): string {
   const before = held === undefined ? [from.peer, from.agent] : partsOf(held)
-  const chain = [...before, pack([peer, agent, ACTIONS.indexOf(action), to, type ?? null, until])]
+  const chain = [...before, grantCodec.encode(grant)]
   const text = Buffer.from(pack([...chain, sign(inputOf(chain))])).toString('base64url')
   // Never issue a token that receivers cannot parse.
   readDelegation(text)
@@ -40,13 +52,13 @@ export function writeDelegation(
 /** Parses without verifying signatures. Throws `ERR_MALFORMED`. */
 export function readDelegation(text: string): OpenedDelegation {
   const parts = partsOf(text)
-  const from = { peer: name(parts[0], 'a PeerId'), agent: name(parts[1], 'an agent') }
+  const from = f.parse(HOLDER, parts.slice(0, 2), 'delegation')
   const grants: Grant[] = []
   const signed: SignedGrant[] = []
   let signer = from.peer
   for (let at = 2; at < parts.length; at += 2) {
-    const grant = grantOf(fields.bytes(parts[at]))
-    const signature = fields.bytes(parts[at + 1])
+    const [bytes, signature] = f.parse(SIGNED_GRANT, parts.slice(at, at + 2), 'delegation')
+    const grant = grantCodec.decode(bytes)
     signed.push({ signer, input: inputOf(parts.slice(0, at + 1)), signature })
     grants.push(grant)
     signer = grant.peer
@@ -55,29 +67,12 @@ export function readDelegation(text: string): OpenedDelegation {
 }
 
 function partsOf(text: string): unknown[] {
-  if (text.length > MAX_DELEGATION_LENGTH) throw fields.malformed(`at most ${MAX_DELEGATION_LENGTH} characters`)
+  if (text.length > MAX_DELEGATION_LENGTH)
+    throw f.malformed('delegation', `at most ${MAX_DELEGATION_LENGTH} characters`)
   const parts = unpackControl(Buffer.from(text, 'base64url'))
   const isChain = Array.isArray(parts) && parts.length >= 4 && parts.length % 2 === 0
-  if (!isChain || parts.length > 2 + 2 * MAX_LINKS) throw fields.malformed(`one to ${MAX_LINKS} grants`)
+  if (!isChain || parts.length > 2 + 2 * MAX_LINKS) throw f.malformed('delegation', `one to ${MAX_LINKS} grants`)
   return parts
-}
-
-function grantOf(bytes: Uint8Array): Grant {
-  const [peer, agent, action, to, type, until] = fields.tuple(unpackControl(bytes), 6)
-  return {
-    peer: name(peer, 'a PeerId'),
-    agent: name(agent, 'an agent'),
-    action: ACTIONS[fields.count(action, 'an action', ACTIONS.length - 1)]!,
-    to: name(to, 'a target'),
-    type: type === null ? undefined : name(type, 'a type'),
-    until: fields.count(until)
-  }
-}
-
-function name(value: unknown, what: string): string {
-  const text = fields.text(value, MAX_NAME_BYTES, what)
-  if (text === '') throw fields.malformed(what)
-  return text
 }
 
 /** Each signature covers the whole preceding chain, so a grant cannot be moved to another one. */

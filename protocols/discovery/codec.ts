@@ -1,48 +1,34 @@
 /** Encodes and decodes discovery queries and answers. Decoders throw `ERR_MALFORMED`. */
 
-import * as v from 'valibot'
 import { checkControl } from '../envelope/decoded-size/check.ts'
+import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_ANSWER_BYTES, MAX_DEPTH, MAX_DURATION_MS, MAX_FRAME_BYTES, MAX_PATTERNS } from './constants.ts'
-import type { AgentDescription, Query } from './messages.ts'
+import { MAX_ANSWER_BYTES, MAX_DEPTH, MAX_DURATION_MS, MAX_FRAME_BYTES } from './constants.ts'
+import { type AgentDescription, QUERY, type Query } from './messages.ts'
 
-const text = v.exactOptional(v.string())
-const document = v.exactOptional(
-  v.custom<Record<string, unknown>>(
-    (value) => typeof value === 'object' && value !== null && !Array.isArray(value) && isShallow(value, MAX_DEPTH)
-  )
-)
+const text = f.optional(f.string)
+const document = f.optional(f.satisfying(`an object of at most ${MAX_DEPTH} levels`, isDocument))
 
-const QUERY = v.object({
-  caller: text,
-  external: v.exactOptional(v.boolean()),
-  names: v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(MAX_PATTERNS))),
-  tag: text,
-  type: text,
-  digests: v.exactOptional(v.array(v.string())),
-  hosting: v.exactOptional(v.boolean())
+const OPERATION = f.map({
+  type: f.string,
+  kind: f.oneOf(['request', 'stream', 'message']),
+  description: text,
+  input: document,
+  output: document,
+  metadata: document,
+  idempotent: f.optional(f.flag),
+  maxDuration: f.optional(f.number(0, MAX_DURATION_MS)),
+  digest: text,
+  validated: f.optional(f.flag)
 })
 
-const DESCRIPTION = v.object({
-  name: v.pipe(v.string(), v.regex(/^[^\p{Cc}\p{Cs}]{1,255}$/u)),
+const DESCRIPTION = f.map({
+  name: f.matching(/^[^\p{Cc}\p{Cs}]{1,255}$/u),
   description: text,
   instructions: text,
-  tags: v.array(v.string()),
-  operations: v.array(
-    v.object({
-      type: v.string(),
-      kind: v.picklist(['request', 'stream', 'message']),
-      description: text,
-      input: document,
-      output: document,
-      metadata: document,
-      idempotent: v.exactOptional(v.boolean()),
-      maxDuration: v.exactOptional(v.pipe(v.number(), v.minValue(0), v.maxValue(MAX_DURATION_MS))),
-      digest: text,
-      validated: v.exactOptional(v.boolean())
-    })
-  ),
-  instances: v.pipe(v.number(), v.safeInteger(), v.minValue(1))
+  tags: f.list(f.string),
+  operations: f.list(OPERATION),
+  instances: f.integer(1)
 })
 
 export function encodeQuery(query: Query): Uint8Array {
@@ -64,7 +50,7 @@ export function decodeAnswer(bytes: Uint8Array, decode = decodeDescription): Age
 
 /** Decodes one line of an answer. */
 export function decodeDescription(line: string): AgentDescription {
-  return parse(DESCRIPTION, line)
+  return parse(DESCRIPTION, line) as AgentDescription
 }
 
 function textOf(bytes: Uint8Array, limit: number): string {
@@ -73,12 +59,16 @@ function textOf(bytes: Uint8Array, limit: number): string {
   return new TextDecoder().decode(bytes)
 }
 
-function parse<T>(schema: v.GenericSchema<unknown, T>, json: string): T {
+function parse<T>(field: f.Field<T>, json: string): T {
   try {
-    return v.parse(schema, JSON.parse(json), { abortEarly: true })
+    return f.parse(field, JSON.parse(json), 'discovery message')
   } catch (cause) {
     throw new MeshError('ERR_MALFORMED', 'A discovery message has an invalid field or is nested too deeply.', { cause })
   }
+}
+
+function isDocument(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && isShallow(value, MAX_DEPTH)
 }
 
 function isShallow(value: unknown, depth: number): boolean {

@@ -1,5 +1,8 @@
 /** Types of discovery queries and agent descriptions. */
 
+import * as f from '../envelope/fields.ts'
+import { MAX_PATTERNS } from './constants.ts'
+
 /** A JSON Schema document, by default of draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 
@@ -42,16 +45,18 @@ export interface AgentDescription {
   readonly instances: number
 }
 
-export interface Query {
+export const QUERY = f.map({
   /** The calling agent. Omitted if the node asks for itself. */
-  readonly caller?: string | undefined
+  caller: f.optional(f.string),
   /** The caller is a client of a gateway. */
-  readonly external?: boolean | undefined
-  readonly names?: readonly string[] | undefined
-  readonly tag?: string | undefined
-  readonly type?: string | undefined
+  external: f.optional(f.flag),
+  names: f.optional(f.list(f.string, MAX_PATTERNS)),
+  tag: f.optional(f.string),
+  type: f.optional(f.string),
   /** Asks for the operations behind these summaries. */
-  readonly digests?: readonly string[] | undefined
+  digests: f.optional(f.list(f.string)),
   /** The node hosts these agents too, and asks which inputs their contracts validate. */
-  readonly hosting?: boolean | undefined
-}
+  hosting: f.optional(f.flag)
+})
+
+export type Query = Readonly<f.Infer<typeof QUERY>>

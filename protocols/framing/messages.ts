@@ -1,60 +1,41 @@
 /** Encodes and decodes a link's hello and credit frames. */
 
+import { codecOf } from '../envelope/field-codecs.ts'
+import * as f from '../envelope/fields.ts'
 import type { Compression, Format } from '../envelope/message.ts'
-import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
-import { MeshError } from '../errors.ts'
 import { MAX_FRAMING_BODY } from './constants.ts'
 
-/** The first frame in each direction of a stream. It announces the sender's receive limits and capabilities. */
-export interface Hello {
-  version: number
+const HELLO = f.map({
+  version: f.count,
   /** Initial credit, in counted frames and in body bytes. */
-  frames: number
-  bytes: number
+  frames: f.count,
+  bytes: f.count,
   /** Maximum size of a frame's kind and body, in bytes. */
-  maxFrame: number
+  maxFrame: f.count,
   /** Supported data formats. Every node supports at least one of 'messagepack' and 'json'. */
-  formats: readonly Format[]
+  formats: f.list(f.unchecked<Format>()),
   /** Supported compression algorithms. Default: none. */
-  compressions?: readonly Compression[]
+  compressions: f.optional(f.list(f.unchecked<Compression>())),
   /** The sender's runtime, such as 'javascript' or 'beam'. */
-  runtime?: string
+  runtime: f.unchecked<string | undefined>(),
   /** Optional protocol extensions that its sender implements. */
-  features?: readonly string[]
+  features: f.unchecked<readonly string[] | undefined>(),
   /** The random id of the sender's store. It changes when the node starts with an empty disk. */
-  store?: string
-}
+  store: f.optional(f.matching(/^[\da-f]{32}$/))
+})
+
+/** The first frame in each direction of a stream. It announces the sender's receive limits and capabilities. */
+export type Hello = f.Infer<typeof HELLO>
+
+const hellos = codecOf('hello frame', f.passthrough(HELLO), { maxBytes: MAX_FRAMING_BODY })
+
+export const { encode: encodeHello, decode: decodeHello } = hellos
 
 /** Cumulative limits since the start of the stream, so credit frames can be repeated or merged safely. */
 export interface Credit {
   frames: number
   bytes: number
-}
-
-export function encodeHello(hello: Hello): Uint8Array {
-  return pack(hello)
-}
-
-export function decodeHello(body: Uint8Array): Hello {
-  if (body.length > MAX_FRAMING_BODY)
-    throw new MeshError('ERR_MALFORMED', `the hello frame is too large (${body.length} bytes)`)
-  const hello = unpackControl(body) as Partial<Hello>
-  for (const key of ['version', 'frames', 'bytes', 'maxFrame'] as const) {
-    if (!Number.isSafeInteger(hello?.[key]) || hello[key]! < 0)
-      throw new MeshError('ERR_MALFORMED', `the hello frame has no valid ${key}`)
-  }
-  if (!Array.isArray(hello.formats)) throw new MeshError('ERR_MALFORMED', 'the hello frame has no list of formats')
-  if (hello.compressions !== undefined && !Array.isArray(hello.compressions)) {
-    throw new MeshError('ERR_MALFORMED', 'the compressions of a hello must be a list')
-  }
-  if (hello.store !== undefined && !isStoreId(hello.store))
-    throw new MeshError('ERR_MALFORMED', 'the store id of a hello must have 32 hexadecimal digits')
-  return hello as Hello
-}
-
-function isStoreId(value: unknown): value is string {
-  return typeof value === 'string' && /^[\da-f]{32}$/.test(value)
 }
 
 export function encodeCredit(credit: Credit): Uint8Array {

@@ -1,4 +1,23 @@
-/** Message types of the gossip protocol. */
+/** Messages of the gossip protocol. */
+
+import * as f from '../envelope/fields.ts'
+import {
+  BUCKETS,
+  LIVES,
+  MAX_GAPS,
+  MAX_LIVES,
+  MAX_MAP_NAME_BYTES,
+  MAX_PEER_BYTES,
+  MAX_RANGES,
+  MAX_WRITERS
+} from './constants.ts'
+
+/** Ascending, non-adjacent ranges of positive integers: first, last, first, last … */
+function ranges(max: number): f.Field<readonly number[]> {
+  const areRanges = (bounds: readonly number[]): boolean =>
+    bounds.length % 2 === 0 && bounds.every((bound, at) => at === 0 || bound >= bounds[at - 1]! + (at % 2 ? 0 : 2))
+  return f.refine(f.list(f.integer(1), 2 * max), 'ascending ranges', areRanges)
+}
 
 /** The rumours that a node spread in one event-loop iteration, under one signature. */
 export interface Packet {
@@ -23,27 +42,10 @@ export interface SealedPacket extends Packet {
   readonly bytes: Uint8Array
 }
 
-/** The packets received from one incarnation, including expired ones. */
-export interface LifeDigest {
-  origin: string
-  life: number
-  /** Ranges of numbers: first, last, first, last …, rising. */
-  heard: readonly number[]
-}
+const LIFE_DIGEST = f.struct({ origin: f.text(MAX_PEER_BYTES), life: f.integer(0, LIVES), heard: ranges(MAX_RANGES) })
 
-/** A fingerprint that avoids sending a digest when both nodes agree. */
-export interface Compare {
-  kind: 'compare'
-  sum: number
-}
-
-/** Lists received packets and requests all other unexpired ones. */
-export interface Digest {
-  kind: 'digest'
-  /** Asks for the receiver's digest as well. */
-  reply: boolean
-  lives: LifeDigest[]
-}
+/** The numbers of the packets received from one incarnation, including expired ones. */
+export type LifeDigest = f.Infer<typeof LIFE_DIGEST>
 
 /** A forwarded packet. `hops` and `age` are not signed. */
 export interface Relayed {
@@ -54,8 +56,6 @@ export interface Relayed {
   /** Elapsed lifetime in ms. */
   age: number
 }
-
-export type RumourMessage = Compare | Digest | Relayed
 
 /** Identifies a write: the writer's incarnation and a contiguous sequence number from 1. */
 export interface Dot {
@@ -80,23 +80,39 @@ export interface MapChange {
   readonly over: readonly Dot[]
 }
 
+export const MAP_NAME = f.text(MAX_MAP_NAME_BYTES)
+/** A writer id is `<PeerId>/<incarnation>`. */
+export const WRITER = f.text(MAX_PEER_BYTES + 16)
+export const SEEN = f.list(f.tuple(WRITER, ranges(MAX_GAPS)), MAX_WRITERS)
+
 /** The causal context: all writes seen by a replica, including superseded ones, as ranges per writer. */
-export type Seen = readonly (readonly [writer: string, ranges: readonly number[]])[]
+export type Seen = f.Infer<typeof SEEN>
 
-export interface MapCompare {
-  kind: 'map-compare'
-  map: string
-  sum: number
+/** `map-codec.ts` has the frames that number their writers. */
+export const FRAMES = {
+  /** A fingerprint that avoids sending a digest when both nodes agree. */
+  compare: f.struct({ sum: f.count }),
+  /** Lists received packets and requests all other unexpired ones. */
+  digest: f.struct({
+    /** Asks for the receiver's digest as well. */
+    reply: f.flag,
+    lives: f.array(LIFE_DIGEST, MAX_LIVES)
+  }),
+  'map-compare': f.struct({ map: MAP_NAME, sum: f.count }),
+  'map-digest': f.struct({
+    map: MAP_NAME,
+    reply: f.flag,
+    /** A fingerprint of each bucket. */
+    sums: f.list(f.count, BUCKETS, BUCKETS),
+    seen: SEEN
+  })
 }
 
-export interface MapDigest {
-  kind: 'map-digest'
-  map: string
-  reply: boolean
-  /** A fingerprint of each bucket. */
-  sums: readonly number[]
-  seen: Seen
-}
+type Frame = f.Tagged<'kind', typeof FRAMES>
+export type Compare = Extract<Frame, { kind: 'compare' }>
+export type Digest = Extract<Frame, { kind: 'digest' }>
+export type MapCompare = Extract<Frame, { kind: 'map-compare' }>
+export type MapDigest = Extract<Frame, { kind: 'map-digest' }>
 
 export interface MapChanges {
   kind: 'map-changes'
@@ -114,5 +130,6 @@ export interface MapCensus {
   whole: boolean
 }
 
+export type RumourMessage = Compare | Digest | Relayed
 export type MapMessage = MapCompare | MapDigest | MapChanges | MapCensus
 export type GossipMessage = RumourMessage | MapMessage

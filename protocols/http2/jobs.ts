@@ -1,41 +1,34 @@
 /** The ids of the jobs of HTTP workers, and the calls that workers make about them. */
 
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
+import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
-import { isCount, isFlag, isText, optional } from '../paged-groups/fields.ts'
-import type { CallProtocol } from '../paged-groups/messages.ts'
+import { type CallProtocol, type CallsOf, TEXT } from '../paged-groups/messages.ts'
 import { type MemberTypes, parseMembers } from './members.ts'
 
-/** Pulls with equal values form one instance of the agent. Without `types`, it takes every type. */
-export interface PoolSpec {
-  readonly agent: string
-  readonly types?: readonly string[] | undefined
+const POOL = {
+  agent: TEXT,
+  types: f.optional(f.list(TEXT)),
   /** Those of `types` that are answered with parts. */
-  readonly streams?: readonly string[] | undefined
-  readonly idempotent?: boolean | undefined
-  readonly maxDuration?: number | undefined
+  streams: f.optional(f.list(TEXT)),
+  idempotent: f.optional(f.flag),
+  maxDuration: f.optional(f.count)
 }
+
+/** Pulls with equal values form one instance of the agent. Without `types`, it takes every type. */
+export type PoolSpec = Readonly<f.MapShape<typeof POOL>>
+
+const TICKET = f.map({
+  ...POOL,
+  /** The gateway that leased the job. */
+  peer: TEXT,
+  nonce: TEXT,
+  /** The id of a replicated job. */
+  job: f.optional(TEXT)
+})
 
 /** The content of a job's id. It is all that another gateway needs to find the job, or to take it over. */
-export interface JobTicket extends PoolSpec {
-  /** The gateway that leased the job. */
-  readonly peer: string
-  readonly nonce: string
-  /** The id of a replicated job. */
-  readonly job?: string | undefined
-}
-
-const TEXTS = optional((list) => Array.isArray(list) && list.every(isText))
-const TICKET_FIELDS = {
-  peer: isText,
-  nonce: isText,
-  agent: isText,
-  job: optional(isText),
-  types: TEXTS,
-  streams: TEXTS,
-  idempotent: optional(isFlag),
-  maxDuration: optional(isCount)
-}
+export type JobTicket = Readonly<f.Infer<typeof TICKET>>
 
 export function encodeTicket(ticket: JobTicket): string {
   return Buffer.from(JSON.stringify(ticket)).toString('base64url')
@@ -44,26 +37,26 @@ export function encodeTicket(ticket: JobTicket): string {
 /** Returns undefined for any other text, such as an id that 0.2.0 has issued. */
 export function parseTicket(id: string): JobTicket | undefined {
   try {
-    const ticket = JSON.parse(Buffer.from(id, 'base64url').toString())
-    if (Object.entries(TICKET_FIELDS).every(([name, check]) => check(ticket[name]))) return ticket
-  } catch {}
-  return undefined
+    return f.passthrough(TICKET).decode(JSON.parse(Buffer.from(id, 'base64url').toString()))
+  } catch {
+    return undefined
+  }
+}
+
+const UPDATE = {
+  /** With the query. */
+  path: f.string,
+  /** The headers `content-type` and `ce-phoenixdata`. */
+  contentType: f.optional(f.string),
+  dataForm: f.optional(f.string),
+  /** How long the answer may be held back, in ms. */
+  wait: f.optional(f.count),
+  /** The calling gateway could take over the job. */
+  canTake: f.optional(f.flag)
 }
 
 /** A worker's `POST /jobs/{id}/…`, which one gateway passes on to another. The call's body is that of the request. */
-export interface WorkerCall {
-  readonly op: 'update'
-  readonly caller: string
-  /** With the query. */
-  readonly path: string
-  /** The headers `content-type` and `ce-phoenixdata`. */
-  readonly contentType: string | undefined
-  readonly dataForm: string | undefined
-  /** How long the answer may be held back, in ms. */
-  readonly wait: number | undefined
-  /** The calling gateway could take over the job. */
-  readonly canTake?: boolean
-}
+export type WorkerCall = CallsOf<{ update: typeof UPDATE }> & { readonly caller: string }
 
 /** The response to a `WorkerCall`. */
 export interface WorkerAnswer {
@@ -73,20 +66,10 @@ export interface WorkerAnswer {
   readonly body?: string | Uint8Array | undefined
 }
 
-const isString = (value: unknown): boolean => typeof value === 'string'
-
 export const WORKER_CALLS: CallProtocol<WorkerCall> = {
   id: '/phoenix/http-workers/1.0.0',
   subject: 'jobs of HTTP workers',
-  fields: {
-    update: {
-      path: isString,
-      contentType: optional(isString),
-      dataForm: optional(isString),
-      wait: optional(isCount),
-      canTake: optional(isFlag)
-    }
-  },
+  fields: { update: UPDATE },
   outside: []
 }
 

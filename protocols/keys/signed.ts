@@ -1,16 +1,9 @@
-import { pack, unpackControl } from '../envelope/messagepack.ts'
-import {
-  AGREEMENT_BYTES,
-  CERTIFICATE_DOMAIN,
-  MAX_PUBLIC_KEY_BYTES,
-  MAX_SIGNED_BYTES,
-  REVOCATION_DOMAIN,
-  SIGNATURE_BYTES
-} from './constants.ts'
-import { fields } from './fields.ts'
-import type { Certificate, Revocation, SigningAlgorithm } from './messages.ts'
-
 /** Signs and parses certificates and revocations. The form `[bytes, signature]` preserves the exact signed bytes. */
+
+import { codecOf } from '../envelope/field-codecs.ts'
+import * as f from '../envelope/fields.ts'
+import { CERTIFICATE_DOMAIN, MAX_SIGNED_BYTES, REVOCATION_DOMAIN, SIGNATURE_BYTES } from './constants.ts'
+import { CERTIFICATE, type Certificate, REVOCATION, type Revocation } from './messages.ts'
 
 /** Signs synchronously. */
 export type Sign = (input: Uint8Array) => Uint8Array
@@ -23,64 +16,36 @@ export interface Statement<T> {
   readonly signature: Uint8Array
 }
 
-const ALGORITHMS: readonly SigningAlgorithm[] = ['ed25519', 'p256']
+const SIGNED = f.tuple(f.bytes(), f.copiedBytes(SIGNATURE_BYTES, SIGNATURE_BYTES))
+
+const blobs = codecOf('signed statement', SIGNED, { maxBytes: MAX_SIGNED_BYTES })
+const certificates = codecOf('certificate', CERTIFICATE)
+const revocations = codecOf('revocation', REVOCATION)
 
 export function signCertificate(certificate: Certificate, sign: Sign): Uint8Array {
-  const { peer, agent, algorithm, verification, agreement, from, renewal, until } = certificate
-  const said = [peer, agent, ALGORITHMS.indexOf(algorithm), verification, agreement, from, renewal, until]
-  return signed(CERTIFICATE_DOMAIN, said, sign)
+  return signed(CERTIFICATE_DOMAIN, certificates.encode(certificate), sign)
 }
 
 /** Parses without verifying the signature. Throws `ERR_MALFORMED`. */
 export function readCertificate(blob: Uint8Array): Statement<Certificate> {
-  const { said, ...proof } = opened(CERTIFICATE_DOMAIN, blob)
-  const [peer, agent, algorithm, verification, agreement, from, renewal, until] = fields.tuple(said, 8)
-  const certificate = {
-    peer: fields.peer(peer),
-    agent: fields.agent(agent),
-    algorithm: ALGORITHMS[fields.count(algorithm, 'an algorithm', ALGORITHMS.length - 1)]!,
-    verification: Uint8Array.from(fields.bytes(verification, MAX_PUBLIC_KEY_BYTES, 'a public key')),
-    agreement: fields.exactly(agreement, AGREEMENT_BYTES, 'an X25519 key'),
-    from: fields.count(from),
-    renewal: fields.count(renewal),
-    until: fields.count(until)
-  }
-  if (certificate.until <= certificate.from) throw fields.malformed('an expiry after the start time')
-  return { said: certificate, signer: certificate.peer, ...proof }
+  const [bytes, signature] = blobs.decode(blob)
+  const said = certificates.decode(bytes)
+  return { said, signer: said.peer, input: inputOf(CERTIFICATE_DOMAIN, bytes), signature }
 }
 
-export function signRevocation({ issuer, peer, key, at, until }: Revocation, sign: Sign): Uint8Array {
-  return signed(REVOCATION_DOMAIN, [issuer, peer, key ?? null, at, until], sign)
+export function signRevocation(revocation: Revocation, sign: Sign): Uint8Array {
+  return signed(REVOCATION_DOMAIN, revocations.encode(revocation), sign)
 }
 
 /** Parses without verifying the signature. Throws `ERR_MALFORMED`. */
 export function readRevocation(blob: Uint8Array): Statement<Revocation> {
-  const { said, ...proof } = opened(REVOCATION_DOMAIN, blob)
-  const [issuer, peer, key, at, until] = fields.tuple(said, 5)
-  const revocation = {
-    issuer: fields.peer(issuer),
-    peer: fields.peer(peer),
-    key: key === null ? undefined : fields.id(key),
-    at: fields.count(at),
-    until: fields.count(until)
-  }
-  return { said: revocation, signer: revocation.issuer, ...proof }
+  const [bytes, signature] = blobs.decode(blob)
+  const said = revocations.decode(bytes)
+  return { said, signer: said.issuer, input: inputOf(REVOCATION_DOMAIN, bytes), signature }
 }
 
-function signed(domain: string, said: readonly unknown[], sign: Sign): Uint8Array {
-  const bytes = pack(said)
-  return Uint8Array.from(pack([bytes, sign(inputOf(domain, bytes))]))
-}
-
-function opened(domain: string, blob: Uint8Array) {
-  if (blob.byteLength > MAX_SIGNED_BYTES) throw fields.malformed('a shorter statement')
-  const [bytes, signature] = fields.tuple(unpackControl(blob), 2)
-  const said = fields.bytes(bytes)
-  return {
-    said: unpackControl(said),
-    input: inputOf(domain, said),
-    signature: fields.exactly(signature, SIGNATURE_BYTES, 'a signature')
-  }
+function signed(domain: string, bytes: Uint8Array, sign: Sign): Uint8Array {
+  return Uint8Array.from(blobs.encode([bytes, sign(inputOf(domain, bytes))]))
 }
 
 function inputOf(domain: string, bytes: Uint8Array): Uint8Array {

@@ -1,9 +1,11 @@
 /** The codecs that a reporting node needs. Those of the observer are in `report-decoder.ts`. */
 
+import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_FRAME_BYTES, MAX_ITEMS, REPORTER } from './constants.ts'
-import type { Answer, Call, Report } from './messages.ts'
+import { MAX_FRAME_BYTES, REPORTER } from './constants.ts'
+import { type Answer, type Call, JOB_STATES, OPERATIONS, type Report, TRACE_ID } from './messages.ts'
 
+const OPERATION = f.variant('op', OPERATIONS)
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 export function encodeFrame(value: Call | Answer): Uint8Array {
@@ -31,47 +33,15 @@ export function parseFrame(bytes: Uint8Array): Record<string, unknown> {
 
 /** An operation of a later version is returned as `'unknown'`. Throws `ERR_MALFORMED`. */
 export function decodeCall(bytes: Uint8Array): Call | { id: number; op: 'unknown' } {
-  const { id, op, traceId, messageId, agent, limit, letter, state } = parseFrame(bytes)
-  if (!isCount(id)) throw malformed('"id" is not a count')
-  switch (op) {
-    case 'trace':
-      if (!isTraceId(traceId)) throw malformed('"traceId" is not 32 hex digits')
-      return { id, op, traceId }
-    case 'locate':
-      if (typeof messageId !== 'string') throw malformed('"messageId" is not a string')
-      return { id, op, messageId }
-    case 'letters':
-      return { id, op, agent: optionalText('agent', agent), limit: limitOf(limit) }
-    case 'jobs': {
-      if (state !== 'running' && state !== 'scheduled') return { id, op: 'unknown' }
-      const filter = { agent: optionalText('agent', agent), messageId: optionalText('messageId', messageId) }
-      return { id, op, state, ...filter, limit: limitOf(limit) }
-    }
-    case 'replay':
-    case 'drop':
-      if (typeof letter !== 'string') throw malformed('"letter" is not a string')
-      return { id, op, letter }
-    default:
-      return { id, op: 'unknown' }
-  }
-}
-
-function optionalText(field: string, value: unknown): string | undefined {
-  if (value !== undefined && typeof value !== 'string') throw malformed(`"${field}" is not a string`)
-  return value
-}
-
-function limitOf(value: unknown): number {
-  if (!isCount(value) || value > MAX_ITEMS) throw malformed(`"limit" is not a count up to ${MAX_ITEMS}`)
-  return value
+  const frame = parseFrame(bytes)
+  const id = f.parse(f.count, frame.id, 'id of a monitoring call')
+  const { op, state } = frame
+  const isKnown = op === 'jobs' ? JOB_STATES.includes(state as never) : Object.keys(OPERATIONS).includes(op as string)
+  return isKnown ? { id, ...f.parse(OPERATION, frame, 'monitoring call') } : { id, op: 'unknown' }
 }
 
 export function isTraceId(value: unknown): value is string {
-  return typeof value === 'string' && /^[0-9a-f]{32}$/.test(value)
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
+  return f.lenient(TRACE_ID).decode(value) !== undefined
 }
 
 export function malformed(problem: string): MeshError {

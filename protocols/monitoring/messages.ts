@@ -4,7 +4,9 @@
  * Rates of fewer than ten messages or runs per interval cover the last ten, or at most a minute.
  */
 
+import * as f from '../envelope/fields.ts'
 import type { PipelineStats } from '../pipeline/messages.ts'
+import { MAX_ITEMS } from './constants.ts'
 
 /** The data of `phoenix.health.status.report`. */
 export interface HealthReport {
@@ -248,13 +250,20 @@ export interface JobReport {
   traceId?: string | undefined
 }
 
+export const TRACE_ID = f.matching(/^[0-9a-f]{32}$/)
+export const JOB_STATES = ['running', 'scheduled'] as const
+
+const limit = f.integer(0, MAX_ITEMS)
+
+const SELECTION = f.map({
+  state: f.oneOf(JOB_STATES),
+  agent: f.optional(f.string),
+  messageId: f.optional(f.string),
+  limit
+})
+
 /** Selects the `JobReport`s of one state. */
-export interface JobSelection {
-  state: JobReport['state']
-  agent?: string | undefined
-  messageId?: string | undefined
-  limit: number
-}
+export type JobSelection = f.Infer<typeof SELECTION>
 
 /** The type and data of a report. */
 export type Report =
@@ -264,13 +273,17 @@ export type Report =
   | { type: 'phoenix.telemetry.log.entry'; data: LogReport }
   | { type: ControlReport['type']; data: ControlReport }
 
+export const OPERATIONS = {
+  trace: f.map({ traceId: TRACE_ID }),
+  locate: f.map({ messageId: f.string }),
+  letters: f.map({ agent: f.optional(f.string), limit }),
+  replay: f.map({ letter: f.string }),
+  drop: f.map({ letter: f.string }),
+  jobs: SELECTION
+}
+
 /** What an observer asks a node to do. */
-export type Operation =
-  | { op: 'trace'; traceId: string }
-  | { op: 'locate'; messageId: string }
-  | { op: 'letters'; agent?: string | undefined; limit: number }
-  | { op: 'replay' | 'drop'; letter: string }
-  | ({ op: 'jobs' } & JobSelection)
+export type Operation = f.Tagged<'op', typeof OPERATIONS>
 
 /** `id` is chosen by the observer, and is repeated in the answer. */
 export type Call = Operation & { id: number }

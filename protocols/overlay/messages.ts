@@ -1,131 +1,122 @@
-/** Message types of the membership protocol. The codec enforces the limits in `constants.ts`. */
+/** Messages of the membership protocol. */
+
+import * as f from '../envelope/fields.ts'
+import {
+  MAX_DELTA_ENTRIES,
+  MAX_DELTA_ITEMS,
+  MAX_DIGEST_ITEMS,
+  MAX_KEY_BYTES,
+  MAX_PEER_BYTES,
+  MAX_REFUTATION
+} from './constants.ts'
+import { SIGNED_RECORD } from './record.ts'
+
+export type { OverlayRecord, SignedRecord } from './record.ts'
 
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
 
-/** A member's self-signed description for one incarnation. */
-export interface OverlayRecord {
-  peer: string
-  name: string
-  region: string | undefined
-  zone: string | undefined
-  addresses: readonly string[]
-  /** The start time in wall-clock ms, or the previous incarnation plus one if that is higher. */
-  incarnation: number
-  /** When a store may drop the record, in the owner's wall-clock ms. Within an incarnation, the later expiry wins. */
-  expires: number
-}
+const peer = f.name(MAX_PEER_BYTES)
+const seq = f.integer(0, 2 ** 32 - 1)
 
-/** A record with its signed encoding, which is forwarded unchanged. */
-export interface SignedRecord {
-  readonly record: OverlayRecord
-  readonly blob: Uint8Array
+const CLAIM = {
+  incarnation: f.count,
+  /** Incremented only by the member itself, to override a suspicion. */
+  refutation: f.integer(0, MAX_REFUTATION),
+  state: f.indexed<MemberStatus>(['alive', 'suspect', 'dead', 'left'])
 }
 
 /** A member's liveness. Ordered by incarnation, then refutation, then alive < suspect < dead < left. */
-export interface Claim {
-  incarnation: number
-  /** Incremented only by the member itself, to override a suspicion. */
-  refutation: number
-  state: MemberStatus
-}
+export type Claim = f.Shape<typeof CLAIM>
 
-export interface DigestItem extends Claim {
-  peer: string
-  expires: number
+const DIGEST_ITEM = f.struct({
+  peer,
+  ...CLAIM,
+  expires: f.count,
   /** Every change of the member up to this version is known to the sender. */
-  version: number
+  version: f.count
+})
+
+export type DigestItem = f.Infer<typeof DIGEST_ITEM>
+
+const TOMBSTONE = { key: f.text(MAX_KEY_BYTES), version: f.count }
+const [tombstone, change] = [f.struct(TOMBSTONE), f.struct({ ...TOMBSTONE, value: f.unchecked() })]
+
+/** An undefined `value` is a tombstone, which is written without its last field. */
+export type DeltaEntry = f.Infer<typeof change>
+
+const DELTA_ENTRY: f.Field<DeltaEntry> = {
+  decode: (items) => change.decode(Array.isArray(items) && items.length === 2 ? [...items, undefined] : items),
+  encode: (entry) => (entry.value === undefined ? tombstone : change).encode(entry)
 }
 
-/** Lists the sender's versions and requests anything newer. */
-export interface Digest {
-  kind: 'digest'
-  /** Asks for the receiver's digest as well. */
-  reply: boolean
-  /** True if the list is the sender's whole view. Otherwise only the listed members are requested. */
-  complete: boolean
-  /** True if the sender's view is full and accepts no unlisted members. */
-  closed: boolean
-  items: DigestItem[]
-}
-
-/** A hash of the view, which avoids sending a digest when both views agree. */
-export interface Summary {
-  kind: 'summary'
-  hash: number
-}
-
-/** A summary that also promises another frame, so that the receiver need not ping. */
-export interface Heartbeat {
-  kind: 'heartbeat'
-  hash: number
-  /** The time until the next heartbeat, in ms. */
-  next: number
-}
-
-export interface DeltaEntry {
-  key: string
-  version: number
-  /** undefined is a tombstone. */
-  value: unknown
-}
-
-export interface DeltaItem extends Claim {
-  peer: string
+const DELTA_ITEM = f.struct({
+  peer,
+  ...CLAIM,
   /** The suspecting peer, if `state` is `'suspect'`. */
-  accuser: string | undefined
-  record: SignedRecord | undefined
+  accuser: f.orNil(peer),
+  record: f.orNil(SIGNED_RECORD),
   /** `entries` contains every change in (`from`, `to`]. */
-  from: number
-  to: number
+  from: f.count,
+  to: f.count,
   /** True for the chunk that reaches the sender's latest version. */
-  done: boolean
+  done: f.flag,
   /** A full transfer, for a receiver behind `floor`. Entries absent from all chunks were deleted. */
-  full: boolean
+  full: f.flag,
   /** The sender has forgotten tombstones up to this version. */
-  floor: number
+  floor: f.count,
   /** In ascending version order. */
-  entries: DeltaEntry[]
+  entries: f.array(DELTA_ENTRY, MAX_DELTA_ENTRIES)
+})
+
+export type DeltaItem = f.Infer<typeof DELTA_ITEM>
+
+export const FRAMES = {
+  /** Lists the sender's versions and requests anything newer. */
+  digest: f.struct({
+    /** Asks for the receiver's digest as well. */
+    reply: f.flag,
+    /** True if the list is the sender's whole view. Otherwise only the listed members are requested. */
+    complete: f.flag,
+    /** True if the sender's view is full and accepts no unlisted members. */
+    closed: f.flag,
+    items: f.array(DIGEST_ITEM, MAX_DIGEST_ITEMS)
+  }),
+  /** A hash of the view, which avoids sending a digest when both views agree. */
+  summary: f.struct({ hash: f.count }),
+  /** A summary that also promises another frame, so that the receiver need not ping. */
+  heartbeat: f.struct({
+    hash: f.count,
+    /** The time until the next heartbeat, in ms. */
+    next: f.count
+  }),
+  delta: f.struct({
+    /** Ends the answer to a digest. */
+    last: f.flag,
+    items: f.array(DELTA_ITEM, MAX_DELTA_ITEMS)
+  }),
+  /** Acknowledges the receiver's own changes up to a version. */
+  ack: f.struct({
+    incarnation: f.count,
+    version: f.count,
+    /** False if the sender's view has no space for the receiver, which should stop sending changes. */
+    held: f.flag,
+    /** Answers a delta with `last`. */
+    last: f.flag
+  }),
+  ping: f.struct({ seq }),
+  pong: f.struct({ seq }),
+  /** An indirect probe. Answered only if `target` is alive. */
+  pingRequest: f.struct({ seq, target: peer }),
+  pingResponse: f.struct({ seq, target: peer })
 }
 
-export interface Delta {
-  kind: 'delta'
-  /** Ends the answer to a digest. */
-  last: boolean
-  items: DeltaItem[]
-}
-
-/** Acknowledges the receiver's own changes up to a version. */
-export interface Ack {
-  kind: 'ack'
-  incarnation: number
-  version: number
-  /** False if the sender's view has no space for the receiver, which should stop sending changes. */
-  held: boolean
-  /** Answers a delta with `last`. */
-  last: boolean
-}
-
-export interface Ping {
-  kind: 'ping'
-  seq: number
-}
-
-export interface Pong {
-  kind: 'pong'
-  seq: number
-}
-
-/** An indirect probe. Answered only if `target` is alive. */
-export interface PingRequest {
-  kind: 'pingRequest'
-  seq: number
-  target: string
-}
-
-export interface PingResponse {
-  kind: 'pingResponse'
-  seq: number
-  target: string
-}
-
-export type OverlayMessage = Digest | Summary | Heartbeat | Delta | Ack | Ping | Pong | PingRequest | PingResponse
+export type OverlayMessage = f.Tagged<'kind', typeof FRAMES>
+export type Digest = Extract<OverlayMessage, { kind: 'digest' }>
+export type Summary = Extract<OverlayMessage, { kind: 'summary' }>
+export type Heartbeat = Extract<OverlayMessage, { kind: 'heartbeat' }>
+export type Delta = Extract<OverlayMessage, { kind: 'delta' }>
+export type Ack = Extract<OverlayMessage, { kind: 'ack' }>
+export type Ping = Extract<OverlayMessage, { kind: 'ping' }>
+export type Pong = Extract<OverlayMessage, { kind: 'pong' }>
+export type PingRequest = Extract<OverlayMessage, { kind: 'pingRequest' }>
+export type PingResponse = Extract<OverlayMessage, { kind: 'pingResponse' }>

@@ -27,3 +27,5 @@ export function unpack(bytes: Uint8Array): unknown {
     throw new MeshError('ERR_MALFORMED', 'overlay frame: not MessagePack', { cause })
   }
 }
+
+export const OVERLAY_FORMAT = { pack, unpack }

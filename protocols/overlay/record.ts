@@ -1,17 +1,47 @@
 /** Encodes, signs and verifies member records. */
 
+import { codecOf } from '../envelope/field-codecs.ts'
+import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
 import {
   MAX_ADDRESS_BYTES,
   MAX_ADDRESSES,
   MAX_LABEL_BYTES,
+  MAX_PEER_BYTES,
   MAX_RECORD_BYTES,
   MAX_SIGNATURE_BYTES,
   RECORD_SIGNATURE_DOMAIN
 } from './constants.ts'
-import { fields } from './fields.ts'
-import type { OverlayRecord, SignedRecord } from './messages.ts'
-import { pack, unpack } from './pack.ts'
+import { OVERLAY_FORMAT as format } from './pack.ts'
+
+const label = f.text(MAX_LABEL_BYTES)
+
+const RECORD = f.struct({
+  peer: f.name(MAX_PEER_BYTES),
+  name: label,
+  region: f.orNil(label),
+  zone: f.orNil(label),
+  addresses: f.list(f.text(MAX_ADDRESS_BYTES), MAX_ADDRESSES),
+  /** The start time in wall-clock ms, or the previous incarnation plus one if that is higher. */
+  incarnation: f.count,
+  /** When a store may drop the record, in the owner's wall-clock ms. Within an incarnation, the later expiry wins. */
+  expires: f.count
+})
+
+/** A member's self-signed description for one incarnation. */
+export type OverlayRecord = f.Infer<typeof RECORD>
+
+/** A record with its signed encoding, which is forwarded unchanged. */
+export interface SignedRecord {
+  readonly record: OverlayRecord
+  readonly blob: Uint8Array
+}
+
+/** The field of a frame that holds a signed record. Decoding does not check the signature. */
+export const SIGNED_RECORD = f.convert(f.bytes(), {
+  decode: (blob): SignedRecord => ({ record: decodeSignedRecord(blob).record, blob }),
+  encode: ({ blob }) => blob
+})
 
 /** A record with its signed bytes and its signature. */
 export interface SealedRecord {
@@ -22,26 +52,10 @@ export interface SealedRecord {
 
 const DOMAIN = new TextEncoder().encode(RECORD_SIGNATURE_DOMAIN)
 
-export function encodeRecord(record: OverlayRecord): Uint8Array {
-  const { peer, name, region, zone, addresses, incarnation, expires } = record
-  return pack([peer, name, region ?? null, zone ?? null, addresses, incarnation, expires])
-}
+const BLOB = f.tuple(f.bytes(MAX_RECORD_BYTES), f.bytes(MAX_SIGNATURE_BYTES))
+const blobs = codecOf('signed record', BLOB, { maxBytes: MAX_RECORD_BYTES + MAX_SIGNATURE_BYTES, format })
 
-/** Throws `ERR_MALFORMED`. */
-export function decodeRecord(encoded: Uint8Array): OverlayRecord {
-  const given = fields.tuple(unpack(encoded), 7, 'a member record')
-  return {
-    peer: fields.peerId(given[0]),
-    name: fields.text(given[1], MAX_LABEL_BYTES, 'a name'),
-    region: fields.optionalText(given[2], MAX_LABEL_BYTES, 'a region'),
-    zone: fields.optionalText(given[3], MAX_LABEL_BYTES, 'a zone'),
-    addresses: fields
-      .list(given[4], MAX_ADDRESSES, 'addresses')
-      .map((a) => fields.text(a, MAX_ADDRESS_BYTES, 'an address')),
-    incarnation: fields.count(given[5], 'an incarnation'),
-    expires: fields.count(given[6], 'an expiry')
-  }
-}
+export const { encode: encodeRecord, decode: decodeRecord } = codecOf('member record', RECORD, { format })
 
 /** The signature input: the domain, followed by the record's bytes. */
 export function signingInput(recordBytes: Uint8Array): Uint8Array {
@@ -53,19 +67,13 @@ export function signingInput(recordBytes: Uint8Array): Uint8Array {
 
 /** Encodes `[record bytes, signature]`, the form used in deltas and in the directory. */
 export function encodeSignedRecord(recordBytes: Uint8Array, signature: Uint8Array): Uint8Array {
-  return pack([recordBytes, signature])
+  return blobs.encode([recordBytes, signature])
 }
 
 /** Does not check the signature; see `verifySignedRecord`. Throws `ERR_MALFORMED`. */
 export function decodeSignedRecord(blob: Uint8Array): SealedRecord {
-  if (blob.byteLength > MAX_RECORD_BYTES + MAX_SIGNATURE_BYTES) throw new MeshError('ERR_MALFORMED', 'record too large')
-  const given = fields.tuple(unpack(blob), 2, 'a signed record')
-  const recordBytes = fields.bytes(given[0], MAX_RECORD_BYTES, 'record bytes')
-  return {
-    record: decodeRecord(recordBytes),
-    bytes: recordBytes,
-    signature: fields.bytes(given[1], MAX_SIGNATURE_BYTES, 'a signature')
-  }
+  const [bytes, signature] = blobs.decode(blob)
+  return { record: decodeRecord(bytes), bytes, signature }
 }
 
 export type Sign = (input: Uint8Array) => Promise<Uint8Array>

@@ -2,10 +2,18 @@
 
 import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import * as f from '../envelope/fields.ts'
 import { pack, unpackControl } from '../envelope/messagepack.ts'
 import { FRAME_BYTES } from './constants.ts'
-import { EMPTY, errorOf, isText, malformed, optional, readMap } from './fields.ts'
-import type { AnyCall, CallProtocol, Reply } from './messages.ts'
+import { EMPTY, ERROR, malformed, readMap } from './fields.ts'
+import { type AnyCall, type CallProtocol, type Check, type Reply, TEXT } from './messages.ts'
+
+const ANY_CALL = { op: f.string, caller: f.optional(TEXT) }
+const UNKNOWN_CALL = f.map(ANY_CALL)
+const FAILURE = f.map({ error: ERROR, leader: f.lenient(TEXT) })
+
+/** Caches the header of each operation by its table. */
+const headers = new WeakMap<object, f.Field<AnyCall>>()
 
 /** A piece of the call or reply with this number. `left` is the number of its bytes that follow in later frames. */
 export interface Piece {
@@ -40,16 +48,22 @@ export function decodeCall<Call extends AnyCall>(
 ): { call: Call | undefined; body: Uint8Array } {
   const input = new ByteReader(bytes)
   const header = readMap(input) ?? {}
-  const { op, caller } = header
-  if (typeof op !== 'string' || !optional(isText)(caller)) throw malformed('an operation')
-  if (!Object.hasOwn(fields, op)) return { call: undefined, body: EMPTY }
+  const { op } = header
+  const isKnown = typeof op === 'string' && Object.hasOwn(fields, op)
   // Unknown fields are dropped, so that an open call does not keep them in memory.
-  const call: Record<string, unknown> = caller === undefined ? { op } : { op, caller }
-  for (const [name, check] of Object.entries(fields[op as Call['op']])) {
-    if (!check(header[name])) throw malformed(`a valid "${name}"`)
-    if (header[name] !== undefined) call[name] = header[name]
+  const call = f.parse(isKnown ? headerOf(fields[op as Call['op']]) : UNKNOWN_CALL, header, 'control plane call')
+  return isKnown ? { call: call as Call, body: input.rest() } : { call: undefined, body: EMPTY }
+}
+
+function headerOf(table: Readonly<Record<string, f.Field<unknown> | Check>>): f.Field<AnyCall> {
+  let header = headers.get(table)
+  if (header === undefined) {
+    const fields = Object.entries(table).map(([name, field]): [string, f.Field<unknown>] => {
+      return [name, typeof field === 'function' ? f.satisfying('a valid value', field) : field]
+    })
+    headers.set(table, (header = f.map({ ...ANY_CALL, ...Object.fromEntries(fields) })))
   }
-  return { call: call as unknown as Call, body: input.rest() }
+  return header
 }
 
 export function encodeReply(reply: Reply): Uint8Array {
@@ -60,7 +74,6 @@ export function encodeReply(reply: Reply): Uint8Array {
 export function decodeReply(bytes: Uint8Array): Reply {
   const reply = unpackControl(bytes)
   if (typeof reply !== 'object' || reply === null) throw malformed('a reply')
-  const { value, error, leader } = reply as Record<string, unknown>
-  if (error === undefined) return { value }
-  return { error: errorOf(error), leader: isText(leader) ? (leader as string) : undefined }
+  const { value, error } = reply as Record<string, unknown>
+  return error === undefined ? { value } : f.parse(FAILURE, reply, 'control plane reply')
 }

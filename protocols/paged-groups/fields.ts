@@ -1,11 +1,11 @@
 /** Fields that the codecs of paged groups share. */
 
 import type { ByteReader } from '../envelope/bytes.ts'
+import * as f from '../envelope/fields.ts'
 import { unpackControl } from '../envelope/messagepack.ts'
 import { isDetailsJson } from '../error-details.ts'
-import { MeshError, type RemoteErrorShape } from '../errors.ts'
-import { MAX_ERROR_CHARS, MAX_TEXT_BYTES } from './constants.ts'
-import type { Check } from './messages.ts'
+import type { MeshError, RemoteErrorShape } from '../errors.ts'
+import { MAX_ERROR_CHARS } from './constants.ts'
 
 export const EMPTY: Uint8Array = new Uint8Array(0)
 
@@ -13,7 +13,7 @@ export const EMPTY: Uint8Array = new Uint8Array(0)
 const MAX_MAP_BYTES = 131_072
 
 export function malformed(expected: string): MeshError {
-  return new MeshError('ERR_MALFORMED', `control plane: ${expected} expected`)
+  return f.malformed('control plane message', expected)
 }
 
 /** Reads a length-prefixed MessagePack map. An empty field gives undefined. */
@@ -46,24 +46,7 @@ export function boundedError({
   }
 }
 
-/** Validates a decoded error. Throws `ERR_MALFORMED`. */
-export function errorOf(value: unknown): RemoteErrorShape {
-  const shape = value as RemoteErrorShape | null | undefined
-  if (![shape?.name, shape?.code, shape?.message].every((text) => typeof text === 'string')) throw malformed('an error')
-  return boundedError(shape!)
-}
+const ERROR_TEXTS = f.passthrough(f.map({ name: f.string, code: f.string, message: f.string }))
 
-export function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-export const isText: Check = (value) => typeof value === 'string' && Buffer.byteLength(value) <= MAX_TEXT_BYTES
-export const isFlag: Check = (value) => typeof value === 'boolean'
-export const optional =
-  (check: Check): Check =>
-  (value) =>
-    value === undefined || check(value)
-export const counts =
-  (min: number, max: number): Check =>
-  (value) =>
-    Array.isArray(value) && value.length >= min && value.length <= max && value.every(isCount)
+/** `boundedError` gives its other members valid values. */
+export const ERROR = f.normalize(ERROR_TEXTS, (error) => boundedError(error as RemoteErrorShape))

@@ -1,4 +1,4 @@
 export * from './checksums.ts'
 export * from './codec.ts'
 export * from './constants.ts'
-export * from './messages.ts'
+export type * from './messages.ts'

@@ -1,6 +1,11 @@
 /** The calls and replies that all paged groups have. */
 
+import * as f from '../envelope/fields.ts'
 import type { RemoteErrorShape } from '../errors.ts'
+import { MAX_PAGES, MAX_TEXT_BYTES } from './constants.ts'
+
+/** A name, peer ID, id or key. */
+export const TEXT = f.text(MAX_TEXT_BYTES)
 
 /** `caller` is the outside client for which a gateway acts. */
 export interface AnyCall {
@@ -8,17 +13,21 @@ export interface AnyCall {
   readonly caller?: string | undefined
 }
 
-/** Any member answers this call. */
-export interface PagesCall {
-  readonly op: 'pages'
-  readonly pages: readonly number[]
-}
+/** The calls that a table of operations describes. */
+export type CallsOf<Operations> = {
+  [Op in keyof Operations]: Readonly<{ op: Op } & f.MapShape<Operations[Op]>>
+}[keyof Operations]
+
+/** Any member answers this operation. */
+export const PAGES = { pages: f.list(f.count, MAX_PAGES, 1) }
+
+export type PagesCall = CallsOf<{ pages: typeof PAGES }>
 
 export type Reply =
   | { readonly value: unknown }
   | { readonly error: RemoteErrorShape; readonly leader?: string | undefined }
 
-/** Validates one field of a call. */
+/** @deprecated Describe a field of a call with a `Field`. */
 export type Check = (value: unknown) => boolean
 
 /** The protocol of one paged group. */
@@ -27,7 +36,7 @@ export interface CallProtocol<Call extends AnyCall> {
   /** What the group keeps, for error messages. */
   readonly subject: string
   /** The fields of each operation. */
-  readonly fields: Readonly<Record<Call['op'], Readonly<Record<string, Check>>>>
+  readonly fields: Readonly<Record<Call['op'], Readonly<Record<string, f.Field<unknown> | Check>>>>
   /** The operations that are sent to peers outside the control plane, whose replies must be small. */
   readonly outside: readonly Call['op'][]
 }

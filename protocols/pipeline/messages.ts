@@ -1,41 +1,30 @@
-/** Schemas of a pipeline coordinator's replies. */
+/** The tables of a pipeline coordinator's replies. */
 
-import * as v from 'valibot'
-import { MeshError } from '../errors.ts'
+import * as f from '../envelope/fields.ts'
 import { MAX_NAME_BYTES } from '../point-to-point/constants.ts'
 import { MAX_ERROR_CHARS, MAX_NAME_CHARS, MAX_STAGES } from './constants.ts'
 
-const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0))
-const duration = v.pipe(v.number(), v.finite(), v.minValue(0))
-const name = v.pipe(v.string(), v.minLength(1), v.maxLength(MAX_NAME_CHARS))
-const code = v.pipe(v.string(), v.maxLength(256))
+const { count } = f
+const duration = f.number(0)
+const name = f.chars(MAX_NAME_CHARS, 1)
 
-const remoteError = v.object({
-  name: code,
-  code,
-  message: v.pipe(v.string(), v.maxLength(MAX_ERROR_CHARS)),
-  retryable: v.boolean()
+const REPLY = f.variant('status', {
+  done: f.map({ sequence: count, result: f.unchecked() }),
+  /** A failed item. `reason` is the outcome of the stage's error policy. */
+  lost: f.map({
+    sequence: count,
+    reason: f.oneOf(['skipped', 'dead-lettered', 'stopped']),
+    stage: name,
+    attempts: count,
+    error: f.map({ name: f.chars(256), code: f.chars(256), message: f.chars(MAX_ERROR_CHARS), retryable: f.flag })
+  })
 })
 
-const done = v.object({ status: v.literal('done'), sequence: count, result: v.optional(v.unknown()) })
+const LATENCY = f.map({ count, p50: duration, p90: duration, p99: duration, max: duration })
 
-/** A failed item. `reason` is the outcome of the stage's error policy. */
-const lost = v.object({
-  status: v.literal('lost'),
-  sequence: count,
-  reason: v.picklist(['skipped', 'dead-lettered', 'stopped']),
-  stage: name,
-  attempts: count,
-  error: remoteError
-})
-
-const reply = v.variant('status', [done, lost])
-
-const latency = v.object({ count, p50: duration, p90: duration, p99: duration, max: duration })
-
-const stage = v.object({
+const STAGE = f.map({
   name,
-  agent: v.pipe(v.string(), v.minLength(1), v.maxBytes(MAX_NAME_BYTES)),
+  agent: f.name(MAX_NAME_BYTES),
   in: count,
   out: count,
   failed: count,
@@ -44,41 +33,33 @@ const stage = v.object({
   deadLettered: count,
   queued: count,
   running: count,
-  latency
+  latency: LATENCY
 })
 
-const stats = v.object({
+const STATS = f.map({
   id: name,
   entered: count,
   completed: count,
   inFlight: count,
   highWatermark: count,
-  stages: v.pipe(v.array(stage), v.maxLength(MAX_STAGES))
+  stages: f.array(STAGE, MAX_STAGES)
 })
 
 /** The reply to `phoenix.pipeline.process`. */
-export type ProcessReply = v.InferOutput<typeof reply>
+export type ProcessReply = f.Infer<typeof REPLY>
 
 /** Durations of successful attempts, in ms. */
-export type StageLatency = v.InferOutput<typeof latency>
-export type StageStats = v.InferOutput<typeof stage>
+export type StageLatency = f.Infer<typeof LATENCY>
+export type StageStats = f.Infer<typeof STAGE>
 /** The reply to `phoenix.pipeline.stats`, and the result of `pipeline.stats()`. */
-export type PipelineStats = v.InferOutput<typeof stats>
+export type PipelineStats = f.Infer<typeof STATS>
 
 /** Throws `ERR_MALFORMED` with the path of the invalid field. */
 export function parseProcessReply(data: unknown): ProcessReply {
-  return check(reply, data, 'reply of a pipeline')
+  return f.parse(REPLY, data, 'reply of a pipeline')
 }
 
 /** Throws `ERR_MALFORMED` with the path of the invalid field. */
 export function parsePipelineStats(data: unknown): PipelineStats {
-  return check(stats, data, 'statistics of a pipeline')
-}
-
-function check<Schema extends v.GenericSchema>(schema: Schema, data: unknown, what: string): v.InferOutput<Schema> {
-  const checked = v.safeParse(schema, data, { abortEarly: true })
-  if (checked.success) return checked.output
-  const [issue] = checked.issues
-  const path = v.getDotPath(issue) ?? '$'
-  throw new MeshError('ERR_MALFORMED', `${what}: ${path}: ${issue.message}`, { details: { path } })
+  return f.parse(STATS, data, 'statistics of a pipeline')
 }

@@ -1,7 +1,7 @@
 /** Encodes and decodes message proofs, and builds the bytes that their signatures cover. */
 
-import { Fields } from '../envelope/fields.ts'
-import { pack, unpackControl } from '../envelope/messagepack.ts'
+import { codecOf } from '../envelope/field-codecs.ts'
+import * as f from '../envelope/fields.ts'
 import {
   ARITY,
   HASH_BYTES,
@@ -15,24 +15,33 @@ import {
 import { leafOf, type Statement } from './leaf.ts'
 import { rootAbove } from './tree.ts'
 
-/** A proof of one signed message that a third party can verify. */
-export interface Proof {
+const DOMAIN = Buffer.from(SIGNATURE_DOMAIN)
+
+const EVIDENCE = {
   /** The certificate of the signing key. */
-  readonly certificate: Uint8Array
+  certificate: f.bytes(MAX_CERTIFICATE_BYTES),
   /** Signed context: where and when the messages were sent. */
-  readonly context: Uint8Array
-  readonly signature: Uint8Array
+  context: f.bytes(MAX_CONTEXT_BYTES),
+  signature: f.bytes(MAX_SIGNATURE_BYTES),
   /** The number of messages under the signature, and this message's index. */
-  readonly size: number
-  readonly index: number
-  readonly branch: Uint8Array
-  readonly statement: Statement
+  size: f.integer(0, MAX_LEAVES),
+  index: f.integer(0, MAX_LEAVES),
+  /** The largest tree has four levels. */
+  branch: f.bytes(4 * (ARITY - 1) * HASH_BYTES)
 }
 
-const fields = new Fields('proof')
-const DOMAIN = Buffer.from(SIGNATURE_DOMAIN)
-/** The largest tree has four levels. */
-const MAX_BRANCH_BYTES = 4 * (ARITY - 1) * HASH_BYTES
+const STATEMENT = {
+  shared: f.text(MAX_STATEMENT_BYTES),
+  own: f.text(MAX_STATEMENT_BYTES),
+  code: f.integer(0, 0xff),
+  /** Nil in a bare proof. */
+  data: f.orNil(f.optional(f.bytes()))
+}
+
+/** A proof of one signed message that a third party can verify. */
+export type Proof = Readonly<f.Shape<typeof EVIDENCE> & { statement: Statement }>
+
+const proofs = codecOf('proof', f.struct({ ...EVIDENCE, ...STATEMENT }))
 
 /** Returns the bytes to sign for a Merkle root. */
 export function signingInput(root: Uint8Array, context: Uint8Array): Uint8Array {
@@ -47,26 +56,12 @@ export function signedBy({ statement, index, size, branch, context }: Proof): Ui
 
 /** Set `bare` to omit data that is sent separately. */
 export function encodeProof(proof: Proof, bare = false): Uint8Array {
-  const { certificate, context, signature, size, index, branch, statement } = proof
-  const { shared, own, code, data } = statement
-  return pack([certificate, context, signature, size, index, branch, shared, own, code, bare ? null : data])
+  return proofs.encode({ ...proof, ...proof.statement, ...(bare && { data: undefined }) })
 }
 
-/** Pass `data` for a bare proof. Does not verify the signature. Throws `ERR_MALFORMED`. */
-export function decodeProof(blob: Uint8Array, data?: Uint8Array): Proof {
-  const given = fields.tuple(unpackControl(blob), 10)
-  return {
-    certificate: fields.bytes(given[0], MAX_CERTIFICATE_BYTES, 'a certificate'),
-    context: fields.bytes(given[1], MAX_CONTEXT_BYTES, 'a context'),
-    signature: fields.bytes(given[2], MAX_SIGNATURE_BYTES, 'a signature'),
-    size: fields.count(given[3], 'a size', MAX_LEAVES),
-    index: fields.count(given[4], 'an index', MAX_LEAVES),
-    branch: fields.bytes(given[5], MAX_BRANCH_BYTES, 'a branch'),
-    statement: {
-      shared: fields.text(given[6], MAX_STATEMENT_BYTES),
-      own: fields.text(given[7], MAX_STATEMENT_BYTES),
-      code: fields.count(given[8], 'a code', 0xff),
-      data: fields.bytes(given[9] ?? data, Number.POSITIVE_INFINITY, 'data')
-    }
-  }
+/** Pass `separateData` for a bare proof. Does not verify the signature. Throws `ERR_MALFORMED`. */
+export function decodeProof(blob: Uint8Array, separateData?: Uint8Array): Proof {
+  const { shared, own, code, data = separateData, ...evidence } = proofs.decode(blob)
+  if (!(data instanceof Uint8Array)) throw f.malformed('proof', 'the data of the message')
+  return { ...evidence, statement: { shared, own, code, data } }
 }

@@ -1,9 +1,11 @@
 /** Encodes and decodes signed packets, and acknowledgement and repair frames. */
 
+import * as b from '../envelope/binary-fields.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { CHANNELS, MAX_ASKED, MAX_PEER_BYTES, MAX_REPAIR, MAX_SIGNATURE_BYTES, SIGNATURE_DOMAIN } from './constants.ts'
-import type { Acknowledgement, NumberedBatch, Packet, Repair, SignedPacket, Skip, StreamAck, Sync } from './messages.ts'
+import type { NumberedBatch, Packet, Repair, SignedPacket, Skip } from './messages.ts'
+import { ACKNOWLEDGEMENT, STREAM_ACK, SYNC } from './messages.ts'
 
 export { BatchWriter, isSameStamp, messagesOf, readBatch, SAME_STAMP, type Visit } from './batch.ts'
 
@@ -76,66 +78,26 @@ export function decodeAsked(body: Uint8Array): { token: number; batch: Uint8Arra
   return { token: reader.number(), batch: reader.rest() }
 }
 
-export function encodeAcknowledgement({ token, subscribers }: Acknowledgement): Uint8Array {
-  return new ByteWriter(16).number(token).number(subscribers).finish()
-}
+/** `span` is `to - from`. */
+const RANGE = { epoch: b.count, channel: b.integer(0, CHANNELS - 1), from: b.count, span: b.integer(0, MAX_REPAIR - 1) }
 
-export function decodeAcknowledgement(body: Uint8Array): Acknowledgement {
-  const reader = new ByteReader(body)
-  const acknowledgement = { token: reader.number(), subscribers: reader.number() }
-  reader.end()
-  return acknowledgement
-}
+const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 1) }), {
+  decode: ({ span, rest: [since], ...range }): Repair => {
+    return { ...range, to: range.from + span, ...(since !== undefined && { since }) }
+  },
+  encode: ({ to, since, ...range }) => ({ ...range, span: to - range.from, rest: since === undefined ? [] : [since] })
+})
 
-export function encodeSync({ token, channel, number }: Sync): Uint8Array {
-  return new ByteWriter(20).number(token).number(channel).number(number).finish()
-}
+const SKIP = b.convert(b.struct({ ...RANGE, lost: b.integer(0, MAX_REPAIR) }), {
+  decode: ({ span, ...skip }): Skip => ({ ...skip, to: skip.from + span }),
+  encode: (skip) => ({ ...skip, span: skip.to - skip.from })
+})
 
-export function decodeSync(body: Uint8Array): Sync {
-  const reader = new ByteReader(body)
-  const sync = { token: reader.number(), channel: reader.number(CHANNELS - 1), number: reader.number() }
-  reader.end()
-  return sync
-}
-
-function writeRange({ epoch, channel, from, to }: Repair): ByteWriter {
-  return new ByteWriter(32)
-    .number(epoch)
-    .number(channel)
-    .number(from)
-    .number(to - from)
-}
-
-function readRange(reader: ByteReader): Repair {
-  const epoch = reader.number()
-  const channel = reader.number(CHANNELS - 1)
-  const from = reader.number()
-  return { epoch, channel, from, to: from + reader.number(MAX_REPAIR - 1) }
-}
-
-export function encodeRepair(repair: Repair): Uint8Array {
-  const writer = writeRange(repair)
-  return (repair.since === undefined ? writer : writer.number(repair.since)).finish()
-}
-
-export function decodeRepair(body: Uint8Array): Repair {
-  const reader = new ByteReader(body)
-  const repair = readRange(reader)
-  if (!reader.done) repair.since = reader.number()
-  reader.end()
-  return repair
-}
-
-export function encodeSkip(skip: Skip): Uint8Array {
-  return writeRange(skip).number(skip.lost).finish()
-}
-
-export function decodeSkip(body: Uint8Array): Skip {
-  const reader = new ByteReader(body)
-  const skip = { ...readRange(reader), lost: reader.number(MAX_REPAIR) }
-  reader.end()
-  return skip
-}
+export const { encode: encodeAcknowledgement, decode: decodeAcknowledgement } = b.codecOf(ACKNOWLEDGEMENT)
+export const { encode: encodeSync, decode: decodeSync } = b.codecOf(SYNC)
+export const { encode: encodeRepair, decode: decodeRepair } = b.codecOf(REPAIR)
+export const { encode: encodeSkip, decode: decodeSkip } = b.codecOf(SKIP)
+export const { encode: encodeStreamAck, decode: decodeStreamAck } = b.codecOf(STREAM_ACK)
 
 export function encodeNumbered(numbered: NumberedBatch): Uint8Array {
   const { epoch, stream, lowest, number, token, log, began, before, last, interest, numbers, batch } = numbered
@@ -159,16 +121,4 @@ export function decodeNumbered(body: Uint8Array): NumberedBatch {
   const last = before + reader.number()
   const [interest, numbers] = [reader.number(), reader.bytes(body.length)]
   return { epoch, stream, lowest, number, token, log, began, before, last, interest, numbers, batch: reader.rest() }
-}
-
-export function encodeStreamAck({ epoch, stream, received, taken }: StreamAck): Uint8Array {
-  return new ByteWriter(40).number(epoch).number(stream).number(received).number(taken).finish()
-}
-
-export function decodeStreamAck(body: Uint8Array): StreamAck {
-  const reader = new ByteReader(body)
-  const [epoch, stream] = [reader.number(), reader.number()]
-  const taken = { epoch, stream, received: reader.number(), taken: reader.number() }
-  reader.end()
-  return taken
 }

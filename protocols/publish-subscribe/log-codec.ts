@@ -1,43 +1,15 @@
 /** Encodes and decodes publication log records and the frames that read them. */
 
+import { codecOf } from '../envelope/binary-fields.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_RECORD_DISTANCE, MAX_TOPIC_BYTES } from './constants.ts'
-import type { DepartedLogs, Entries, Fetch, LogEntry, LogHistory, LogRecord, StartPosition } from './messages.ts'
+import { MAX_HISTORY_RUNS, MAX_RECORD_DISTANCE, MAX_TOPIC_BYTES } from './constants.ts'
+import type { Entries, LogEntry, LogHistory, LogRecord } from './messages.ts'
+import { DEPARTED_LOGS, FETCH, LOG_HISTORY } from './messages.ts'
 
-/** A start position is encoded as its index. */
-const BEGINNINGS: readonly StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
-
-export function encodeFetch(fetch: Fetch): Uint8Array {
-  return new ByteWriter(64)
-    .number(fetch.reader)
-    .number(fetch.turn)
-    .text(fetch.publisher)
-    .text(fetch.pattern)
-    .number(BEGINNINGS.indexOf(fetch.beginning))
-    .number(fetch.epoch)
-    .number(fetch.value)
-    .number(fetch.messages)
-    .number(fetch.bytes)
-    .finish()
-}
-
-export function decodeFetch(body: Uint8Array): Fetch {
-  const from = new ByteReader(body)
-  const fetch = {
-    reader: from.number(),
-    turn: from.number(),
-    publisher: from.text(MAX_PEER_BYTES),
-    pattern: from.text(MAX_TOPIC_BYTES),
-    beginning: BEGINNINGS[from.number(BEGINNINGS.length - 1)]!,
-    epoch: from.number(),
-    value: from.number(),
-    messages: from.number(),
-    bytes: from.number()
-  }
-  from.end()
-  return fetch
-}
+export const { encode: encodeFetch, decode: decodeFetch } = codecOf(FETCH)
+export const { encode: encodeDeparted, decode: decodeDeparted } = codecOf(DEPARTED_LOGS)
+export const { write: writeHistory, read: readHistory } = LOG_HISTORY
 
 /** Builds an `entries` frame. The header is added last, because it depends on the entries. */
 export class EntriesWriter {
@@ -96,17 +68,6 @@ export function decodeEntries(body: Uint8Array): Entries {
   return { reader, turn, epoch, first, last, after, to, entries }
 }
 
-export function writeHistory(writer: ByteWriter, history: LogHistory): ByteWriter {
-  writer.number(history.length)
-  for (const { run, sequence } of history) writer.number(run).number(sequence)
-  return writer
-}
-
-/** Throws `ERR_MALFORMED`. */
-export function readHistory(from: ByteReader): LogHistory {
-  return Array.from({ length: from.number(MAX_HISTORY_RUNS) }, () => ({ run: from.number(), sequence: from.number() }))
-}
-
 /** Throws `ERR_MALFORMED`. */
 export function parseHistory(text: string): LogHistory {
   if (text === '') return []
@@ -120,10 +81,9 @@ export function parseHistory(text: string): LogHistory {
 
 /** Turns the body of an `entries` frame into that of a `markedEntries` frame. */
 export function markEntries(history: LogHistory, diverged: boolean, entries: Uint8Array): Uint8Array {
-  return writeHistory(new ByteWriter(entries.length + 32), history)
-    .number(Number(diverged))
-    .raw(entries)
-    .finish()
+  const writer = new ByteWriter(entries.length + 32)
+  writeHistory(writer, history)
+  return writer.number(Number(diverged)).raw(entries).finish()
 }
 
 /** Throws `ERR_MALFORMED`. */
@@ -132,25 +92,6 @@ export function decodeMarkedEntries(body: Uint8Array): Entries {
   const history = readHistory(from)
   const diverged = from.number(1) === 1
   return { ...decodeEntries(from.rest()), history, diverged }
-}
-
-export function encodeDeparted({ reader, logs }: DepartedLogs): Uint8Array {
-  const writer = new ByteWriter(128).number(reader).number(logs.length)
-  for (const { publisher, epoch, sequence } of logs) writer.text(publisher).number(epoch).number(sequence)
-  return writer.finish()
-}
-
-/** Throws `ERR_MALFORMED`. */
-export function decodeDeparted(body: Uint8Array): DepartedLogs {
-  const from = new ByteReader(body)
-  const reader = from.number()
-  const logs = Array.from({ length: from.number(MAX_DEPARTED) }, () => ({
-    publisher: from.text(MAX_PEER_BYTES),
-    epoch: from.number(),
-    sequence: from.number()
-  }))
-  from.end()
-  return { reader, logs }
 }
 
 /**

@@ -1,4 +1,7 @@
-/** Message types of the publish-subscribe protocol. */
+/** Messages of the publish-subscribe protocol. Those that carry publications have handwritten codecs. */
+
+import * as b from '../envelope/binary-fields.ts'
+import { CHANNELS, MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 
 /** A message in a batch. The topic is separate, so receivers can filter without decoding. */
 export interface BatchMessage {
@@ -35,18 +38,18 @@ export interface SignedPacket extends Packet {
   signature: Uint8Array
 }
 
-export interface Acknowledgement {
-  token: number
+export const ACKNOWLEDGEMENT = b.struct({
+  token: b.count,
   /** Local subscriptions that the batch's messages reached, before their filters. */
-  subscribers: number
-}
+  subscribers: b.count
+})
+
+export type Acknowledgement = b.Infer<typeof ACKNOWLEDGEMENT>
+
+export const SYNC = b.struct({ token: b.count, channel: b.integer(0, CHANNELS - 1), number: b.count })
 
 /** A barrier: acknowledged once all earlier frames and the channel's packets up to `number` are delivered. */
-export interface Sync {
-  token: number
-  channel: number
-  number: number
-}
+export type Sync = b.Infer<typeof SYNC>
 
 /** Requests the missing packets `from` to `to`, inclusive. */
 export interface Repair {
@@ -91,49 +94,56 @@ export interface NumberedBatch {
   batch: Uint8Array
 }
 
-/** A cumulative acknowledgement of numbered batches. */
-export interface StreamAck {
-  epoch: number
-  stream: number
+export const STREAM_ACK = b.struct({
+  epoch: b.count,
+  stream: b.count,
   /** All batches up to this number have arrived. */
-  received: number
+  received: b.count,
   /** All batches up to this number were accepted by the queues. The rest apply back-pressure. */
-  taken: number
-}
+  taken: b.count
+})
+
+/** A cumulative acknowledgement of numbered batches. */
+export type StreamAck = b.Infer<typeof STREAM_ACK>
+
+const START_POSITION = b.indexed([
+  /** After `value` in `epoch`, or at the start if the epoch differs. */
+  'position',
+  /** At the oldest retained entry. */
+  'start',
+  /** After the newest entry. */
+  'now',
+  /** At the first entry published at or after `value`, in the publisher's wall-clock ms. */
+  'time',
+  /** At the number `value`. */
+  'sequence',
+  /** Grants more credit to an open reader that has received everything up to `value`. */
+  'more',
+  /** Requests the available range without opening a reader. */
+  'digest'
+])
 
 /** The position at which a log reader starts. */
-export type StartPosition =
-  /** After `value` in `epoch`, or at the start if the epoch differs. */
-  | 'position'
-  /** At the oldest retained entry. */
-  | 'start'
-  /** After the newest entry. */
-  | 'now'
-  /** At the first entry published at or after `value`, in the publisher's wall-clock ms. */
-  | 'time'
-  /** At the number `value`. */
-  | 'sequence'
-  /** Grants more credit to an open reader that has received everything up to `value`. */
-  | 'more'
-  /** Requests the available range without opening a reader. */
-  | 'digest'
+export type StartPosition = b.Infer<typeof START_POSITION>
+
+export const FETCH = b.struct({
+  /** Reader id, chosen by the subscriber. */
+  reader: b.count,
+  /** Incremented whenever the reader is reopened. 0 closes it. */
+  turn: b.count,
+  /** Empty for the peer's own log. Otherwise selects its replica of that publisher's log. */
+  publisher: b.text(MAX_PEER_BYTES),
+  pattern: b.text(MAX_TOPIC_BYTES),
+  beginning: START_POSITION,
+  epoch: b.count,
+  value: b.count,
+  /** Cumulative credit since the reader was last opened, in messages and bytes. */
+  messages: b.count,
+  bytes: b.count
+})
 
 /** Opens a log reader or grants it more credit. */
-export interface Fetch {
-  /** Reader id, chosen by the subscriber. */
-  reader: number
-  /** Incremented whenever the reader is reopened. 0 closes it. */
-  turn: number
-  /** Empty for the peer's own log. Otherwise selects its replica of that publisher's log. */
-  publisher: string
-  pattern: string
-  beginning: StartPosition
-  epoch: number
-  value: number
-  /** Cumulative credit for this turn, in messages and bytes. */
-  messages: number
-  bytes: number
-}
+export type Fetch = b.Infer<typeof FETCH>
 
 /** A publication in a log. `time` is wall-clock ms. */
 export interface LogEntry {
@@ -154,11 +164,11 @@ export interface LogRecord extends LogEntry {
   readonly distance?: number | undefined
 }
 
+const LOG_MARK = b.struct({ run: b.count, sequence: b.count })
+export const LOG_HISTORY = b.list(LOG_MARK, MAX_HISTORY_RUNS)
+
 /** The last known entry of one process run in a log. */
-export interface LogMark {
-  readonly run: number
-  readonly sequence: number
-}
+export type LogMark = Readonly<b.Infer<typeof LOG_MARK>>
 
 /** One mark for each run, oldest first. */
 export type LogHistory = readonly LogMark[]
@@ -182,19 +192,16 @@ export interface Entries {
   diverged?: boolean
 }
 
+const DEPARTED_LOG = b.struct({ publisher: b.text(MAX_PEER_BYTES), epoch: b.count, sequence: b.count })
+export const DEPARTED_LOGS = b.struct({ reader: b.count, logs: b.array(DEPARTED_LOG, MAX_DEPARTED) })
+
 /** The log of a publisher that is gone, and the position at which a subscriber began to read it. */
-export interface DepartedLog {
-  publisher: string
-  epoch: number
-  sequence: number
-}
+export type DepartedLog = b.Infer<typeof DEPARTED_LOG>
+export type DepartedLogs = b.Infer<typeof DEPARTED_LOGS>
 
-export interface DepartedLogs {
-  reader: number
-  logs: DepartedLog[]
-}
+const QUEUE_OUTCOME = b.indexed(['done', 'returned', 'failed', 'declined', 'held', 'interrupted'])
 
-export type QueueOutcome = 'done' | 'returned' | 'failed' | 'declined' | 'held' | 'interrupted'
+export type QueueOutcome = b.Infer<typeof QUEUE_OUTCOME>
 
 export interface AssignedMessage {
   /** Identifies this assignment. A message that is assigned again gets a new tag. */
@@ -216,20 +223,23 @@ export interface QueueAssignment {
   readonly messages: readonly AssignedMessage[]
 }
 
-/** From a member of a queue group to a publisher. */
-export interface QueueReport {
-  readonly session: number
-  readonly member: number
+export const QUEUE_REPORT = b.struct({
+  session: b.count,
+  member: b.count,
   /** The latest round that the member has received. */
-  readonly round: number
+  round: b.count,
   /** `unread`: no loop reads the member. It is sent only to publishers of queue group version 2. */
-  readonly state: 'active' | 'draining' | 'closed' | 'unread'
+  state: b.indexed(['active', 'draining', 'closed', 'unread']),
   /** The number of messages requested; 0 if the report is not a request. */
-  readonly want: number
+  want: b.count,
   /** Whether `outcomes` lists every message that the member holds. */
-  readonly complete: boolean
-  readonly outcomes: readonly (readonly [tag: number, outcome: QueueOutcome])[]
-}
+  complete: b.flag,
+  /** The tag and the outcome of each message. */
+  outcomes: b.repeated(b.pair(b.count, QUEUE_OUTCOME))
+})
+
+/** From a member of a queue group to a publisher. */
+export type QueueReport = Readonly<b.Infer<typeof QUEUE_REPORT>>
 
 /** The text form of a history, which a fetch carries in place of its pattern. */
 export function formatHistory(history: LogHistory): string {

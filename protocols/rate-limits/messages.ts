@@ -1,69 +1,73 @@
-/** Message types of shared rate limits. A stamp is the requester's clock and is echoed unchanged. */
+/** Messages of shared rate limits. */
 
-/** The owner requests the receiver's share of a limit. */
-export interface Call {
-  kind: 'call'
-  id: string
-  /** The owner's monotonic time, in integer ms. */
-  stamp: number
+import * as f from '../envelope/fields.ts'
+import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
+
+const key = f.text(MAX_KEY_BYTES)
+const tokens = f.integer(0, MAX_TOKENS)
+
+const HEADER = {
+  id: f.name(MAX_ID_BYTES),
+  /** The requester's monotonic time, in integer ms. The answer echoes it unchanged. */
+  stamp: f.count
 }
 
-/** Lends a share exclusively to the owner until one term after `stamp`. */
-export interface Pledge {
-  kind: 'pledge'
-  id: string
-  stamp: number
-  /** The participants that the sender counts, including itself. Its share is `1 / sharers`. */
-  sharers: number
-  /** True if the share was never used and so includes its initial tokens. */
-  fresh: boolean
+export const FRAMES = {
+  /** The owner requests the receiver's share of a limit. */
+  call: f.struct(HEADER),
+  /** Lends a share exclusively to the owner until one term after `stamp`. */
+  pledge: f.struct({
+    ...HEADER,
+    /** The participants that the sender counts, including itself. Its share is `1 / sharers`. */
+    sharers: f.integer(1),
+    /** True if the share was never used and so includes its initial tokens. */
+    fresh: f.flag
+  }),
+  /** Asks for tokens. A new request replaces an unanswered one for the same key. */
+  ask: f.struct({
+    ...HEADER,
+    key,
+    /** Tokens per waiting request, oldest first. An empty list cancels the previous ask and gets no answer. */
+    needs: f.list(f.integer(1, MAX_TOKENS), MAX_NEEDS),
+    /** Tokens to prefetch. Granted only if no other request is waiting. */
+    ahead: tokens,
+    /** True to wait until the first need can be met, false for an immediate answer. */
+    patient: f.flag
+  }),
+  /** Tokens that expire one term after `stamp`. */
+  grant: f.struct({
+    ...HEADER,
+    key,
+    tokens,
+    /** Whole tokens that the owner has left. */
+    remaining: tokens
+  })
 }
 
-/** Asks for tokens. A new request replaces an unanswered one for the same key. */
-export interface Ask {
-  kind: 'ask'
-  id: string
-  key: string
-  /** The requester's monotonic time, in integer ms. */
-  stamp: number
-  /** Tokens per waiting request, oldest first. An empty list cancels the previous ask and gets no answer. */
-  needs: readonly number[]
-  /** Tokens to prefetch. Granted only if no other request is waiting. */
-  ahead: number
-  /** True to wait until the first need can be met, false for an immediate answer. */
-  patient: boolean
-}
+export type RateMessage = f.Tagged<'kind', typeof FRAMES>
+export type Call = Extract<RateMessage, { kind: 'call' }>
+export type Pledge = Extract<RateMessage, { kind: 'pledge' }>
+export type Ask = Extract<RateMessage, { kind: 'ask' }>
+export type Grant = Extract<RateMessage, { kind: 'grant' }>
 
-/** Tokens that expire one term after `stamp`. */
-export interface Grant {
-  kind: 'grant'
-  id: string
-  key: string
-  stamp: number
-  tokens: number
-  /** Whole tokens that the owner has left. */
-  remaining: number
-}
-
-export type RateMessage = Call | Pledge | Ask | Grant
+const QUOTA = { capacity: f.integer(1, MAX_TOKENS), refillRate: f.number(Number.MIN_VALUE), burst: tokens }
 
 /** The parameters of a limit's buckets. */
-export interface Quota {
-  capacity: number
-  refillRate: number
-  burst: number
-}
+export type Quota = f.Shape<typeof QUOTA>
+
+export const ENTRY = f.map({
+  ...QUOTA,
+  /** Changes each time the node joins the limit. */
+  life: f.count,
+  /** Fingerprint of the participants at the node's first pledge. */
+  among: f.optional(f.count),
+  /** The quota that the node was given. Only a legacy node omits it. */
+  declared: f.optional(f.map(QUOTA)),
+  /** The fraction of the limit that the node keeps unused for failed participants. */
+  reserved: f.optional(f.number(0, MAX_RESERVED)),
+  /** The largest request that the node can grant as the owner, if that is less than its declared quota allows. */
+  reach: f.optional(f.integer(1))
+})
 
 /** The membership entry for a shared limit. Legacy nodes compare its top-level quota with their own. */
-export interface RateEntry extends Quota {
-  /** Changes each time the node joins the limit. */
-  life: number
-  /** Fingerprint of the participants at the node's first pledge. */
-  among?: number | undefined
-  /** The quota that the node was given. Only a legacy node omits it. */
-  declared?: Quota | undefined
-  /** The fraction of the limit that the node keeps unused for failed participants. */
-  reserved?: number | undefined
-  /** The largest request that the node can grant as the owner, if that is less than its declared quota allows. */
-  reach?: number | undefined
-}
+export type RateEntry = f.Infer<typeof ENTRY>

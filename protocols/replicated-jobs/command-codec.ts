@@ -2,17 +2,19 @@
 
 import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import { EMPTY, errorOf, isCount, malformed, readMap } from '../paged-groups/fields.ts'
+import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
-import { isPortable, readCode, readDataOf, writeValue } from './fields.ts'
-import { type Command, type CommandLimits, type Section, type Setbacks, UPDATE_KINDS, type Update } from './messages.ts'
+import { readCode, readDataOf, writeValue } from './fields.ts'
+import { type Command, type CommandLimits, SETBACKS, type Section, UPDATE_KINDS, type Update } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
 /** `address` sets the agent and worker of the updates that follow. */
 const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6 } as const
 /** Each kind of update has a tag from `byId` on, and one from `byAlias` on. */
 const UpdateTag = { byId: 16, byAlias: 32 } as const
+
+const SETBACK_FIELDS = new Map(Object.entries(SETBACKS))
 
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(
@@ -98,18 +100,10 @@ function readUpdate(input: ByteReader, tag: number, agent: string, worker: strin
   const sequence = input.number()
   const attempt = input.number()
   const amount = input.number()
-  const map = readMap(input)
+  const setbacks = readMap(input)
   const code = readCode(input)
   const data = readDataOf(input, code)
-  return { kind, agent, id, sequence, attempt, worker, amount, setbacks: map && setbacksOf(map), code, data }
-}
-
-function setbacksOf(map: Record<string, unknown>): Setbacks {
-  const { retries = 0, crashes = 0, closed = 0, failedOn = [], error, bound, coordinated = '', home = '' } = map
-  const hasTexts = Array.isArray(failedOn) && [...failedOn, coordinated, home].every((text) => typeof text === 'string')
-  const isBound = bound === undefined || bound === 'persistent' || bound === 'ephemeral'
-  if (![retries, crashes, closed].every(isCount) || !hasTexts || !isBound) throw malformed('setbacks')
-  if (map['portable'] !== undefined && !isPortable(map['portable'])) throw malformed('setbacks')
-  if (error !== undefined) errorOf(error)
-  return map
+  // All setbacks are optional and most are absent, so it is faster to visit the members than the table.
+  for (const name in setbacks) SETBACK_FIELDS.get(name)?.decode(setbacks[name])
+  return { kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data }
 }

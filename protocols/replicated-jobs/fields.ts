@@ -1,16 +1,19 @@
 /** Fields that the codecs of replicated jobs share. */
 
+import type { BinaryField } from '../envelope/binary-fields.ts'
 import type { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { DataCode } from '../envelope/outgoing.ts'
-import { EMPTY, isCount } from '../paged-groups/fields.ts'
-import type { Value } from './messages.ts'
+import { EMPTY } from '../paged-groups/fields.ts'
+
+/** Encoded data and its `DataCode`: none, bytes or MessagePack. */
+export interface Value {
+  readonly code: number
+  readonly data: Uint8Array
+}
 
 export const NO_VALUE: Value = { code: DataCode.none, data: EMPTY }
 
-export function isPortable(value: unknown): boolean {
-  const [key, lease, ...rest] = Array.isArray(value) ? value : []
-  return typeof key === 'string' && key.length <= 64 && isCount(lease) && rest.length === 0
-}
+export const VALUE: BinaryField<Value> = { read: readValue, write: writeValue }
 
 export function writeValue(out: ByteWriter, { code, data }: Value): void {
   out.number(code)

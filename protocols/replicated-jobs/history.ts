@@ -1,7 +1,7 @@
 /** The history of a job's attempts, and the errors in it. Both travel and are stored as JSON text. */
 
+import * as f from '../envelope/fields.ts'
 import { propertyOf, toRemoteShape } from '../errors.ts'
-import { isCount } from '../paged-groups/fields.ts'
 
 /** An error with its stack and causes. Only clients that may read the job's record get it. */
 export interface AttemptError {
@@ -43,6 +43,7 @@ export const MAX_HISTORY_ATTEMPTS = 10
 export const MAX_HISTORY_BYTES = 20_480
 export const MAX_TRACE_BYTES = 4_096
 const MAX_CAUSES = 4
+const READABLE_ATTEMPT = f.lenient(f.map({ attempt: f.count, endedAt: f.count }))
 
 /** Shortens the texts of any thrown value until it fits `MAX_TRACE_BYTES`. Never throws. */
 export function encodeTrace(error: unknown): string {
@@ -91,7 +92,7 @@ export function encodeHistory(attempts: readonly JobAttempt[]): string {
 /** Only a leader writes a history. An unreadable one is empty, because it must never stop a job. */
 export function decodeHistory(json: unknown): JobAttempt[] {
   const attempts = parseWithin(json, MAX_HISTORY_BYTES)
-  return Array.isArray(attempts) ? attempts.filter((one) => isCount(one?.attempt) && isCount(one.endedAt)) : []
+  return Array.isArray(attempts) ? attempts.filter(READABLE_ATTEMPT.decode) : []
 }
 
 function parseWithin(json: unknown, bytes: number): unknown {

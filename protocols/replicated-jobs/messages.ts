@@ -1,15 +1,23 @@
 /** The commands, reports and calls of replicated jobs. */
 
 import type { AttributeSet } from '../envelope/attributes.ts'
+import * as b from '../envelope/binary-fields.ts'
+import * as f from '../envelope/fields.ts'
+import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
 import type { Extra } from '../envelope/outgoing.ts'
 import type { RemoteErrorShape } from '../errors.ts'
+import { ERROR } from '../paged-groups/fields.ts'
+import { type AnyCall, type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
+import { MAX_ITEMS, MAX_SCHEDULE_BYTES, MAX_TEXT_BYTES } from './constants.ts'
+import { VALUE, type Value } from './fields.ts'
 import type { JobAttempt } from './history.ts'
 
-/** Encoded data and its `DataCode`: none, bytes or MessagePack. */
-export interface Value {
-  readonly code: number
-  readonly data: Uint8Array
-}
+export type { Value }
+
+const text = b.text(MAX_TEXT_BYTES)
+const optionalCount = f.optional(f.count)
+const optionalFlag = f.optional(f.flag)
+const optionalText = f.optional(TEXT)
 
 export interface Submission extends Value {
   readonly id: string
@@ -46,29 +54,33 @@ export interface Batch {
  */
 export type Portable = readonly [key: string, lease: number]
 
-/** What earlier attempts have left behind. Each update other than progress repeats it in full. */
-export interface Setbacks {
-  readonly retries?: number | undefined
-  readonly crashes?: number | undefined
+const PORTABLE: f.Field<Portable> = f.tuple(f.chars(64), f.count)
+
+export const SETBACKS = {
+  retries: optionalCount,
+  crashes: optionalCount,
   /** The weight of the attempts that were lost to a blocked event loop. */
-  readonly blocks?: number | undefined
+  blocks: f.unchecked<number | undefined>(),
   /** From `encodeHistory`. */
-  readonly history?: string | undefined
-  readonly failedOn?: readonly string[] | undefined
+  history: f.unchecked<string | undefined>(),
+  failedOn: f.optional(f.list(f.string)),
   /** The highest attempt whose outcome is final. */
-  readonly closed?: number | undefined
-  readonly error?: RemoteErrorShape | undefined
+  closed: optionalCount,
+  error: f.optional(ERROR),
   /** An exactly-once job may have taken effect on its worker, which has a data folder or not. */
-  readonly bound?: 'persistent' | 'ephemeral' | undefined
+  bound: f.optional(f.oneOf(['persistent', 'ephemeral'])),
   /** The consensus group that coordinates that worker's agent. */
-  readonly coordinated?: string | undefined
+  coordinated: f.optional(f.string),
   /** The worker whose local state an at-least-once job has changed. */
-  readonly home?: string | undefined
+  home: f.optional(f.string),
   /** Applies to the attempt that is running. */
-  readonly portable?: Portable | undefined
+  portable: f.optional(PORTABLE),
   /** Set for a turn, whose parts are evicted with its record, because they are its outcome. */
-  readonly isTurn?: boolean | undefined
+  isTurn: f.unchecked<boolean | undefined>()
 }
+
+/** What earlier attempts have left behind. Each update other than progress repeats it in full. */
+export type Setbacks = Readonly<f.MapShape<typeof SETBACKS>>
 
 export const UPDATE_KINDS = [
   'running',
@@ -123,35 +135,45 @@ export interface Submitter {
 
 export const OVERLAPS = ['skip', 'allow'] as const
 
-export interface ScheduleDefinition extends Submitter {
-  readonly cron: string
-  readonly timezone: string
-  readonly overlap: (typeof OVERLAPS)[number]
+const DEFINITION = b.struct({
+  cron: text,
+  timezone: text,
+  overlap: b.indexed(OVERLAPS),
+  /** With `zone`, the `Submitter`. */
+  owner: text,
+  zone: text,
   /** A batch of one job. Each tick gives it an id and a time. */
-  readonly job: Uint8Array
+  job: b.bytes(MAX_SCHEDULE_BYTES)
+})
+
+export type ScheduleDefinition = Readonly<b.Infer<typeof DEFINITION>>
+
+const SCHEDULE_STATE = {
+  name: text,
+  /** The log index of the last change or tick. */
+  revision: b.count,
+  /** 0 if there is no further tick. */
+  nextAt: b.count
 }
 
-export interface Schedule {
-  readonly name: string
-  readonly definition: ScheduleDefinition
-  /** The log index of the last change or tick. */
-  readonly revision: number
-  /** 0 if there is no further tick. */
-  readonly nextAt: number
+export const SCHEDULE = b.struct({
+  ...SCHEDULE_STATE,
+  definition: DEFINITION,
   /** The last tick that submitted a job. Its agent may be that of an earlier definition. */
-  readonly last: { readonly at: number; readonly agent: string; readonly id: string } | undefined
-}
+  last: b.optional(b.struct({ at: b.count, agent: text, id: text }))
+})
+
+export type Schedule = Readonly<b.Infer<typeof SCHEDULE>>
+
+export const SCHEDULE_CHANGE = b.struct({ ...SCHEDULE_STATE, definition: b.optional(DEFINITION) })
 
 /** Applies only to the schedule with this `revision`, which is 0 for a new one. No `definition` deletes it. */
-export interface ScheduleChange extends Pick<Schedule, 'name' | 'revision' | 'nextAt'> {
-  readonly kind: 'schedule'
-  readonly definition: ScheduleDefinition | undefined
-}
+export type ScheduleChange = Readonly<b.Infer<typeof SCHEDULE_CHANGE> & { kind: 'schedule' }>
+
+export const TICK = b.struct({ name: text, revision: b.count, at: b.count, nextAt: b.count })
 
 /** Advances the schedule with this `revision` from the tick `at` to `nextAt`. */
-export interface Tick extends Pick<Schedule, 'name' | 'revision' | 'nextAt'> {
-  readonly at: number
-}
+export type Tick = Readonly<b.Infer<typeof TICK>>
 
 /** `type` is empty for all types. */
 export interface Pause {
@@ -243,16 +265,18 @@ export interface ReportedSteps {
   readonly isWaiting: boolean
 }
 
-export interface StoredStep {
+export const STEP = b.struct({
   /** The step's idempotency key. */
-  readonly key: string
-  readonly name: string
+  key: b.name(MAX_TEXT_BYTES),
+  name: text,
   /** The value is the result of a child. */
-  readonly isChild: boolean
+  isChild: b.flag,
   /** How long the step ran. */
-  readonly ms: number
-  readonly value: Value
-}
+  ms: b.count,
+  value: VALUE
+})
+
+export type StoredStep = Readonly<b.Infer<typeof STEP>>
 
 /** A stored step, without its value. */
 export interface JobStep {
@@ -278,23 +302,25 @@ export interface StepsReply {
   readonly steps: readonly Uint8Array[]
 }
 
-export interface ReportHeader {
+const REPORT_HEADER = {
   /** The leadership that the worker believes to be current: the log index of its first command. */
-  readonly epoch: number
+  epoch: f.count,
   /** Rises with each report of a peer, so that a delayed one is ignored. */
-  readonly serial: number
+  serial: f.count,
   /** The worker has now reported every run that it got from earlier leaders. */
-  readonly complete: boolean
-  readonly ephemeral: boolean
+  complete: f.flag,
+  ephemeral: f.flag,
   /** The runs during which the worker's event loop was blocked. */
-  readonly blocked?: readonly BlockedRun[] | undefined
+  blocked: f.optional(f.list<BlockedRun>(f.tuple(f.count, f.count, f.count), MAX_ITEMS)),
   /** The position of one run of each agent that uses local state. Workers of earlier releases leave it out. */
-  readonly stateful?: readonly number[] | undefined
+  stateful: f.optional(f.list(f.count, MAX_ITEMS)),
   /** The worker knows `Verdict.recall`. 0.2.0 takes it for `drop`. */
-  readonly recalls?: boolean | undefined
+  recalls: optionalFlag,
   /** One entry for each run. */
-  readonly portables?: readonly (Portable | null)[] | undefined
+  portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS))
 }
+
+export type ReportHeader = Readonly<f.MapShape<typeof REPORT_HEADER>>
 
 /** `isCause` is 1 if no other run can have blocked the loop, and otherwise 0. */
 export type BlockedRun = readonly [position: number, ms: number, isCause: number]
@@ -340,22 +366,24 @@ interface JobAddress {
   readonly id: string
 }
 
-/** What a client has seen of a job, as in a `poll`. */
-export interface Wait extends JobAddress {
-  readonly after: number
-  readonly seen: string
-  readonly caller: string | undefined
-}
+export const WAIT = b.struct({
+  agent: text,
+  id: text,
+  after: b.count,
+  seen: text,
+  caller: b.convert(text, { decode: (caller) => caller || undefined, encode: (caller) => caller ?? '' })
+})
 
-/** For whom a node calls. */
-export interface Actor {
-  /** The outside client for which a gateway calls. */
-  readonly caller?: string | undefined
-  /** A gateway calls for its own program, which lacks the `admin` permission that one of its callers has. */
-  readonly noAdmin?: boolean | undefined
-  /** A gateway calls for its own program's schedule or pause. These names in the rules are those of its callers. */
-  readonly callers?: readonly string[] | undefined
-}
+/** What a client has seen of a job, as in a `poll`. */
+export type Wait = Readonly<b.Infer<typeof WAIT>>
+
+/** A gateway calls for its own program, which lacks the `admin` permission that one of its callers has. */
+const ACTOR = { noAdmin: optionalFlag }
+/** A gateway calls for its own program's schedule or pause. These names in the rules are those of its callers. */
+const CALLERS = { ...ACTOR, callers: f.optional(f.list(TEXT)) }
+
+/** For whom a node calls. `caller` is the outside client for which a gateway calls. */
+export type Actor = Omit<AnyCall, 'op'> & Readonly<f.MapShape<typeof CALLERS>>
 
 /** The row is only a hint, because it may have been reused, or be that of another replica. */
 export type Position = readonly [row: number, sequence: number]
@@ -369,28 +397,37 @@ export const SCAN_STATES: Readonly<Record<Scan['action'], readonly WireState[]>>
   purge: ['succeeded', 'failed', 'cancelled']
 }
 
-export interface WireFilter {
-  readonly agent?: string | undefined
-  readonly type?: string | undefined
-  readonly state?: WireState | undefined
-  readonly errorCode?: string | undefined
-  readonly idPrefix?: string | undefined
-  readonly parent?: readonly [agent: string, id: string] | undefined
-  readonly since?: number | undefined
-  readonly until?: number | undefined
+const state = f.optional(f.oneOf(JOB_STATES))
+const before = f.optional<Position>(f.tuple(f.count, f.count))
+
+const FILTER = {
+  agent: optionalText,
+  type: optionalText,
+  state,
+  errorCode: optionalText,
+  idPrefix: optionalText,
+  /** An agent and an id. */
+  parent: f.optional(f.tuple(TEXT, TEXT)),
+  since: optionalCount,
+  until: optionalCount
+}
+
+export type WireFilter = Readonly<f.MapShape<typeof FILTER>>
+
+const SCAN = {
+  ...FILTER,
+  action: f.oneOf(['list', 'failures', 'retry', 'cancel', 'purge']),
+  /** The page starts after `before`, and ends with the sequence number `through` at the latest. */
+  before,
+  through: optionalCount,
+  /** Leaves out the jobs that were submitted or ended after this log index, so a repeated page changes nothing. */
+  index: optionalCount,
+  dryRun: optionalFlag,
+  discardSteps: optionalFlag
 }
 
 /** One page of the jobs that match a filter. `retry` goes from old jobs to new ones, and the others the other way. */
-export interface Scan extends WireFilter {
-  readonly action: 'list' | 'failures' | 'retry' | 'cancel' | 'purge'
-  /** The page starts after `before`, and ends with the sequence number `through` at the latest. */
-  readonly before?: Position | undefined
-  readonly through?: number | undefined
-  /** Leaves out the jobs that were submitted or ended after this log index, so a repeated page changes nothing. */
-  readonly index?: number | undefined
-  readonly dryRun?: boolean | undefined
-  readonly discardSteps?: boolean | undefined
-}
+export type Scan = Readonly<f.MapShape<typeof SCAN>>
 
 /** The answer to a page of `retry`, `cancel` or `purge`. Later pages repeat its `index`. */
 export interface BulkReply extends Pick<ListReply, 'before'> {
@@ -398,56 +435,53 @@ export interface BulkReply extends Pick<ListReply, 'before'> {
   readonly index: number
 }
 
+const ADDRESS = { ...ACTOR, agent: TEXT, id: TEXT }
+
+export const OPERATIONS = {
+  submit: {},
+  report: REPORT_HEADER,
+  resync: { epoch: f.count },
+  pages: PAGES,
+  get: { ...ADDRESS, data: f.flag, steps: optionalFlag },
+  /** A worker loads the steps of its run, from this position on. */
+  steps: { ...ADDRESS, attempt: f.count, from: f.count },
+  /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
+  takeover: { ...ADDRESS, key: TEXT, from: optionalText },
+  cancel: ADDRESS,
+  /** A `retry` that discards the job's steps. */
+  restart: ADDRESS,
+  /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
+  retry: { ...ADDRESS, finishedAt: optionalCount },
+  /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
+  poll: {
+    ...ADDRESS,
+    after: optionalCount,
+    seen: optionalText,
+    /** Asks for the note and subject of a turn, instead of its latest progress. */
+    note: optionalFlag,
+    /** `seen` tells whether the job is paused, as in a `wait`. */
+    pauses: optionalFlag
+  },
+  /** The body has the `Wait`s. The call ends the peer's previous one with the same `group`. */
+  wait: { group: f.count },
+  /** `turnsOf` lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
+  list: { ...ACTOR, agent: optionalText, state, before, turnsOf: optionalText },
+  scan: { ...ACTOR, ...SCAN },
+  counts: ACTOR,
+  /** The body is the schedule's job. */
+  schedule: { ...CALLERS, name: TEXT, cron: TEXT, timezone: TEXT, overlap: f.oneOf(OVERLAPS) },
+  unschedule: { ...ACTOR, name: TEXT },
+  /** Lists the schedules whose names follow `after`. `definitions` adds their data. */
+  schedules: { ...ACTOR, after: optionalText },
+  definitions: { ...ACTOR, after: optionalText },
+  /** Submits a schedule's job. Its id is made from `nonce`, so a repeated call finds it. */
+  run: { ...ACTOR, name: TEXT, nonce: f.count },
+  pause: { ...CALLERS, agent: f.text(MAX_ID_BYTES), type: f.optional(f.text(MAX_ID_BYTES)), paused: f.flag },
+  pauses: CALLERS
+}
+
 /** The header of a call. */
-export type Call = Actor &
-  (
-    | { readonly op: 'submit' }
-    | ({ readonly op: 'report' } & ReportHeader)
-    | { readonly op: 'resync'; readonly epoch: number }
-    | { readonly op: 'pages'; readonly pages: readonly number[] }
-    | ({ readonly op: 'get'; readonly data: boolean; readonly steps?: boolean | undefined } & JobAddress)
-    /** A worker loads the steps of its run, from this position on. */
-    | ({ readonly op: 'steps'; readonly attempt: number; readonly from: number } & JobAddress)
-    /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
-    | ({ readonly op: 'takeover'; readonly key: string; readonly from?: string | undefined } & JobAddress)
-    | ({ readonly op: 'cancel' } & JobAddress)
-    /** A `retry` that discards the job's steps. */
-    | ({ readonly op: 'restart' } & JobAddress)
-    | ({ readonly op: 'scan' } & Scan)
-    /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
-    | ({ readonly op: 'retry'; readonly finishedAt?: number | undefined } & JobAddress)
-    /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
-    | ({
-        readonly op: 'poll'
-        readonly after?: number | undefined
-        readonly seen?: string | undefined
-        /** Asks for the note and subject of a turn, instead of its latest progress. */
-        readonly note?: boolean | undefined
-        /** `seen` tells whether the job is paused, as in a `wait`. */
-        readonly pauses?: boolean | undefined
-      } & JobAddress)
-    /** The body has the `Wait`s. The call ends the peer's previous one with the same `group`. */
-    | { readonly op: 'wait'; readonly group: number }
-    | {
-        readonly op: 'list'
-        readonly agent?: string | undefined
-        readonly state?: WireState | undefined
-        readonly before?: Position | undefined
-        /** Lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
-        readonly turnsOf?: string | undefined
-      }
-    | { readonly op: 'counts' }
-    /** The body is the schedule's job. */
-    | ({ readonly op: 'schedule'; readonly name: string } & Pick<ScheduleDefinition, 'cron' | 'timezone' | 'overlap'>)
-    | { readonly op: 'unschedule'; readonly name: string }
-    /** Lists the schedules whose names follow `after`. `definitions` adds their data. */
-    | { readonly op: 'schedules'; readonly after?: string | undefined }
-    | { readonly op: 'definitions'; readonly after?: string | undefined }
-    /** Submits a schedule's job. Its id is made from `nonce`, so a repeated call finds it. */
-    | { readonly op: 'run'; readonly name: string; readonly nonce: number }
-    | { readonly op: 'pause'; readonly agent: string; readonly type?: string | undefined; readonly paused: boolean }
-    | { readonly op: 'pauses' }
-  )
+export type Call = Actor & CallsOf<typeof OPERATIONS>
 
 export type CallOf<Op extends Call['op']> = Extract<Call, { op: Op }>
 

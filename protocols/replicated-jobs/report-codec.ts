@@ -2,8 +2,9 @@
 
 import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { parse } from '../envelope/fields.ts'
 import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
-import { EMPTY, errorOf, malformed, readMap } from '../paged-groups/fields.ts'
+import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
 import type { RunOutcome, RunReport, Value } from './messages.ts'
@@ -81,7 +82,7 @@ function readOutcome(input: ByteReader): RunOutcome {
   const ok = input.number(1) === 1
   const map = readMap(input)
   if (ok && map === undefined) return { ok, error: undefined, result: readValue(input) }
-  const error = map && errorOf(map)
+  const error = map && parse(ERROR, map, 'error of a run')
   const trace = typeof map?.trace === 'string' ? { trace: map.trace } : undefined
   if (ok) return { ok, error, ...trace, result: readValue(input) }
   if (error === undefined) throw malformed('an error')

@@ -17,6 +17,9 @@ export const COMMAND_VERSION = 2
 /** Publications in one call or one reply, and sequence numbers in one report. */
 export const MAX_ITEMS = 4_096
 
+/** The name of the agent that owns a position. */
+export const MAX_AGENT_CHARS = 255
+
 /** Patterns in one `watch` call. */
 export const MAX_WATCHED = 16_384
 

@@ -1,4 +1,4 @@
 export * from './call-codec.ts'
 export * from './command-codec.ts'
 export * from './constants.ts'
-export * from './messages.ts'
+export type * from './messages.ts'

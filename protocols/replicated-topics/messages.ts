@@ -1,7 +1,11 @@
 /** The calls, replies and commands of replicated topics. */
 
+import * as b from '../envelope/binary-fields.ts'
+import * as f from '../envelope/fields.ts'
 import type { RemoteErrorShape } from '../errors.ts'
-import type { PagesCall } from '../paged-groups/messages.ts'
+import { type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
+import { MAX_AGENT_CHARS, MAX_ITEMS, MAX_REASON_LENGTH } from './constants.ts'
+import { CHANGE, FINGERPRINT, STORED_TEXT as text } from './fields.ts'
 
 /** A position in the group's log. `run` identifies a leadership, so that a reader notices a log that was replaced. */
 export interface Cursor {
@@ -11,81 +15,78 @@ export interface Cursor {
   readonly since?: number | undefined
 }
 
+const optionalCount = f.optional(f.count)
+const agent = f.chars(MAX_AGENT_CHARS)
+const name = f.chars(128)
+const queue = f.chars(128, 1)
+
+const CURSOR = { after: f.count, run: f.count }
+const SUBSCRIPTION = { agent, name, pattern: TEXT }
+const CONSUMER = { ...SUBSCRIPTION, queue: f.optional(queue) }
+/** A random number that identifies one open subscription of the caller. */
+const member = f.count
+
 /** A position that the group keeps: a queue group's if `queue` is set, otherwise that of `agent`'s subscription. */
-export interface ConsumerName {
-  readonly agent: string
-  readonly name: string
-  readonly pattern: string
-  readonly queue?: string | undefined
-}
+export type ConsumerName = Readonly<f.MapShape<typeof CONSUMER>>
+export type MemberCall = ConsumerName & { readonly member: number }
 
-/** `member` is a random number that identifies one open subscription of the caller. */
-export interface MemberCall extends ConsumerName {
-  readonly member: number
-}
-
-export type Call =
-  | PagesCall
+export const OPERATIONS = {
+  pages: PAGES,
   /** The body is a batch. A call with the same `session` and `serial` is stored once. */
-  | { readonly op: 'publish'; readonly session: number; readonly serial: number }
+  publish: { session: f.count, serial: f.count },
   /** Like `publish` for a dead letter of `publisher`, which only this queue group gets. */
-  | { readonly op: 'replay'; readonly session: number; readonly publisher: string; readonly queue: string }
+  replay: { session: f.count, publisher: name, queue },
   /** Lists the dead letters whose number is above `after`. */
-  | {
-      readonly op: 'letters'
-      readonly after: number
-      readonly queue?: string | undefined
-      readonly id?: string | undefined
-    }
+  letters: { after: f.count, queue: f.optional(f.string), id: f.optional(f.string) },
   /** Keeps the publication at the cursor as a dead letter of the caller's consumer. The reply is the letter's id. */
-  | ({ readonly op: 'letter'; readonly code: string; readonly reason: string; readonly attempts: number } & Cursor &
-      MemberCall)
+  letter: { ...CONSUMER, member, ...CURSOR, code: name, reason: f.chars(MAX_REASON_LENGTH), attempts: f.count },
   /** Deletes the dead letter with this number. With `replay`, its publication is stored again for its queue group. */
-  | { readonly op: 'settle'; readonly letter: number; readonly replay: boolean }
+  settle: { letter: f.count, replay: f.flag },
   /** Without `time` or `sequence`, it finds the end of the log. With `owed`, an evicted start leads to a gap. */
-  | {
-      readonly op: 'locate'
-      readonly time?: number | undefined
-      readonly sequence?: number | undefined
-      readonly owed?: boolean | undefined
-    }
-  /** With `agent` and `name`, it also selects the dead letters that were stored again for that subscription. */
-  | ({ readonly op: 'fetch'; readonly pattern: string; readonly messages: number; readonly bytes: number } & Cursor & {
-        readonly agent?: string | undefined
-        readonly name?: string | undefined
-      })
+  locate: { time: optionalCount, sequence: optionalCount, owed: f.optional(f.flag) },
+  fetch: {
+    pattern: TEXT,
+    ...CURSOR,
+    since: optionalCount,
+    /** With `agent` and `name`, it also selects the dead letters that were stored again for that subscription. */
+    agent: f.optional(agent),
+    name: f.optional(name),
+    messages: f.count,
+    bytes: f.count
+  },
   /** The body lists `WatchedPattern`s. */
-  | { readonly op: 'watch' }
+  watch: {},
   /** Acquires or renews a subscription's position. `generation` is that of the last reply, if any. */
-  | ({ readonly op: 'hold'; readonly generation?: number | undefined } & MemberCall)
+  hold: { ...SUBSCRIPTION, member, generation: optionalCount },
   /** The body lists `EntryChange`s. */
-  | ({ readonly op: 'save' } & MemberCall)
+  save: { ...SUBSCRIPTION, member },
   /** Joins a queue group and waits for assignments. A new group starts at the cursor, or at the end without one. */
-  | ({
-      readonly op: 'pull'
-      readonly after?: number | undefined
-      readonly run?: number | undefined
-      readonly since?: number | undefined
-      readonly durable: boolean
-      readonly acknowledges: boolean
-      /** The `session` and `serial` of the last reply. */
-      readonly session: number
-      readonly serial: number
-    } & MemberCall)
+  pull: {
+    ...SUBSCRIPTION,
+    member,
+    queue,
+    after: optionalCount,
+    run: optionalCount,
+    since: optionalCount,
+    durable: f.flag,
+    acknowledges: f.flag,
+    /** The `session` and `serial` of the last reply. */
+    session: f.count,
+    serial: f.count
+  },
   /** The body is a `MemberReport`. */
-  | ({ readonly op: 'report' } & MemberCall)
-  | ({ readonly op: 'release'; readonly forget: boolean } & MemberCall)
+  report: { ...SUBSCRIPTION, member, queue },
+  release: { ...CONSUMER, member, forget: f.flag },
   /** `after` is the `next` of the previous page. */
-  | { readonly op: 'positions'; readonly after?: string | undefined }
+  positions: { after: f.optional(f.string) },
   /** Creates a durable consumer without members, by default at the end of the log. */
-  | ({
-      readonly op: 'declare'
-      readonly after?: number | undefined
-      readonly since?: number | undefined
-    } & ConsumerName)
-  | ({ readonly op: 'delete' } & ConsumerName)
+  declare: { ...CONSUMER, after: optionalCount, since: optionalCount },
+  delete: CONSUMER,
   /** Counts the consumer's retained publications up to `after`. */
-  | ({ readonly op: 'skipped'; readonly after: number } & ConsumerName)
+  skipped: { ...CONSUMER, after: f.count }
+}
+
+export type Call = CallsOf<typeof OPERATIONS>
 
 export interface PublishReply {
   /** The sequence number of the first publication that is not listed in `exceptions`. The others follow it. */
@@ -202,18 +203,22 @@ export interface DeclareReply {
   readonly skipped: number
 }
 
-export interface MemberReport {
+const cursors: b.BinaryField<readonly Cursor[]> = b.list(b.struct({ after: b.count, run: b.count }), MAX_ITEMS)
+
+export const MEMBER_REPORT = b.struct({
   /** The session that the member knows. */
-  readonly session: number
+  session: b.count,
   /** The `serial` of this session's last reply whose gap the application has seen, or 0. */
-  readonly seenGap: number
+  seenGap: b.count,
   /** Encoded reports of publish-subscribe, in order. */
-  readonly reports: readonly Uint8Array[]
+  reports: b.list(b.bytes(), MAX_ITEMS),
   /** The publications of earlier sessions that the member still has. `after` is the sequence number. */
-  readonly held: readonly Cursor[]
+  held: cursors,
   /** The publications that it has finished. */
-  readonly done: readonly Cursor[]
-}
+  done: cursors
+})
+
+export type MemberReport = Readonly<b.Infer<typeof MEMBER_REPORT>>
 
 export interface StoredPublication {
   readonly sequence: number
@@ -225,84 +230,94 @@ export interface StoredPublication {
 }
 
 /** An undefined value deletes the entry. */
-export interface EntryChange {
-  readonly key: string
-  readonly value: Uint8Array | undefined
-}
+export type EntryChange = Readonly<b.Infer<typeof CHANGE>>
+
+const SPAN = b.struct({
+  /** The topic. For a replayed dead letter, a space and the queue group follow. */
+  key: text,
+  last: b.count,
+  count: b.count
+})
 
 /** The publications of one topic in a batch. `last` is the position of the last one. */
-export interface TopicSpan {
-  /** The topic. For a replayed dead letter, a space and the queue group follow. */
-  readonly key: string
-  readonly last: number
-  readonly count: number
+export type TopicSpan = Readonly<b.Infer<typeof SPAN>>
+
+const spans = b.list(SPAN)
+const numbers = b.list(b.count)
+/** A consumer's key, and the peer ID, a space and the member's number. */
+const MEMBERSHIP = { consumer: text, member: text }
+
+/** A queue group has read up to `read`. It has not finished `opened`, and has finished `closed`. */
+const PROGRESS = b.struct({
+  consumer: text,
+  read: b.count,
+  opened: numbers,
+  closed: numbers,
+  /** Finished publications above `read`. */
+  early: numbers,
+  /** The evicted publications that no member's application has been told about. */
+  missed: b.count
+})
+
+/** `opened` and `closed` are stored as distances below `read`. The same subtraction converts them back. */
+function mirror(progress: b.Infer<typeof PROGRESS>): b.Infer<typeof PROGRESS> {
+  const below = (list: readonly number[]): number[] => list.map((one) => progress.read - one)
+  return { ...progress, opened: below(progress.opened), closed: below(progress.closed) }
 }
 
-export interface BatchSection {
-  readonly kind: 'batch'
-  readonly publisher: string
-  readonly session: number
-  readonly serial: number
-  readonly spans: readonly TopicSpan[]
-  /** The publications that have their caller's own id. A fingerprint is a string of 16 byte values. */
-  readonly fingerprints: readonly (readonly [index: number, fingerprint: string])[]
-  readonly batch: Uint8Array
-}
+/** The log stores a section's position in this table, so new ones go at the end. */
+const SECTION = b.variant({
+  batch: b.struct({
+    publisher: text,
+    session: b.count,
+    serial: b.count,
+    spans,
+    /** The index and fingerprint of each publication that has its caller's own id. */
+    fingerprints: b.list(b.pair(b.count, FINGERPRINT)),
+    batch: b.bytes()
+  }),
+  attach: b.struct({
+    ...MEMBERSHIP,
+    name: text,
+    pattern: text,
+    /** Empty unless it is a queue group. */
+    queue: text,
+    durable: b.flag,
+    /** Where a new queue group starts. Undefined for the end of the log. */
+    after: b.convert(b.count, { decode: (n) => (n === 0 ? undefined : n - 1), encode: (after) => (after ?? -1) + 1 })
+  }),
+  detach: b.struct({ ...MEMBERSHIP, forget: b.flag }),
+  save: b.struct({ ...MEMBERSHIP, changes: b.list(CHANGE) }),
+  progress: b.convert(PROGRESS, {
+    decode(stored) {
+      const isValid = (distance: number): boolean => distance <= stored.read
+      if (stored.opened.every(isValid) && stored.closed.every(isValid)) return mirror(stored)
+      throw f.malformed('progress of a queue group', `distances of at most ${stored.read}`)
+    },
+    encode: mirror
+  }),
+  /** Replaces the stored batch that begins at `first` by the publications in `batch`, which may be none. */
+  evict: b.struct({
+    first: b.count,
+    publisher: text,
+    spans,
+    /** Their positions in the original batch. */
+    indexes: numbers,
+    batch: b.bytes()
+  }),
+  forget: b.struct({ fingerprints: b.list(FINGERPRINT) })
+})
 
-/** Replaces the stored batch that begins at `first` by the publications in `batch`, which may be none. */
-export interface EvictSection extends Pick<BatchSection, 'publisher' | 'spans' | 'batch'> {
-  readonly kind: 'evict'
-  readonly first: number
-  /** Their positions in the original batch. */
-  readonly indexes: readonly number[]
-}
+export type Section = Readonly<b.Infer<typeof SECTION>>
+export type BatchSection = Extract<Section, { kind: 'batch' }>
+export type EvictSection = Extract<Section, { kind: 'evict' }>
 
-/** `consumer` is a consumer's key, and `member` the peer ID, a space and the member's number. */
-export type Section =
-  | BatchSection
-  | EvictSection
-  | { readonly kind: 'forget'; readonly fingerprints: readonly string[] }
-  | {
-      readonly kind: 'attach'
-      readonly consumer: string
-      readonly member: string
-      readonly name: string
-      readonly pattern: string
-      /** Empty unless it is a queue group. */
-      readonly queue: string
-      readonly durable: boolean
-      /** Where a new queue group starts. Undefined for the end of the log. */
-      readonly after: number | undefined
-    }
-  | { readonly kind: 'detach'; readonly consumer: string; readonly member: string; readonly forget: boolean }
-  | {
-      readonly kind: 'save'
-      readonly consumer: string
-      readonly member: string
-      readonly changes: readonly EntryChange[]
-    }
-  /** A queue group has read up to `read`. It has not finished `opened`, and has finished `closed`. */
-  | {
-      readonly kind: 'progress'
-      readonly consumer: string
-      readonly read: number
-      readonly opened: readonly number[]
-      readonly closed: readonly number[]
-      /** Finished publications above `read`. */
-      readonly early: readonly number[]
-      /** The evicted publications that no member's application has been told about. */
-      readonly missed: number
-    }
+const RETENTION = b.struct({ age: b.count, bytes: b.count })
 
 /** `age` is in ms. */
-export interface TopicRetention {
-  readonly age: number
-  readonly bytes: number
-}
+export type TopicRetention = Readonly<b.Infer<typeof RETENTION>>
 
-export interface Command {
-  readonly time: number
-  readonly run: number
-  readonly retention: TopicRetention
-  readonly sections: readonly Section[]
-}
+/** It follows the command's version. */
+export const COMMAND = b.struct({ time: b.count, run: b.count, retention: RETENTION, sections: b.list(SECTION) })
+
+export type Command = Readonly<b.Infer<typeof COMMAND>>

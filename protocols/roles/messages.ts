@@ -1,35 +1,54 @@
-/** The messages by which nodes prove their certificates. */
+/** The messages by which nodes prove their certificates. Their bytes are copies, because proofs outlive their frames. */
 
-import type { REASONS } from './constants.ts'
+import * as f from '../envelope/fields.ts'
+import {
+  CHAIN_ID_BYTES,
+  MAX_CHAIN_BYTES,
+  MAX_CHAIN_LENGTH,
+  MAX_KNOWN_CHAINS,
+  MAX_PEER_BYTES,
+  MAX_PROOFS,
+  MAX_SIGNATURE_BYTES,
+  type REASONS
+} from './constants.ts'
+
+const peer = f.text(MAX_PEER_BYTES)
+const chainId = f.copiedBytes(CHAIN_ID_BYTES, CHAIN_ID_BYTES)
 
 /** DER certificates: the node's own first, then each one's issuer. */
 export type Chain = readonly Uint8Array[]
 
-/** Binds a certificate chain to a peer ID. Both keys sign, so neither holder can make the claim alone. */
-export interface RoleProof {
-  readonly peer: string
-  readonly chainId: Uint8Array
-  /** Epoch ms. Of two proofs of one peer, the later replaces the earlier. */
-  readonly issued: number
-  readonly certificateSignature: Uint8Array
-  readonly peerSignature: Uint8Array
+const CHAIN = f.refine(f.list(f.copiedBytes(MAX_CHAIN_BYTES), MAX_CHAIN_LENGTH), `1 to ${MAX_CHAIN_BYTES} bytes`, fits)
+
+function fits(chain: Chain): boolean {
+  const bytes = chain.reduce((sum, der) => sum + der.length, 0)
+  return bytes > 0 && bytes <= MAX_CHAIN_BYTES
 }
 
+const PROOF = f.struct({
+  peer,
+  chainId,
+  /** Unix time in ms. Of two proofs of one peer, the later replaces the earlier. */
+  issued: f.count,
+  certificateSignature: f.copiedBytes(MAX_SIGNATURE_BYTES),
+  peerSignature: f.copiedBytes(MAX_SIGNATURE_BYTES)
+})
+
+/** Binds a certificate chain to a peer ID. Both keys sign, so neither holder can make the claim alone. */
+export type RoleProof = Readonly<f.Infer<typeof PROOF>>
+
+export const BUNDLE = { chains: f.list(CHAIN, MAX_PROOFS), proofs: f.list(PROOF, MAX_PROOFS) }
+
 /** Proofs, and those of their chains that the receiver may lack. */
-export interface Bundle {
-  readonly chains: readonly Chain[]
-  readonly proofs: readonly RoleProof[]
-}
+export type Bundle = Readonly<f.Shape<typeof BUNDLE>>
 
 export type AdmissionReason = (typeof REASONS)[number]
 
-export type RolesMessage =
-  /** `known` lists chains that the answer can omit. `id` is at least 1. */
-  | {
-      readonly kind: 'ask'
-      readonly id: number
-      readonly peers: readonly string[]
-      readonly known: readonly Uint8Array[]
-    }
+export const FRAMES = {
+  /** `known` lists chains that the answer can omit. */
+  ask: f.struct({ id: f.integer(1), peers: f.list(peer, MAX_PROOFS), known: f.list(chainId, MAX_KNOWN_CHAINS) }),
   /** Answers the request `id`. With `id` 0, it carries the sender's renewed proof. */
-  | ({ readonly kind: 'proofs'; readonly id: number } & Bundle)
+  proofs: f.struct({ id: f.count, ...BUNDLE })
+}
+
+export type RolesMessage = Readonly<f.Tagged<'kind', typeof FRAMES>>

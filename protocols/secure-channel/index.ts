@@ -2,4 +2,4 @@
 
 export * from './codec.ts'
 export * from './constants.ts'
-export * from './messages.ts'
+export type * from './messages.ts'

@@ -1,27 +1,36 @@
-/** Message types of the secure channel handshake. */
+/** Messages of the secure channel handshake. */
+
+import * as f from '../envelope/fields.ts'
+import { ALL, ENC_BYTES, MAX_HANDSHAKE, MAX_NAME_BYTES, NONCE_BYTES } from './constants.ts'
+
+const IDENTITY = {
+  nonce: f.bytes(NONCE_BYTES, NONCE_BYTES),
+  /** Wall-clock ms. */
+  time: f.count,
+  /** The sending agent's certificate. */
+  certificate: f.bytes(MAX_HANDSHAKE)
+}
+
+export const OFFER = f.struct({
+  /** The target agent. */
+  agent: f.text(MAX_NAME_BYTES),
+  /** The requested `Protection` flags. */
+  protection: f.integer(1, ALL),
+  ...IDENTITY
+})
 
 /** The initiator's first message in the secure channel handshake. */
-export interface Offer {
-  /** The target agent, and the requested `Protection` flags. */
-  readonly agent: string
-  readonly protection: number
-  readonly nonce: Uint8Array
-  /** Wall-clock ms. */
-  readonly time: number
-  /** The sending agent's certificate. */
-  readonly certificate: Uint8Array
-}
+export type Offer = Readonly<f.Infer<typeof OFFER>>
 
-export interface Answer {
-  readonly nonce: Uint8Array
-  readonly time: number
-  readonly certificate: Uint8Array
+export const ANSWER = f.struct({
+  ...IDENTITY,
   /** The HPKE encapsulated key. Empty if no shared secret is needed. */
-  readonly enc: Uint8Array
-}
+  enc: f.refine(f.bytes(), `0 or ${ENC_BYTES} bytes`, ({ length }) => length === 0 || length === ENC_BYTES)
+})
+
+export type Answer = Readonly<f.Infer<typeof ANSWER>>
+
+export const REFUSAL = f.struct({ code: f.text(64), message: f.text(MAX_HANDSHAKE) })
 
 /** Sent instead of an answer to reject an offer. */
-export interface Refusal {
-  readonly code: string
-  readonly message: string
-}
+export type Refusal = Readonly<f.Infer<typeof REFUSAL>>

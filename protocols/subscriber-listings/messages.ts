@@ -1,19 +1,26 @@
-/** Message types of the subscriber listings protocol. */
+/** Messages of the subscriber listings protocol. */
+
+import * as b from '../envelope/binary-fields.ts'
+import { MAX_ADDRESS_BYTES, MAX_ADDRESSES } from '../overlay/constants.ts'
+import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
+import { MAX_LISTED_PATTERNS } from './constants.ts'
+
+export const PATTERN = b.name(MAX_TOPIC_BYTES)
+export const LISTING_ID = { peer: b.name(MAX_PEER_BYTES), incarnation: b.count, version: b.count }
 
 /** Identifies one listing of a node. The higher incarnation wins, and then the higher version. */
-export interface ListingId {
-  readonly peer: string
-  readonly incarnation: number
-  readonly version: number
-}
+export type ListingId = Readonly<b.Shape<typeof LISTING_ID>>
+
+export const LISTING = b.struct({
+  ...LISTING_ID,
+  /** Wall-clock ms. */
+  expires: b.count,
+  addresses: b.list(b.name(MAX_ADDRESS_BYTES), MAX_ADDRESSES),
+  patterns: b.list(PATTERN, MAX_LISTED_PATTERNS)
+})
 
 /** The patterns for which a node must be known to publishers outside its view. No patterns withdraw a listing. */
-export interface Listing extends ListingId {
-  /** Wall-clock ms. */
-  readonly expires: number
-  readonly addresses: readonly string[]
-  readonly patterns: readonly string[]
-}
+export type Listing = Readonly<b.Infer<typeof LISTING>>
 
 export interface SignedListing extends Listing {
   /** The whole encoding, which is forwarded unchanged. */

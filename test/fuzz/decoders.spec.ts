@@ -10,7 +10,9 @@ import { ROOT } from '../kit/project.ts'
 /** Inputs per decoder. `npm run fuzz` runs longer. */
 const RUNS = 250
 
-const DECODER = /^export (?:function|class) ((?:decode|read|parse|open|from[A-Z])\w*|\w*(?:Reader|Decoder))\b/gm
+/** A decoder is declared, or is taken from the codec of a table. */
+const DECODER =
+  /(?:^export (?:function|class|const)|^export const \{.*\b(?:decode|read):) ((?:decode|read|parse|open|from[A-Z])\w*|\w*(?:Reader|Decoder))\b/gm
 
 function sources(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })

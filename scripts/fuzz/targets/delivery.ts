@@ -13,7 +13,7 @@ import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import * as framing from '../../../protocols/framing/messages.ts'
 import { operationId, parseDurations, parseOperations } from '../../../protocols/jobs/operations.ts'
-import { parseReservation } from '../../../protocols/jobs/reservation.ts'
+import { parseReservation, parseSlots } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import { addPieces, joinPieces, piecesOf } from '../../../protocols/publish-subscribe/compact-frame.ts'
@@ -405,6 +405,7 @@ export const delivery: readonly Target[] = [
     write: (reservation) => pack(reservation),
     values: [{ jobs: 3, age: 1.5 }]
   }),
+  target({ name: 'jobs slots', read: (input) => parseSlots(unpack(input)), write: pack, values: [3] }),
   target({
     name: 'publish-subscribe missed',
     read: decodeMissed,

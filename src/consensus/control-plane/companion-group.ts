@@ -1,6 +1,8 @@
 /** This node's part in one companion group: founding it, opening the replica, and following the control plane. */
 
-import { type CompanionAnnouncement, isPeerList } from '../../../protocols/consensus/announcement.ts'
+import type { CompanionAnnouncement } from '../../../protocols/consensus/announcement.ts'
+import { FOUNDERS } from '../../../protocols/consensus/messages.ts'
+import { lenient } from '../../../protocols/envelope/fields.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Companion, CompanionState } from '../companion-types.ts'
@@ -153,7 +155,7 @@ export class CompanionGroup {
 
   #recordedFounders(): readonly string[] | undefined {
     const founders = this.#components.control.replica.query(MACHINE, { get: FOUNDERS_PREFIX + this.name })
-    return isPeerList(founders) && founders.length > 0 ? founders : undefined
+    return lenient(FOUNDERS).decode(founders)
   }
 
   /** Proposes the current voters once a majority of them can hold the group. The first committed proposal wins. */

@@ -99,7 +99,7 @@ export class ReplicatedTopics {
     const shared = { clock, client: this.client, from: logStartOf(options.from) }
     let feed: GroupFeed | QueueFeed
     if (subscription instanceof QueueSubscription) {
-      const caller = this.#callerOf(subscription, options)
+      const caller = { ...this.#callerOf(subscription, options), queue: options.queue! }
       feed = new QueueFeed({ ...shared, subscription, caller, durable: options.durable === 'replicated' })
     } else if (subscription instanceof ReliableSubscription) {
       const name = options.name!

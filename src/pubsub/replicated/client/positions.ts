@@ -1,6 +1,6 @@
 /** `node.positions`: lists, declares and deletes the positions that the topics group keeps. */
 
-import { isAgent } from '../../../../protocols/replicated-topics/call-codec.ts'
+import { MAX_AGENT_CHARS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { ConsumerName, DeclareReply, PositionsReply } from '../../../../protocols/replicated-topics/messages.ts'
 import { optionError } from '../../../base/core/option-errors.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
@@ -53,7 +53,10 @@ function consumerNameOf(position: PositionName, from?: SubscribeFrom): ConsumerN
   if (Object(position).from !== undefined) throw optionError('from', 'belongs in the second argument of declare()')
   if ((agent === undefined) === (queue === undefined))
     throw optionError('position', 'must have either "queue", or "agent" and "name"')
-  if (agent !== undefined && !(agent !== '' && isAgent(agent) && agent.isWellFormed()))
+  if (
+    agent !== undefined &&
+    !(typeof agent === 'string' && agent !== '' && agent.length <= MAX_AGENT_CHARS && agent.isWellFormed())
+  )
     throw optionError('agent', 'must be a string of 1 to 255 characters')
   checkSubscribe({ durable: 'replicated', queue, name, from })
   return { agent: agent ?? '', name: name ?? '', pattern, queue }

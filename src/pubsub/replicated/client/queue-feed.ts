@@ -20,7 +20,7 @@ export interface QueueFeedComponents {
   readonly clock: Clock
   readonly client: TopicClient
   readonly subscription: QueueSubscription
-  readonly caller: MemberCall
+  readonly caller: MemberCall & { readonly queue: string }
   readonly from: LogStart
   /** Whether the application asked for a replicated position. Otherwise the member also works without a group. */
   readonly durable: boolean

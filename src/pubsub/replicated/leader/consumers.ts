@@ -254,7 +254,7 @@ export class Consumers {
 
   async save(peer: string, call: CallOf<'save'>, body: Uint8Array): Promise<void> {
     const caller = this.#identify(peer, call)
-    if (call.queue !== undefined)
+    if ((call as ConsumerName).queue !== undefined)
       throw new MeshError('ERR_FORBIDDEN', "Only the leader writes a queue group's entries.")
     if (!this.#isAttached(caller)) return this.#fenced(call)
     const changes = decodeEntries(body).filter(({ key }) => key !== OWNERS)
