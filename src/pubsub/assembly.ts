@@ -8,7 +8,7 @@ import { Drain } from './drain.ts'
 import { createLocalWay } from './local/local-way.ts'
 import { LogWay } from './log/log-way.ts'
 import { PublishAckTracker } from './publish-ack-tracker.ts'
-import { createQueueWay, type QueueWay } from './queue/queue-way.ts'
+import { QueueWay } from './queue/queue-way.ts'
 import { PubSubReceiver } from './receiver.ts'
 import { createReliableWay, type ReliableWay } from './reliable/reliable-way.ts'
 import { ReplicatedWay } from './replicated/replicated-way.ts'
@@ -58,7 +58,7 @@ export class PubSubAssembly {
     const broadcast: BroadcastWay = (this.#broadcast = createBroadcastWay(context, () => reliable.receiver.fallback))
     const reliable: ReliableWay = (this.#reliable = createReliableWay(context, log, broadcast.channels))
     const local = createLocalWay(context, broadcast.channels)
-    const queue = (this.queue = createQueueWay(context, log.log))
+    const queue = (this.queue = new QueueWay(context, log.log))
     const replicated = (this.replicated = new ReplicatedWay(context, queue.dispatcher, log.client))
     const ways: readonly Way[] = [log, new DirectWay(context), broadcast, reliable, local, queue, replicated]
     const senders: WaySender[] = ways.flatMap((way) => way.senders ?? [])
@@ -72,7 +72,7 @@ export class PubSubAssembly {
       ways,
       replicated,
       broadcastPublisher: broadcast.publisher,
-      queueMembers: queue.members
+      queue
     })
     this.subscriptions = new Subscriptions({
       ...context,

@@ -4,8 +4,7 @@ import { encodeSync } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
 import type { BroadcastPublisher } from './broadcast/broadcast-publisher.ts'
 import type { LogWay } from './log/log-way.ts'
-import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
-import type { QueueMembers } from './queue/queue-members.ts'
+import type { QueueWay } from './queue/queue-way.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
 import type { Way, WayContext } from './way.ts'
@@ -15,8 +14,7 @@ export interface DrainComponents extends WayContext {
   readonly ways: readonly Way[]
   readonly broadcastPublisher: Pick<BroadcastPublisher, 'resendTails'>
   readonly logs: Pick<LogWay, 'reportHead'>
-  readonly queues: Pick<QueueDispatcher, 'drain'>
-  readonly queueMembers: Pick<QueueMembers, 'drain' | 'busy'>
+  readonly queue: Pick<QueueWay, 'leave' | 'drain' | 'busy'>
   readonly replicated: Pick<ReplicatedWay, 'finish' | 'busy'>
 }
 
@@ -43,18 +41,18 @@ export class Drain {
 
   /** Whether a loop is working on a message, or a replicated publication is not stored yet. */
   get busy(): boolean {
-    return this.#c.queueMembers.busy || this.#c.replicated.busy
+    return this.#c.queue.busy || this.#c.replicated.busy
   }
 
   /** Calls run one after another, and each covers what was published since the previous one. */
   run(): Promise<void> {
-    this.#c.queueMembers.drain()
+    this.#c.queue.leave()
     this.#c.replicated.finish()
     return (this.#running = this.#running.then(() => this.#drain()))
   }
 
   async #drain(): Promise<void> {
-    const { clock, queues, stopped } = this.#c
+    const { clock, queue, stopped } = this.#c
     // Signed publications are sent at the end of the event-loop iteration.
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     while (!stopped.aborted) {
@@ -65,7 +63,7 @@ export class Drain {
         await this.#flush()
         if (!wasBusy && !this.busy) return
       } else if (this.busy) {
-        queues.drain()
+        queue.drain()
         await this.#pause()
       } else return
     }

@@ -4,13 +4,12 @@ import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import { MAX_REASON_LENGTH } from '../../protocols/replicated-topics/constants.ts'
 import type { LetterReader } from '../delivery/sender/dead-letter-record.ts'
-import { authorOf } from '../messaging/source.ts'
 import type { SubscribeOptions } from './common/types.ts'
-import type { Settled } from './core/queue-types.ts'
-import { replayError, withoutDeadline } from './queue/queue-letters.ts'
+import { replayTo } from './queue/queue-letters.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { FailedPublication } from './subscription/handler-loop.ts'
 import type { OpenSubscription } from './subscription/open-subscription.ts'
+import { ReliableSubscription } from './subscription/reliable-subscription.ts'
 import type { WayContext } from './way.ts'
 
 export interface HandlerLettersComponents extends Pick<WayContext, 'limits' | 'clock' | 'emit' | 'deadLetter'> {
@@ -36,10 +35,10 @@ export class HandlerLetters {
     const reader = queue === undefined ? { agent, pattern, subscription: name ?? number } : { agent: queue }
     this.#readers.set(subscription, reader)
     signal.addEventListener('abort', () => this.#readers.delete(subscription))
-    subscription.handleWith?.({
+    subscription.policy = {
       maxRetries: this.#c.limits.queue.maxRetries,
       giveUp: (...failure) => this.#keep(subscription, reader, ...failure)
-    })
+    }
   }
 
   #named({ agent, pattern }: LetterReader): IteratorObject<[OpenSubscription, LetterReader]> {
@@ -66,14 +65,11 @@ export class HandlerLetters {
   /** Resolves once the subscription's handler has processed the publication. */
   async replay(reader: LetterReader, message: WireMessage): Promise<void> {
     const [subscription] = this.#named(reader).find(([, one]) => one.subscription === reader.subscription) ?? []
-    if (subscription?.replay === undefined) throw replayError(reader, 'dropped')
-    const bytes = withoutDeadline(message, this.#c.clock.now())
-    const { promise, resolve } = Promise.withResolvers<Parameters<Settled>[0]>()
-    const closed = (): void => resolve('closed')
-    subscription.signal.addEventListener('abort', closed)
-    subscription.replay(authorOf(message.source).peer, message.routing!.topic!, bytes, resolve)
-    const failure = await promise
-    subscription.signal.removeEventListener('abort', closed)
-    if (failure !== undefined) throw replayError(reader, failure)
+    const ended = new AbortController()
+    await replayTo(reader, message, this.#c.clock.now(), (publisher, topic, bytes, settled) => {
+      if (!(subscription instanceof ReliableSubscription)) return settled('dropped')
+      subscription.signal.addEventListener('abort', () => settled('closed'), { signal: ended.signal })
+      subscription.replay(publisher, topic, bytes, settled)
+    }).finally(() => ended.abort())
   }
 }

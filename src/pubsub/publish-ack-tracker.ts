@@ -20,7 +20,7 @@ export interface PublishAckTrackerComponents extends WayContext {
   /** Log readers count as subscriptions. */
   logServer: LogServer
   replicated: Pick<ReplicatedWay, 'topics'>
-  queues: Pick<QueueDispatcher, 'count'>
+  queues: Pick<QueueDispatcher, 'subscribers'>
 }
 
 const DEFAULT_TIMEOUT_MS = 5_000
@@ -118,7 +118,7 @@ export class PublishAckTracker {
       await Promise.race([committed, reach.settled.promise])
       reach.result.sequence = await committed
       reach.late = 'ERR_TIMEOUT'
-      reach.sent(self, this.#c.queues.count(topic), 'group', left)
+      reach.sent(self, this.#c.queues.subscribers(topic), 'group', left)
       await reach.settled.promise
     } finally {
       acknowledgements.forget(token)

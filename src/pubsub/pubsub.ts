@@ -175,10 +175,7 @@ class MeshPubSub implements PubSub {
     this.#check()
     if (reader.subscription !== undefined) return this.#assembly.subscriptions.letters.replay(reader, message)
     const { agent: queue } = reader
-    const {
-      queue: { letters },
-      replicated
-    } = this.#assembly
+    const { replicated } = this.#assembly
     // A leader of release 0.2.0 kept the dead letters of replicated publications on its own disk.
     if (message.guarantee?.replicated && replicated.topics.isMember) {
       const bytes = withoutDeadline(message, this.#assembly.context.clock.now())
@@ -187,7 +184,7 @@ class MeshPubSub implements PubSub {
       )
         return
     }
-    return letters.replay(queue, message)
+    return this.#assembly.queue.replay(queue, message)
   }
 
   flush(): void {

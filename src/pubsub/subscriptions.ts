@@ -102,7 +102,7 @@ export class Subscriptions {
         // The publisher may serve another member.
         queue: obstacle !== 'subscriber-full' && !this.#c.hasRemoteMember(options.queue ?? '')
       }[kindOf(options)]
-      if (isAffected && covers(listed, subscription.pattern)) subscription.gap?.(publisher, reason)
+      if (isAffected && covers(listed, subscription.pattern)) subscription.gap(publisher, reason)
     }
   }
 
@@ -131,7 +131,7 @@ export class Subscriptions {
       const key = `${pattern} ${owner}`
       const { queued, delivered, dropped } = subscription.stats()
       const sum = lags.get(key) ?? { owner, pattern, messages: 0, delivered: 0, dropped: 0 }
-      sum.messages += queued + (subscription.unfetched?.() ?? 0)
+      sum.messages += queued + subscription.unfetched()
       sum.delivered += delivered
       sum.dropped += dropped
       lags.set(key, sum)

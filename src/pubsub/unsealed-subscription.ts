@@ -8,13 +8,13 @@ import { authorOf } from '../messaging/source.ts'
 import { KeyLoss } from '../security/sealed/key-loss.ts'
 import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
-import { deliveryOf } from './common/options.ts'
 import type { LogOffset, LogProgress, SubscribeOptions, Subscription, SubscriptionStats } from './common/types.ts'
 import type { QueueIterator } from './queue/queue-subscription.ts'
 import { STORED } from './subscription/backlog.ts'
 import type { HandlerLoop } from './subscription/handler-loop.ts'
 import { KeyGaps } from './subscription/key-gaps.ts'
-import type { Postponement, ReliableIterator } from './subscription/pending-key-queue.ts'
+import type { OpenSubscription } from './subscription/open-subscription.ts'
+import type { ReliableIterator } from './subscription/reliable-subscription.ts'
 import type { PollingIterator } from './subscription/subscription.ts'
 
 /** Observes one loop over a subscription, so that the handling of each message can be traced. */
@@ -48,26 +48,17 @@ type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIt
  * forgery causes only an event.
  */
 export class UnsealedSubscription implements Subscription {
-  readonly #inner: Subscription & { readonly busy?: boolean; finish?(): Promise<void> }
+  readonly #inner: OpenSubscription & Subscription
   readonly #components: UnsealedSubscriptionComponents
-  readonly #reader: string
   readonly #filter: SubscribeOptions['filter']
-  readonly #isReliable: boolean
   readonly #counts = { filtered: 0, filterErrors: 0, refused: 0, lost: 0 }
   readonly #gaps: KeyGaps
   #failure: MeshError | undefined
 
-  constructor(
-    inner: Subscription,
-    reader: string,
-    { filter, ...options }: SubscribeOptions,
-    components: UnsealedSubscriptionComponents
-  ) {
+  constructor(inner: OpenSubscription, filter: SubscribeOptions['filter'], components: UnsealedSubscriptionComponents) {
     this.#inner = inner
     this.#components = components
-    this.#reader = reader
     this.#filter = filter
-    this.#isReliable = deliveryOf(options) === 'at-least-once'
     this.#gaps = new KeyGaps(components.clock)
   }
 
@@ -93,12 +84,12 @@ export class UnsealedSubscription implements Subscription {
 
   /** Whether a loop is working on a message that another process would have to repeat. */
   get busy(): boolean {
-    return this.#inner.busy === true
+    return this.#inner.busy
   }
 
   /** Closes the subscription once it is not `busy`. */
   finish(): Promise<void> {
-    return this.#inner.finish?.() ?? this.#inner.close()
+    return this.#inner.finish()
   }
 
   /** Fails all loops and closes the subscription, after its reader has lost access. */
@@ -178,29 +169,30 @@ export class UnsealedSubscription implements Subscription {
   async #open(message: WireMessage, inner: InnerIterator): Promise<boolean | KeyLoss> {
     const { unsealing, mayDeliver, isExempt } = this.#components
     if (isExempt?.(message)) return this.#wants(message)
+    const { owner: reader, acknowledges } = this.#inner
     const author = authorOf(message.source)
     // A queue group's messages come from their publisher's backlog or from a dead letter.
     const options = { mayDeliver, backlogSince: inner.backlogSince?.() ?? STORED }
-    let refusal = await unsealing.openWithinBudget(message, this.#reader, author, this.#isReliable, options)
-    if (refusal?.code === 'ERR_PEER_UNREACHABLE' && this.#isReliable) {
+    let refusal = await unsealing.openWithinBudget(message, reader, author, acknowledges, options)
+    if (refusal?.code === 'ERR_PEER_UNREACHABLE' && acknowledges) {
       const isGone = unsealing.isGone(author.peer)
       // A log entry is reported once its publisher is gone, but is kept for as long as the log would keep it.
       const mayWait = !isGone || (options.backlogSince === STORED && !unsealing.isPastRetention(message))
-      const postponement = mayWait ? inner.postpone?.() : undefined
-      if (postponement !== undefined) {
-        void this.#await(message, author, postponement)
+      const resume = mayWait ? inner.postpone?.() : undefined
+      if (resume !== undefined) {
+        void this.#await(message, author).then(resume)
         return isGone && new KeyLoss('unreachable', author)
       }
-      if (!isGone) refusal = await unsealing.open(message, this.#reader, author, options)
+      if (!isGone) refusal = await unsealing.open(message, reader, author, options)
       const isOver = unsealing.isGone(author.peer) || unsealing.isPastRetention(message)
       if (refusal?.code === 'ERR_PEER_UNREACHABLE' && isOver) refusal = new KeyLoss('unreachable', author)
     }
     if (refusal === undefined) return this.#wants(message)
     if (refusal instanceof KeyLoss) {
       this.#counts.lost++
-      return this.#isReliable && refusal
+      return acknowledges && refusal
     }
-    if (refusal.retryable && this.#isReliable) {
+    if (refusal.retryable && acknowledges) {
       // Leave the message unacknowledged.
       inner.release?.()
       await inner.return!()
@@ -211,14 +203,13 @@ export class UnsealedSubscription implements Subscription {
   }
 
   /** Retries until the publisher grants or refuses the keys, or until the loop must decide again whether to wait. */
-  async #await(message: WireMessage, author: Author, postponement: Postponement): Promise<void> {
+  async #await(message: WireMessage, author: Author): Promise<void> {
     const { unsealing } = this.#components
     const wasGone = unsealing.isGone(author.peer)
     const isOver = (): boolean => unsealing.isGone(author.peer) && (!wasGone || unsealing.isPastRetention(message))
     let refusal: MeshError | undefined
-    do refusal = await unsealing.open(message, this.#reader, author, { backlogSince: STORED })
-    while (refusal?.code === 'ERR_PEER_UNREACHABLE' && !postponement.closed && !isOver())
-    postponement.end()
+    do refusal = await unsealing.open(message, this.#inner.owner, author, { backlogSince: STORED })
+    while (refusal?.code === 'ERR_PEER_UNREACHABLE' && !this.#inner.signal.aborted && !isOver())
   }
 
   #wants(message: Message): boolean {

@@ -5,7 +5,6 @@
 
 import type { HeadTable } from '../../protocols/publish-subscribe/head-slots.ts'
 import type { Missed } from '../../protocols/publish-subscribe/missed-codec.ts'
-import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { Link } from '../links/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { Acknowledgements } from './common/acknowledgements.ts'
@@ -15,20 +14,20 @@ import type { PubSubLimits } from './common/limits.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { TopicAuthorizer } from './common/topic-authorizer.ts'
-import type { Memory, PubSubComponents, SubscribeOptions } from './common/types.ts'
+import type { Memory, PubSubComponents } from './common/types.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
 import type { Publisher } from './publisher.ts'
 import type { Backpressure } from './subscription/backpressure.ts'
 import type { LocalSubscriptions } from './subscription/local-subscriptions.ts'
-import type { OpenSubscription } from './subscription/open-subscription.ts'
+import type { OpenSubscription, SubscribeRequest } from './subscription/open-subscription.ts'
 import type { PublicationDispatcher } from './subscription/publication-dispatcher.ts'
 import type { ReliableSubscription } from './subscription/reliable-subscription.ts'
 import type { LocalSubscription } from './subscription/subscription.ts'
 import type { TopicRoutes, WaySender } from './topic-routes.ts'
 
-export type { WaySender }
+export type { SubscribeRequest, WaySender }
 
 /** A way omits the members that it does not need. */
 export interface Way {
@@ -58,19 +57,6 @@ export interface Way {
 /** `body` is valid only during the call. Throws `ERR_MALFORMED` or `ERR_PROTOCOL` to reset the link. */
 export type FrameHandler = (link: Link, body: Uint8Array) => void
 export type FrameHandlers = Readonly<Record<number, FrameHandler>>
-
-export interface SubscribeRequest {
-  readonly pattern: string
-  readonly options: SubscribeOptions
-  readonly limits: QueueLimits
-  readonly owner: string
-  /** Must be called when the subscription closes. */
-  closed(subscription: OpenSubscription): void
-  /** Stops reading consensus groups for a closed subscription. Resolves once its cursors are stored. */
-  left(subscription: OpenSubscription): Promise<void>
-  /** Deletes the subscription's stored cursors in consensus groups. */
-  forgotten(subscription: OpenSubscription): Promise<void>
-}
 
 export interface Subscribed {
   readonly subscription: OpenSubscription

@@ -45,8 +45,8 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: "this.#ports.gaveUp(job, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')",
-    replace: 'void job'
+    find: "this.#ports.gaveUp(item, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')",
+    replace: 'void item'
   },
   {
     name: 'a queue job is given up one retry early',
@@ -94,16 +94,16 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'judge.jobSucceeded(worker, job.assignedAt)',
-    replace: 'judge.jobEnded(job.assignedAt, now)'
+    find: 'judge.jobSucceeded(worker, item.assignedAt)',
+    replace: 'judge.jobEnded(item.assignedAt, now)'
   },
   {
     name: 'a queue job that survived an outage runs again',
     guarantee,
     scenario,
     file,
-    find: 'if (this.#backlog.remove(job)) member.inFlight.set(tag, job)',
-    replace: 'void [tag, job]'
+    find: 'if (this.#backlog.remove(item)) member.inFlight.set(tag, item)',
+    replace: 'void [tag, item]'
   },
   {
     name: 'a queue member does not repeat lost outcomes',

@@ -45,7 +45,7 @@ export const topicViews: readonly Mutant[] = [
     file: 'src/pubsub/queue/queue-dispatcher.ts',
     find: 'for (const { topic, bytes } of missed) group.push',
     replace:
-      'for (const { topic, bytes } of this.#c.log.recentSince(interest.pattern, 0, interest.since ?? Infinity).entries) group.push'
+      'for (const { topic, bytes } of this.#log.recentSince(interest.pattern, 0, interest.since ?? Infinity).entries) group.push'
   },
   {
     name: 'the unread entries of a lost publisher are not reported',

@@ -13,6 +13,7 @@ import { parentOf } from '../../messaging/trace-context.ts'
 import { provenMayPublish } from '../../pubsub/common/authorization.ts'
 import type { PublicationFactory } from '../../pubsub/common/publishing.ts'
 import type { PubSub, SubscribeOptions, Subscription } from '../../pubsub/common/types.ts'
+import type { OpenSubscription } from '../../pubsub/subscription/open-subscription.ts'
 import { UnsealedSubscription } from '../../pubsub/unsealed-subscription.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
@@ -128,18 +129,8 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
       })
       feed?.open(inner)
       const mayDeliver = (message: Message, peer: string): boolean => provenMayPublish(authority, message, peer, self)
-      const opened = new UnsealedSubscription(
-        inner,
-        agent,
-        { ...options, filter },
-        {
-          clock,
-          unsealing,
-          mayDeliver,
-          isExempt: feed?.isReport,
-          reading: () => new TracedReader(tracer)
-        }
-      )
+      const parts = { clock, unsealing, mayDeliver, isExempt: feed?.isReport, reading: () => new TracedReader(tracer) }
+      const opened = new UnsealedSubscription(inner as OpenSubscription, filter, parts)
       readers.add(agent, pattern)
       reading.set(opened, refusal)
       return opened

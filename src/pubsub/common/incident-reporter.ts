@@ -38,10 +38,6 @@ export class IncidentReporter {
     )
   }
 
-  queueStalled(queue: string, reason: QueueWaitReason, messages: number): void {
-    this.#components.emit(waitingEvent(queue, reason, messages))
-  }
-
   refused(peer: string, reason: ArrivalRefusalReason): void {
     this.#stats.refused[reason]++
     this.#coalescer.note(`refused ${reason} ${peer}`, 0, (count) =>

@@ -15,8 +15,7 @@ export interface Channels {
 export interface AnnouncedKind<S extends OpenSubscription & Offered> {
   readonly channels: Channels
   readonly index: LocalSubscriptions<S>
-  /** The subscription must call `closed` when it closes. */
-  create(closed: (subscription: S) => void): S
+  create(request: SubscribeRequest): S
   /** Receives the announcement number of the pattern. */
   numbered?(subscription: S, number: number): void
 }
@@ -31,13 +30,14 @@ export function openAnnounced<S extends OpenSubscription & Offered>(
   const interest = { pattern, delivery, linked: delivery === 'at-most-once' && options.overflow === 'reject' }
   const channel = channelOfPattern(pattern)
   let isAnnounced = false
-  const subscription = create((closed) => {
-    index.remove(closed)
+  const closed = (): void => {
+    index.remove(subscription)
     routes.invalidate()
     if (channel !== undefined) channels.release(channel)
     if (isAnnounced) announcer.remove(interest)
-    request.closed(closed)
-  })
+    request.closed(subscription)
+  }
+  const subscription: S = create({ ...request, closed })
   index.add(subscription)
   routes.invalidate()
   if (channel !== undefined) channels.need(channel)

@@ -8,26 +8,14 @@ import type { Way, WayContext, WaySender } from '../way.ts'
 import { type Channels, openAnnounced } from './announced-subscription.ts'
 
 export function createLocalWay(context: WayContext, channels: Channels) {
-  const { local, reliableLocal, codec, emit, clock, overflow, pressure, coalescer, stopped } = context
-  const components = { codec, emit, clock, overflow, pressure, coalescer, stopping: () => stopped.aborted }
+  const { local, reliableLocal } = context
   return {
     senders: [
       localSender(context, 'local', 'at-most-once', local),
       localSender(context, 'reliable-local', 'at-least-once', reliableLocal)
     ],
     subscribe: (request) =>
-      openAnnounced(context, request, {
-        channels,
-        index: local,
-        create: (closed) =>
-          new LocalSubscription(request.pattern, request.options, request.limits, request.owner, {
-            ...components,
-            closed: (subscription) => {
-              void request.left(subscription)
-              closed(subscription)
-            }
-          })
-      })
+      openAnnounced(context, request, { channels, index: local, create: (own) => new LocalSubscription(own, context) })
   } satisfies Way
 }
 

@@ -113,11 +113,10 @@ export class LogWay implements Way, WaySender<PublicationLog> {
   }
 
   /** The subscription fetches only what it has room for, so it never applies backpressure. */
-  subscribe({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed {
-    const { codec, emit, clock, pressure, coalescer, admission } = this.#c
+  subscribe(request: SubscribeRequest): Subscribed {
+    const { options, limits, owner } = request
     this.client.check(owner, options)
-    const components = { codec, emit, clock, pressure, coalescer, admission, closed, left, forgotten }
-    const subscription = new ReliableSubscription(pattern, options, limits, owner, components)
+    const subscription = new ReliableSubscription(request, this.#c)
     const ready = this.client.feed(subscription, options, limits)
     return { subscription, announce: () => ready, failed: (error) => subscription.fail(error as MeshError) }
   }

@@ -3,19 +3,26 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { BACKLOGS_KEY } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import type { Timer } from '../../base/ports.ts'
 import type { Member } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
-import { fittingVacancies, readVacancies } from '../core/queue-vacancies.ts'
-import type { QueueMember } from './core/queue-group.ts'
+import { type AnnouncedVacancy, fittingVacancies, readVacancies } from '../core/queue-vacancies.ts'
+import type { WayContext } from '../way.ts'
+import type { MembersOf } from './queue-losses.ts'
 
-export interface BacklogWitnessComponents {
-  readonly membership: Membership
-  readonly clock: Clock
-  /** How long a dead publisher may turn out to have been cut off, in ms. */
-  readonly patience: number
-  members(queue: string, topic: string): QueueMember[]
-  lost(notice: Omit<Missed, 'reader'>): void
+type Lost = (notice: Omit<Missed, 'reader'>) => void
+
+/** Sets or deletes a membership entry in the format of vacancies. Returns false if this node's entries are at their limit. */
+export function announce(membership: Membership, key: string, vacancies: AnnouncedVacancy[]): boolean {
+  const listed = fittingVacancies(vacancies)
+  try {
+    if (listed.length > 0) membership.set(key, listed)
+    else membership.delete(key)
+    return true
+  } catch (error) {
+    if (error instanceof MeshError) return false
+    throw error
+  }
 }
 
 /**
@@ -24,7 +31,9 @@ export interface BacklogWitnessComponents {
  * next one.
  */
 export class BacklogWitness {
-  readonly #c: BacklogWitnessComponents
+  readonly #membership: Membership
+  readonly #members: MembersOf
+  readonly #lost: Lost
   readonly #unsubscribe: () => void
   /** The dead publishers with a backlog. */
   readonly #dead = new Map<string, { member: Member; timer: Timer }>()
@@ -32,15 +41,18 @@ export class BacklogWitness {
   #previous = new Map<string, string>()
   #announced = ''
 
-  constructor(components: BacklogWitnessComponents) {
-    this.#c = components
-    this.#unsubscribe = components.membership.subscribe((event) => {
+  constructor({ membership, clock, limits }: WayContext, members: MembersOf, lost: Lost) {
+    this.#membership = membership
+    this.#members = members
+    this.#lost = lost
+    this.#unsubscribe = membership.subscribe((event) => {
       const { member } = event
       if (event.kind === 'member-up') this.#up(member)
       if (event.kind !== 'member-down' || !member.entries.has(BACKLOGS_KEY)) return
       if (event.reason === 'replaced') this.#report(member)
       if (event.reason !== 'dead') return
-      const timer = components.clock.after(components.patience, () => this.#expired(member))
+      // Until then, it may turn out to have been cut off.
+      const timer = clock.after(limits.retention, () => this.#expired(member))
       this.#dead.set(member.record.peer, { member, timer })
     })
   }
@@ -51,15 +63,9 @@ export class BacklogWitness {
     this.#previous = backlogs
     const queues = lasting.map(([queue]) => queue).join('\n')
     if (queues === this.#announced) return
-    try {
-      const listed = fittingVacancies(lasting.map(([queue, topic]) => [queue, topic, 0]))
-      if (listed.length > 0) this.#c.membership.set(BACKLOGS_KEY, listed)
-      else this.#c.membership.delete(BACKLOGS_KEY)
-      this.#announced = queues
-    } catch (error) {
-      // This node's entries are at their limit. The next check tries again.
-      if (!(error instanceof MeshError)) throw error
-    }
+    const listed = lasting.map(([queue, topic]): AnnouncedVacancy => [queue, topic, 0])
+    // After a failure, the next check tries again.
+    if (announce(this.#membership, BACKLOGS_KEY, listed)) this.#announced = queues
   }
 
   #up({ record: { peer, incarnation } }: Member): void {
@@ -76,13 +82,13 @@ export class BacklogWitness {
   }
 
   #report({ record: { peer: publisher }, entries }: Member): void {
-    const { membership, members, lost } = this.#c
+    const membership = this.#membership
     const self = membership.self.peer
     for (const [queue, topic] of readVacancies(entries.get(BACKLOGS_KEY)?.value)) {
-      const hosts = members(queue, topic).map(({ peer }) => peer)
+      const hosts = this.#members(queue, topic).map(({ peer }) => peer)
       const all = hosts.length > 0 ? hosts : [self, ...Array.from(membership.members(), ({ record }) => record.peer)]
       const [lowest] = all.filter((peer) => peer !== publisher).sort()
-      if (lowest === self) lost({ queue, publisher, reason: 'publisher-gone', messages: 0, topics: [[topic, 0]] })
+      if (lowest === self) this.#lost({ queue, publisher, reason: 'publisher-gone', messages: 0, topics: [[topic, 0]] })
     }
   }
 

@@ -1,19 +1,27 @@
 /** Drives the publisher side of queue groups. */
 
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { LogEntry, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
+import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
-import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
-import type { PubSubLimits } from '../common/limits.ts'
+import type { Timer } from '../../base/ports.ts'
+import { waitingEvent } from '../common/incident-reporter.ts'
+import type { Publication } from '../common/publication.ts'
 import { randomId } from '../common/random-id.ts'
 import { TopicCache } from '../core/cache.ts'
-import type { Reader } from '../core/explain.ts'
+import type { ReaderLists } from '../core/explain.ts'
 import type { QueueInterest } from '../core/interest.ts'
-import type { QueueDropReason, QueueGroupStatus, QueueWaitReason, Settled } from '../core/queue-types.ts'
-import { type AnnouncedVacancy, fittingVacancies } from '../core/queue-vacancies.ts'
-import type { Job } from './core/queue-backlog.ts'
-import { memberKey, type QueueFailure, QueueGroup, type QueueMember } from './core/queue-group.ts'
+import type { QueueDropReason, QueueGroupStatus, Settled } from '../core/queue-types.ts'
+import type { AnnouncedVacancy } from '../core/queue-vacancies.ts'
+import { VACANCIES_KEY } from '../interest/interest-view.ts'
+import type { WayContext, WaySender } from '../way.ts'
+import { announce, BacklogWitness } from './backlog-witness.ts'
+import type { WorkItem } from './core/queue-backlog.ts'
+import { memberKey, QueueGroup, type QueueMember } from './core/queue-group.ts'
+import { addLetter } from './queue-letters.ts'
 import { QueueLosses } from './queue-losses.ts'
 
 /** The part of this node's publication log that serves a member of which the node heard late. */
@@ -23,35 +31,12 @@ export interface RecentPublications {
   recentSince(pattern: string, after: number, since: number): { entries: LogEntry[]; evictedTopic?: string | undefined }
 }
 
-export interface QueueDispatcherComponents {
-  readonly self: string
-  readonly clock: Clock
-  readonly rng: RandomSource
-  readonly limits: PubSubLimits
-  send(peer: string, assignment: QueueAssignment): void
-  dropped(queue: string, messages: number, reason: QueueDropReason): void
-  gaveUp(queue: string, job: Job, code: QueueFailure): void
-  stalled(queue: string, reason: QueueWaitReason, messages: number): void
-  ejected(queue: string, peer: string, duration: number): void
-  writable(peer: string): boolean
-  isolated(): boolean
-  /** Replaces the vacancies that this node announces. */
-  announce(vacancies: AnnouncedVacancy[]): void
-  /** Publishers that wait for room in a backlog may try again. */
-  relieved(): void
-  readonly log: RecentPublications
-  /** Whether a subscription that the peer created at that wall-clock time may have been ready before it got here. */
-  learnsLate(peer: string, created: number): boolean
-  /** Whether a logged publication is a copy of one that groups read from the replicated log. */
-  isReplicated(bytes: Uint8Array): boolean
-  /** Sends a notice to a peer or to this node's members. Returns false if it was not taken. */
-  sendMissed(peer: string, notice: Missed): boolean
-  /** Called at each tick with one topic of each at-least-once group's backlog, by queue. */
-  backlogged(topics: Map<string, string>): void
-  /** The peers with an open link. */
-  linked(): readonly string[]
-  /** The groups that want a topic may have changed. */
-  rerouted(): void
+/** The members on this node, and what this node knows of the others. */
+export interface LocalMembers {
+  assigned(peer: string, assignment: QueueAssignment): void
+  /** Returns false if no member takes the notice. */
+  notify(notice: Missed): boolean
+  supports(peer: string, feature: 'redeliveries'): boolean
 }
 
 const TICK_MS = 500
@@ -63,8 +48,13 @@ const MAX_LOST_PEERS = 1_024
 const NO_GROUPS: readonly QueueGroup[] = []
 
 /** Publisher side of queue groups: tracks the announced members and drives one `QueueGroup` for each name. */
-export class QueueDispatcher {
-  readonly #c: QueueDispatcherComponents
+export class QueueDispatcher implements WaySender<string> {
+  readonly name = 'queue'
+  readonly blockTimeout: number
+  readonly #c: WayContext
+  readonly #log: RecentPublications
+  readonly #local: LocalMembers
+  readonly #witness: BacklogWitness
   readonly #groups = new Map<string, QueueGroup>()
   /** Announced members by peer and entry key. */
   readonly #entries = new Map<string, Map<string, QueueInterest>>()
@@ -80,6 +70,7 @@ export class QueueDispatcher {
   /** For each queue, the end of this node's log when a member last left. Earlier publications were in its backlog. */
   readonly #servedThrough = new BoundedMap<string, number>(MAX_GROUPS)
   #vacanciesChanged = false
+  #isAnnouncing = false
   #generation = 0
   /** The generation in which members were last sought for the losses. It changes at least once per tick. */
   #checkedLosses = 0
@@ -91,10 +82,18 @@ export class QueueDispatcher {
   #handoverAt: number | undefined
   #stopped = false
 
-  constructor(components: QueueDispatcherComponents) {
-    this.#c = components
-    this.#routes = new TopicCache(components.limits.topics)
-    this.#losses = new QueueLosses({ ...components, members: (queue, topic) => this.members(queue, topic) })
+  constructor(context: WayContext, log: RecentPublications, local: LocalMembers) {
+    const { self, limits, sendMissed } = (this.#c = context)
+    const members = this.members.bind(this)
+    this.#log = log
+    this.#local = local
+    // The members of a group may never read its backlog.
+    this.blockTimeout = limits.queue.retention
+    this.#routes = new TopicCache(limits.topics)
+    this.#losses = new QueueLosses(self, members, (peer, notice) =>
+      peer === self ? local.notify(notice) : sendMissed(peer, notice)
+    )
+    this.#witness = new BacklogWitness(context, members, (notice) => this.lost(notice))
   }
 
   /** Records the member that a peer announces under `key`; undefined withdraws it. */
@@ -106,7 +105,7 @@ export class QueueDispatcher {
     this.#reroute()
     if (before !== undefined) {
       entries.delete(key)
-      this.#servedThrough.touch(before.queue, this.#c.log.newest)
+      this.#servedThrough.touch(before.queue, this.#log.newest)
       this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
     }
     if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
@@ -123,13 +122,15 @@ export class QueueDispatcher {
 
   /** The publications that a new member was owed before this node heard of it, and that no other member was given. */
   #missedBy(group: QueueGroup, peer: string, { queue, pattern, delivery, since }: QueueInterest): LogEntry[] {
-    const { self, learnsLate, isReplicated } = this.#c
-    if (since === undefined || group.covers(pattern) || !learnsLate(peer, since)) return []
-    const log = this.#c.log
+    const { self, view, codec } = this.#c
+    if (since === undefined || group.covers(pattern) || !view.learnsLate(peer, since)) return []
+    const log = this.#log
     const { entries, evictedTopic } = log.recentSince(pattern, this.#servedThrough.get(queue) ?? log.began, since)
     if (evictedTopic !== undefined && delivery === 'at-least-once' && !group.wants(evictedTopic)) {
       this.lost({ queue, publisher: self, reason: 'retention', messages: 0, topics: [[evictedTopic, 0]] })
     }
+    // Groups read these from the replicated log.
+    const isReplicated = (bytes: Uint8Array): boolean => codec.header(bytes, self).guarantee?.replicated === true
     return entries.filter(({ topic, bytes }) => matches(pattern, topic) && !group.wants(topic) && !isReplicated(bytes))
   }
 
@@ -184,27 +185,40 @@ export class QueueDispatcher {
     return this.#groups.get(queue)?.membersFor(topic) ?? []
   }
 
-  /** Whether any group collects publications of the topic. */
-  wants(topic: string): boolean {
-    return this.#route(topic).length > 0
+  /** Rendezvous hashing for a message that every member receives: nodes that know the same members choose the same one. */
+  chosenFor(queue: string, topic: string, bytes: Uint8Array): number | undefined {
+    const key = hashText(Buffer.from(bytes).toString('latin1'))
+    let best: { member: number; score: number } | undefined
+    for (const { peer, member } of this.members(queue, topic)) {
+      const score = affinity(key, memberHash(peer, String(member)))
+      if (best === undefined || score > best.score) best = { member, score }
+    }
+    return best?.member
   }
 
-  /** The number of groups that count as a subscription to the topic, except the `skipped` ones. */
-  count(topic: string, skipped?: readonly string[]): number {
-    let count = 0
-    for (const group of this.#routeWithout(topic, skipped)) if (group.counts(topic)) count++
-    return count
+  targets(topic: string): string | undefined {
+    return this.#route(topic).length > 0 ? topic : undefined
   }
 
-  blocked(topic: string, skipped?: readonly string[]): boolean {
-    return this.#routeWithout(topic, skipped).some((group) => group.blocks(topic))
+  /** The number of groups that count as a subscription to the topic. */
+  subscribers(topic: string): number {
+    return this.#route(topic).filter((group) => group.counts(topic)).length
   }
 
-  /** Adds a publication to the backlog of each group that wants it and is not `skipped`. Returns their `count`. */
-  push(topic: string, bytes: Uint8Array, skipped?: readonly string[]): number {
+  canTake(topic: string, { skippedQueues }: Publication): boolean {
+    return !this.#routeWithout(topic, skippedQueues).some((group) => group.blocks(topic))
+  }
+
+  /** Adds the publication to the backlog of each group that wants it. */
+  add(topic: string, publication: Publication): void {
     const now = this.#c.clock.monotonic()
-    for (const group of this.#routeWithout(topic, skipped)) this.#touch(group).push(topic, bytes, now)
-    return this.count(topic, skipped)
+    let groups = 0
+    for (const group of this.#routeWithout(topic, publication.skippedQueues)) {
+      this.#touch(group).push(topic, publication.bytes, now)
+      if (group.counts(topic)) groups++
+    }
+    publication.groups = groups
+    if (groups > 0 && publication.path === 'local' && this.#hasRemote(topic)) publication.path = 'direct'
   }
 
   /**
@@ -218,16 +232,15 @@ export class QueueDispatcher {
     }
   }
 
-  /** Adds a dead letter to the backlog of one group. Returns false if that group does not want the topic. */
-  replay(queue: string, topic: string, bytes: Uint8Array, settled: Settled): boolean {
+  /** Adds a dead letter to the backlog of one group. */
+  replay(queue: string, topic: string, bytes: Uint8Array, settled: Settled): void {
     const group = this.#groups.get(queue)
-    if (group?.wants(topic) !== true) return false
-    this.#touch(group).push(topic, bytes, this.#c.clock.monotonic(), settled)
-    return true
+    if (group?.wants(topic)) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic(), settled)
+    else settled('dropped')
   }
 
   /** Whether a member on another node may get publications of the topic. */
-  hasRemote(topic: string): boolean {
+  #hasRemote(topic: string): boolean {
     return this.#route(topic).some((group) => group.membersFor(topic).some(({ peer }) => peer !== this.#c.self))
   }
 
@@ -237,16 +250,11 @@ export class QueueDispatcher {
     return this.#entries.entries().some(([peer, entries]) => peer !== this.#c.self && entries.values().some(isMember))
   }
 
-  explain(topic: string): Reader[] {
-    return this.#route(topic)
-      .flatMap((group) => group.membersFor(topic))
-      .map(({ peer, delivery, queue }) => ({
-        peer,
-        subscribers: 1,
-        delivery,
-        path: peer === this.#c.self ? 'local' : 'direct',
-        reason: `one idle member of queue group ${JSON.stringify(queue)} receives it`
-      }))
+  explain(topic: string, { members }: ReaderLists): void {
+    for (const { peer, delivery, queue } of this.#route(topic).flatMap((group) => group.membersFor(topic))) {
+      const reason = `one idle member of queue group ${JSON.stringify(queue)} receives it`
+      members.push({ peer, subscribers: 1, delivery, path: peer === this.#c.self ? 'local' : 'direct', reason })
+    }
   }
 
   backlogs(): [queue: string, messages: number][] {
@@ -274,14 +282,15 @@ export class QueueDispatcher {
     for (const timer of this.#wakeUps.values()) timer.cancel()
     for (const group of this.#groups.values()) group.close()
     this.#reportDrops()
-    this.#losses.flush(this.#c.clock.monotonic(), this.#c.linked())
+    this.#losses.flush(this.#c.clock.monotonic(), this.#c.outbound.peers)
+    this.#witness.stop()
     this.#groups.clear()
     this.#groupOf.clear()
   }
 
   #reroute(): void {
     this.#generation++
-    this.#c.rerouted()
+    this.#c.routes.invalidate()
   }
 
   #routeWithout(topic: string, skipped: readonly string[] | undefined): readonly QueueGroup[] {
@@ -292,74 +301,74 @@ export class QueueDispatcher {
   #route(topic: string): readonly QueueGroup[] {
     if (this.#groups.size === 0) return NO_GROUPS
     const known = this.#routes.get(topic, this.#generation)
-    return (
-      known ??
-      this.#routes.set(
-        topic,
-        this.#generation,
-        [...this.#groups.values()].filter((group) => group.wants(topic))
-      )
-    )
+    if (known !== undefined) return known
+    const groups = [...this.#groups.values()].filter((group) => group.wants(topic))
+    return this.#routes.set(topic, this.#generation, groups)
   }
 
   #group(queue: string): QueueGroup {
-    let group = this.#groups.get(queue)
-    if (group === undefined) {
-      const session = (this.#session ??= randomId(this.#c.rng))
-      group = new QueueGroup(this.#c.limits.queue, {
-        serial: () => ++this.#serial,
-        send: (peer, assignment) => this.#c.send(peer, { ...assignment, session }),
-        writable: this.#c.writable,
-        isolated: this.#c.isolated,
-        dropped: (job, reason) => this.#dropped(queue, job, reason),
-        gaveUp: (job, code) => this.#c.gaveUp(queue, job, code),
-        dispatchAfter: (delay) => this.#dispatchAfter(queue, delay),
-        stalled: (reason, messages) => this.#c.stalled(queue, reason, messages),
-        ejected: (peer, duration) => this.#c.ejected(queue, peer, duration),
-        vacanciesChanged: () => {
-          this.#vacanciesChanged = true
-        }
-      })
-      this.#groups.set(queue, group)
-    }
+    const known = this.#groups.get(queue)
+    if (known !== undefined) return known
+    const { self, rng, limits, outbound, membership, emit } = this.#c
+    const session = (this.#session ??= randomId(rng))
+    const group = new QueueGroup(limits.queue, {
+      serial: () => ++this.#serial,
+      send: (peer, assignment) => this.#send(peer, { ...assignment, session }),
+      writable: (peer) => peer === self || outbound.ready([peer]),
+      isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
+      dropped: (item, reason) => this.#dropped(queue, item, reason),
+      gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),
+      dispatchAfter: (delay) => this.#dispatchAfter(queue, delay),
+      stalled: (reason, messages) => emit(waitingEvent(queue, reason, messages)),
+      ejected: (peer, duration) => emit({ kind: 'queue-member-ejected', queue, peer, duration }),
+      vacanciesChanged: () => (this.#vacanciesChanged = true)
+    })
+    this.#groups.set(queue, group)
     return group
   }
 
-  #dropped(queue: string, { settled, topic }: Job, reason: QueueDropReason): void {
+  #send(peer: string, assignment: QueueAssignment): void {
+    if (peer === this.#c.self) this.#local.assigned(peer, assignment)
+    else
+      this.#c.outbound.send(
+        [peer],
+        FRAME.assign,
+        encodeAssignment(assignment, this.#local.supports(peer, 'redeliveries'))
+      )
+  }
+
+  #dropped(queue: string, { settled, topic }: WorkItem, reason: QueueDropReason): void {
     // A replay that fails leaves its dead letter in place, so nothing is lost.
     if (settled !== undefined) {
       settled(reason === 'closed' ? 'closed' : 'dropped')
       return
     }
-    if (
-      reason !== 'member-lost' &&
-      reason !== 'evicted' &&
-      reason !== 'filtered' &&
-      reason !== 'lost' &&
-      this.#groups.get(queue)?.acknowledges
-    ) {
+    const isGap = reason === 'backlog-full' || reason === 'no-members' || reason === 'closed'
+    if (isGap && this.#groups.get(queue)?.acknowledges)
       this.lost({ queue, publisher: this.#c.self, reason, messages: 1, topics: [[topic, 0]] })
-    }
     const key = `${reason} ${queue}`
     this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + 1 })
   }
 
   #reportDrops(): void {
-    for (const { queue, reason, messages } of this.#drops.values()) this.#c.dropped(queue, messages, reason)
+    for (const { queue, reason, messages } of this.#drops.values())
+      this.#c.incidents.queueDropped(queue, messages, reason)
     this.#drops.clear()
   }
 
   #announce(): void {
-    const { clock, announce } = this.#c
+    const { clock, membership } = this.#c
     this.#vacanciesChanged = false
     const offset = clock.now() - clock.monotonic()
     const vacancies = [...this.#groups].flatMap(([queue, group]) =>
       group.vacancies().map(([pattern, until]): AnnouncedVacancy => [queue, pattern, Math.floor(until + offset)])
     )
-    announce(fittingVacancies(vacancies))
+    if (vacancies.length === 0 && !this.#isAnnouncing) return
+    // If this fails, the node still collects, and the other nodes announce the same vacancies.
+    if (announce(membership, VACANCIES_KEY, vacancies)) this.#isAnnouncing = vacancies.length > 0
   }
 
-  /** Schedules a dispatch for the end of the turn. */
+  /** Schedules a dispatch for the end of the event-loop iteration. */
   #touch(group: QueueGroup): QueueGroup {
     if (this.#changed.size === 0) this.#c.clock.endOfTurn(() => this.#dispatch())
     this.#changed.add(group)
@@ -377,7 +386,7 @@ export class QueueDispatcher {
 
   #dispatch(): void {
     if (this.#stopped) return
-    const { clock, self, relieved } = this.#c
+    const { clock, self, publisher } = this.#c
     const groups = [...this.#changed]
     this.#changed.clear()
     for (const group of groups) group.dispatch(clock.monotonic(), this.#handoverAt === undefined ? undefined : self)
@@ -386,7 +395,7 @@ export class QueueDispatcher {
     this.#checkedLosses = this.#generation
     if (this.#vacanciesChanged) this.#announce()
     this.#timer ??= clock.after(TICK_MS, () => this.#tick())
-    relieved()
+    publisher.pump()
   }
 
   #tick(): void {
@@ -398,6 +407,6 @@ export class QueueDispatcher {
     }
     for (const [key, group] of this.#groupOf) if (!group.has(key)) this.#groupOf.delete(key)
     const backlogged = this.#groups.entries().filter(([, group]) => group.acknowledges && group.waiting > 0)
-    this.#c.backlogged(new Map(backlogged.map(([queue, group]) => [queue, group.latestTopic])))
+    this.#witness.check(new Map(backlogged.map(([queue, group]) => [queue, group.latestTopic])))
   }
 }

@@ -7,17 +7,10 @@ import { plural } from '../../base/plural.ts'
 import type { Charges } from '../../delivery/core/failure-policy.ts'
 import type { LetterReader } from '../../delivery/sender/dead-letter-record.ts'
 import { authorOf } from '../../messaging/source.ts'
-import type { PubSubComponents, PubSubEvent } from '../common/types.ts'
+import type { PubSubEvent } from '../common/types.ts'
 import type { Settled } from '../core/queue-types.ts'
+import type { WayContext } from '../way.ts'
 import type { QueueFailure } from './core/queue-group.ts'
-import type { QueueDispatcher } from './queue-dispatcher.ts'
-import type { QueueMembers } from './queue-members.ts'
-
-export interface QueueLettersComponents
-  extends Pick<PubSubComponents, 'host' | 'clock' | 'codec' | 'emit' | 'overflow' | 'deadLetter'> {
-  readonly dispatcher: () => Pick<QueueDispatcher, 'replay'>
-  readonly members: () => Pick<QueueMembers, 'replay'>
-}
 
 interface FailedPublication {
   readonly topic: string
@@ -27,41 +20,32 @@ interface FailedPublication {
   readonly settled?: Settled | undefined
 }
 
-export class QueueLetters {
-  readonly #c: QueueLettersComponents
+/** The events are not coalesced, because each identifies one publication. */
+export function addLetter(
+  { self, codec, emit, overflow, deadLetter }: WayContext,
+  queue: string,
+  { topic, bytes, publisher = self, settled }: FailedPublication,
+  charges: Charges,
+  code: QueueFailure
+): void {
+  const event = poisonedEvent(queue, topic, codec.header(bytes, publisher).id, charges, code)
+  overflow.dropped(1)
+  emit(event)
+  const stored = deadLetter?.({ agent: queue }, bytes, new MeshError(code, event.message), event.crashes)
+  void stored?.then(() => settled?.('dead-lettered'))
+}
 
-  constructor(components: QueueLettersComponents) {
-    this.#c = components
-  }
-
-  /** The events are not coalesced, because each identifies one publication. */
-  add(queue: string, publication: FailedPublication, charges: Charges, code: QueueFailure): void {
-    const { host, codec, emit, overflow, deadLetter } = this.#c
-    const { topic, bytes, publisher = host.peer, settled } = publication
-    const event = poisonedEvent(queue, topic, codec.header(bytes, publisher).id, charges, code)
-    overflow.dropped(1)
-    emit(event)
-    const stored = deadLetter?.({ agent: queue }, bytes, new MeshError(code, event.message), event.crashes)
-    void stored?.then(() => settled?.('dead-lettered'))
-  }
-
-  /** Gives the publication to this group only. Resolves once a member has processed it. */
-  replay(queue: string, message: WireMessage): Promise<void> {
-    const { host, clock, dispatcher, members } = this.#c
-    const topic = message.routing!.topic!
-    const { peer } = authorOf(message.source)
-    const bytes = withoutDeadline(message, clock.now())
-    const { promise, resolve, reject } = Promise.withResolvers<void>()
-    const settled: Settled = (failure) =>
-      failure === undefined ? resolve() : reject(replayError({ agent: queue }, failure))
-    // Other nodes accept a publication only from its publisher.
-    const isTaken =
-      peer === host.peer
-        ? dispatcher().replay(queue, topic, bytes, settled)
-        : members().replay(queue, peer, topic, bytes, settled)
-    if (!isTaken) settled('dropped')
-    return promise
-  }
+/** Resolves once the reader has processed a dead letter. `offer` gives it the publication, or calls `settled`. */
+export async function replayTo(
+  reader: LetterReader,
+  message: WireMessage,
+  now: number,
+  offer: (publisher: string, topic: string, bytes: Uint8Array, settled: Settled) => void
+): Promise<void> {
+  const failure = await new Promise<Parameters<Settled>[0]>((settled) =>
+    offer(authorOf(message.source).peer, message.routing!.topic!, withoutDeadline(message, now), settled)
+  )
+  if (failure !== undefined) throw replayError(reader, failure)
 }
 
 /** A signature or seal covers the deadline, so a protected publication keeps it. Throws `ERR_TTL`. */
@@ -92,7 +76,7 @@ export function poisonedEvent(
   return { kind: 'queue-poisoned', queue, topic, id, crashes: retries + crashes, message }
 }
 
-export function replayError(reader: LetterReader, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
+function replayError(reader: LetterReader, reason: NonNullable<Parameters<Settled>[0]>): MeshError {
   const { agent, subscription, pattern } = reader
   const isGroup = subscription === undefined
   const what = isGroup ? `queue group "${agent}"` : `the subscription of agent "${agent}" to "${pattern}"`

@@ -5,12 +5,9 @@ import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.t
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { QueueMember } from './core/queue-group.ts'
 
-export interface QueueLossesComponents {
-  readonly self: string
-  members(queue: string, topic: string): QueueMember[]
-  /** Returns false if the peer cannot read the notice, or if no member on this node takes it. */
-  sendMissed(peer: string, notice: Missed): boolean
-}
+/** Returns false if the peer cannot read the notice, or if no member on this node takes it. */
+type SendMissed = (peer: string, notice: Missed) => boolean
+export type MembersOf = (queue: string, topic: string) => QueueMember[]
 
 interface Loss extends Pick<Missed, 'queue' | 'publisher' | 'reason'> {
   messages: number
@@ -25,11 +22,15 @@ const EXPIRY_MS = 24 * 3_600_000
 
 /** Each loss is reported to one member. A stopping node passes the remaining ones to a peer. */
 export class QueueLosses {
-  readonly #c: QueueLossesComponents
+  readonly #self: string
+  readonly #members: MembersOf
+  readonly #send: SendMissed
   readonly #losses = new BoundedMap<string, Loss>(MAX_LOSSES)
 
-  constructor(components: QueueLossesComponents) {
-    this.#c = components
+  constructor(self: string, members: MembersOf, send: SendMissed) {
+    this.#self = self
+    this.#members = members
+    this.#send = send
   }
 
   add({ queue, publisher, reason, messages, topics }: Omit<Missed, 'reader'>, now: number): void {
@@ -43,16 +44,15 @@ export class QueueLosses {
 
   /** Reports the losses that have a member. The others go to the first of the `heirs` that takes them. */
   flush(now: number, heirs: readonly string[] = []): void {
-    const { self, members, sendMissed } = this.#c
     for (const [key, loss] of this.#losses) {
-      const matching = [...loss.topics].flatMap((topic) => members(loss.queue, topic))
+      const matching = [...loss.topics].flatMap((topic) => this.#members(loss.queue, topic))
       const peers = matching.filter(({ delivery }) => delivery === 'at-least-once').map(({ peer }) => peer)
       // A local member comes first, or two nodes with members would pass the notice back and forth.
-      const candidates = new Set([...peers.filter((peer) => peer === self), ...peers, ...heirs])
+      const candidates = new Set([...peers.filter((peer) => peer === this.#self), ...peers, ...heirs])
       const { queue, publisher, reason, messages } = loss
       const topics = Array.from(loss.topics, (topic) => [topic, 0] as const)
       const notice = { queue, publisher, reason, messages, reader: 0, topics }
-      if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => sendMissed(peer, notice)))
+      if (now - loss.at > EXPIRY_MS || candidates.values().some((peer) => this.#send(peer, notice)))
         this.#losses.delete(key)
     }
   }

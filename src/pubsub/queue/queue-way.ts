@@ -1,140 +1,189 @@
 /** The queue way: a publication waits in a backlog at its publisher until an idle member of the group pulls it. */
 
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
-import { decodeReport, encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
-import type { Membership } from '../../membership/types.ts'
-import type { AnnouncedVacancy } from '../core/queue-vacancies.ts'
-import { VACANCIES_KEY } from '../interest/interest-view.ts'
-import type { Subscribed, SubscribeRequest, Way, WayContext, WaySender } from '../way.ts'
-import { BacklogWitness } from './backlog-witness.ts'
-import { QueueDispatcher, type RecentPublications } from './queue-dispatcher.ts'
-import { QueueLetters } from './queue-letters.ts'
-import { QueueMembers } from './queue-members.ts'
+import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
+import { FRAME, QUEUE_GROUPS_SINCE, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
+import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
+import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
+import { decodeAssignment, decodeReport, encodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
+import { matches } from '../../base/core/topic-pattern.ts'
+import type { Link } from '../../links/types.ts'
+import { deliveryOf } from '../common/options.ts'
+import { randomId } from '../common/random-id.ts'
+import { type PeerListener, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
+import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
+import { type LocalMembers, QueueDispatcher, type RecentPublications } from './queue-dispatcher.ts'
+import { replayTo } from './queue-letters.ts'
+import { type MemberHost, QueueSubscription } from './queue-subscription.ts'
 
-export interface QueueWay extends Way {
+/** Announces this node's members and routes frames to and from them. `dispatcher` is the publisher's side. */
+export class QueueWay implements Way, MemberHost, LocalMembers {
   readonly dispatcher: QueueDispatcher
-  readonly members: QueueMembers
-  readonly letters: QueueLetters
-  subscribe(request: SubscribeRequest): Subscribed
-}
-
-export function createQueueWay(context: WayContext, log: RecentPublications): QueueWay {
-  const { self, membership, outbound, incidents, batchListeners, emit } = context
-  const dropped = incidents.queueDropped.bind(incidents)
-  const letters: QueueLetters = new QueueLetters({ ...context, dispatcher: () => dispatcher, members: () => members })
-  const dispatcher: QueueDispatcher = new QueueDispatcher({
-    ...context,
-    dropped,
-    gaveUp: (queue, job, code) => letters.add(queue, job, job.charges!, code),
-    stalled: (queue, reason, messages) => incidents.queueStalled(queue, reason, messages),
-    ejected: (queue, peer, duration) => emit({ kind: 'queue-member-ejected', queue, peer, duration }),
-    writable: (peer) => peer === self || outbound.ready([peer]),
-    isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
-    announce: vacancyAnnouncer(membership),
-    send: (peer, assignment) => {
-      if (peer === self) members.assigned(self, assignment)
-      else outbound.send([peer], FRAME.assign, encodeAssignment(assignment, members.supports(peer, 'redeliveries')))
-    },
-    log,
-    learnsLate: (peer, created) => context.view.learnsLate(peer, created),
-    isReplicated: (bytes) => context.codec.header(bytes, self).guarantee?.replicated === true,
-    sendMissed: (peer, notice) => (peer === self ? members.missed(notice) : context.sendMissed(peer, notice)),
-    backlogged: (topics) => witness.check(topics),
-    linked: () => outbound.peers,
-    relieved: () => context.publisher.pump(),
-    rerouted: () => context.routes.invalidate()
-  })
-  const members: QueueMembers = new QueueMembers({
-    ...context,
-    dropped,
-    dispatcher,
-    gaveUp: (queue, task, charges) => letters.add(queue, task, charges, 'ERR_MAX_RETRIES')
-  })
-  const witness: BacklogWitness = new BacklogWitness({
-    ...context,
-    patience: context.limits.retention,
-    members: (queue, topic) => dispatcher.members(queue, topic),
-    lost: (notice) => dispatcher.lost(notice)
-  })
-
-  const offerPlain = members.offerPlain.bind(members)
-  const subscribe = ({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed => {
-    const subscribed = members.open(
-      pattern,
-      { ...options, queue: options.queue! },
-      limits,
-      owner,
-      (member) => {
-        if (members.size === 0) batchListeners.delete(offerPlain)
-        const leaving = left(member)
-        closed(member)
-        return leaving
-      },
-      forgotten
-    )
-    batchListeners.add(offerPlain)
-    return subscribed
-  }
-
-  return {
-    dispatcher,
-    members,
-    letters,
-    subscribe,
-    senders: [queueSender(context, dispatcher)],
-    frames: { [FRAME.assign]: (link, body) => members.frame(link, body) },
-    controlFrames: { [FRAME.report]: ({ peer }, body) => dispatcher.report(peer, decodeReport(body)) },
-    peers: {
-      joining: (peer, incarnation) => dispatcher.up(peer, incarnation),
-      leaving: (peer, incarnation, failed) => dispatcher.down(peer, incarnation, failed),
-      down: (peer, mayReturn) => members.down(peer, mayReturn),
-      queueMember: (peer, key, member) => dispatcher.set(peer, key, member),
-      queueVacancy: (vacancy) => dispatcher.vacate(vacancy)
-    },
-    missed(peer, notice) {
-      if (notice.queue !== '') dispatcher.lost({ ...notice, publisher: notice.publisher || peer })
-    },
-    linkWritable: () => dispatcher.pump(),
-    linkClosed(link) {
-      members.closed(link)
-      if (link.direction === 'outbound') dispatcher.unlinked(link.peer)
-    },
-    drain: () => dispatcher.drain(),
-    stop() {
-      dispatcher.stop()
-      witness.stop()
+  readonly senders: readonly QueueDispatcher[]
+  readonly frames: FrameHandlers = {
+    [FRAME.assign]: (link, body) => {
+      this.#links.set(link.peer, link)
+      this.assigned(link.peer, decodeAssignment(body))
     }
   }
-}
-
-function queueSender({ limits }: WayContext, dispatcher: QueueDispatcher): WaySender<string> {
-  return {
-    name: 'queue',
-    // The members of a group may never read its backlog.
-    blockTimeout: limits.queue.retention,
-    targets: (topic) => (dispatcher.wants(topic) ? topic : undefined),
-    canTake: (topic, { skippedQueues }) => !dispatcher.blocked(topic, skippedQueues),
-    add(topic, publication) {
-      const groups = dispatcher.push(topic, publication.bytes, publication.skippedQueues)
-      publication.groups = groups
-      if (groups > 0 && publication.path === 'local' && dispatcher.hasRemote(topic)) publication.path = 'direct'
-    },
-    subscribers: (topic) => dispatcher.count(topic),
-    explain: (topic, { members }) => void members.push(...dispatcher.explain(topic))
+  readonly controlFrames: FrameHandlers = {
+    [FRAME.report]: ({ peer }, body) => this.dispatcher.report(peer, decodeReport(body))
   }
-}
+  readonly peers: PeerListener = {
+    joining: (peer, incarnation) => this.dispatcher.up(peer, incarnation),
+    leaving: (peer, incarnation, failed) => this.dispatcher.down(peer, incarnation, failed),
+    down: (peer, mayReturn) => {
+      for (const member of this.#members.values()) member.down(peer, mayReturn)
+    },
+    queueMember: (peer, key, member) => this.dispatcher.set(peer, key, member),
+    queueVacancy: (vacancy) => this.dispatcher.vacate(vacancy)
+  }
+  readonly #c: WayContext
+  readonly #members = new Map<number, QueueSubscription>()
+  /** Reports go back over the link that carried the publisher's latest assignment. */
+  readonly #links = new Map<string, Link>()
+  #isLeaving = false
 
-/** Returns a function that replaces the vacancies that this node announces. */
-function vacancyAnnouncer(membership: Membership): (vacancies: AnnouncedVacancy[]) => void {
-  let isAnnouncing = false
-  return (vacancies) => {
+  constructor(context: WayContext, log: RecentPublications) {
+    this.#c = context
+    this.dispatcher = new QueueDispatcher(context, log, this)
+    this.senders = [this.dispatcher]
+    context.membership.set(QUEUES_KEY, QUEUE_GROUPS_VERSION)
+  }
+
+  subscribe(request: SubscribeRequest): Subscribed {
+    const { self, membership, rng, clock, stopped, batchListeners } = this.#c
+    const { pattern, options } = request
+    const member = randomId(rng)
+    const since = Math.floor(clock.now())
+    const key = `${SUBSCRIPTION_PREFIX}q${member.toString(36)}`
+    const closed = (): void => {
+      this.#members.delete(member)
+      this.dispatcher.set(self, key, undefined)
+      if (!stopped.aborted) membership.delete(key)
+      if (this.#members.size === 0) batchListeners.delete(this.#offerPlain)
+      request.closed(subscription)
+    }
+    const subscription: QueueSubscription = new QueueSubscription(member, { ...request, closed }, this.#c, this)
+    const { queue, acknowledges } = subscription
+    this.#members.set(member, subscription)
+    batchListeners.add(this.#offerPlain)
+    if (this.#isLeaving) subscription.drain()
+    this.dispatcher.set(self, key, { pattern, queue, member, delivery: deliveryOf(options) })
+    const announce = async (): Promise<void> => {
+      const signal = AbortSignal.any([subscription.signal, stopped])
+      signal.throwIfAborted()
+      // A publisher without queue groups reads this entry as a plain subscription.
+      const entry = { pattern, count: 1, linked: true, since, queue, member, acknowledges }
+      await membership.announced(membership.set(key, entry), { signal })
+      signal.throwIfAborted()
+    }
+    return { subscription, announce }
+  }
+
+  assigned(peer: string, assignment: QueueAssignment): void {
+    const { session, member, round, messages } = assignment
+    const subscription = this.#members.get(member)
+    // Handovers ignore credit, so they need a bound of their own.
+    const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
+    if (subscription !== undefined && hasCapacity) {
+      subscription.assigned(peer, assignment, this.supports(peer, 'failures'))
+      return
+    }
+    const state = subscription === undefined ? 'closed' : 'draining'
+    const outcomes = messages.map(({ tag }) => [tag, 'returned'] as const)
+    this.report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
+  }
+
+  supports(peer: string, feature: keyof typeof QUEUE_GROUPS_SINCE): boolean {
+    const version = this.#c.membership.member(peer)?.entries.get(QUEUES_KEY)?.value
+    return peer === this.#c.self || (typeof version === 'number' && version >= QUEUE_GROUPS_SINCE[feature])
+  }
+
+  /** Reports a loss to one at-least-once member on this node. Returns false if there is none that will read it. */
+  notify({ queue, publisher, reason, messages, topics }: Missed): boolean {
+    const isAffected = (one: QueueSubscription): boolean =>
+      one.queue === queue && one.acknowledges && topics.some(([topic]) => matches(one.pattern, topic))
+    const member = this.#isLeaving ? undefined : this.#members.values().find(isAffected)
+    member?.gap(publisher, reason, messages)
+    return member !== undefined
+  }
+
+  missed(peer: string, notice: Missed): void {
+    if (notice.queue !== '') this.dispatcher.lost({ ...notice, publisher: notice.publisher || peer })
+  }
+
+  /** Gives a dead letter to this group only. Resolves once a member has processed it. */
+  replay(queue: string, message: WireMessage): Promise<void> {
+    return replayTo({ agent: queue }, message, this.#c.clock.now(), (publisher, topic, bytes, settled) => {
+      // Other nodes accept a publication only from its publisher.
+      if (publisher === this.#c.self) return this.dispatcher.replay(queue, topic, bytes, settled)
+      const member = this.#members.values().find((one) => one.queue === queue && matches(one.pattern, topic))
+      if (member === undefined) settled('dropped')
+      else member.replay(publisher, topic, bytes, settled)
+    })
+  }
+
+  /**
+   * Offers a plain batch to the members if its publisher does not support queue groups. Returns how many took a
+   * message.
+   */
+  readonly #offerPlain = (publisher: string, batch: Uint8Array, heads?: HeadTable): number => {
+    const known = this.#c.membership.member(publisher)
+    if (known === undefined || known.version === 0 || known.entries.has(QUEUES_KEY)) return 0
+    let reached = 0
+    readBatch(
+      batch,
+      (topic, bytes) => {
+        for (const member of this.#members.values()) if (member.offerShared(publisher, topic, bytes)) reached++
+      },
+      heads
+    )
+    return reached
+  }
+
+  linkWritable(): void {
+    this.dispatcher.pump()
+  }
+
+  linkClosed(link: Link): void {
+    if (this.#links.get(link.peer) === link) {
+      this.#links.delete(link.peer)
+      for (const member of this.#members.values()) member.unlinked(link.peer)
+    }
+    if (link.direction === 'outbound') this.dispatcher.unlinked(link.peer)
+  }
+
+  /** Stops the members from taking work from other nodes. */
+  leave(): void {
+    this.#isLeaving = true
+    for (const member of this.#members.values()) member.drain()
+  }
+
+  drain(): number {
+    return this.dispatcher.drain()
+  }
+
+  stop(): void {
+    this.dispatcher.stop()
+  }
+
+  /** Whether a loop is still working on a message. */
+  get busy(): boolean {
+    return this.#members.values().some(({ busy }) => busy)
+  }
+
+  report(peer: string, report: QueueReport): void {
+    if (peer === this.#c.self) {
+      this.dispatcher.report(peer, report)
+      return
+    }
     try {
-      if (vacancies.length > 0) membership.set(VACANCIES_KEY, vacancies)
-      else if (isAnnouncing) membership.delete(VACANCIES_KEY)
-      isAnnouncing = vacancies.length > 0
+      this.#links.get(peer)?.send(FRAME.report, encodeReport(report), false)
     } catch (error) {
-      // This node's entries are at their limit. It still collects, and the other nodes announce the same vacancies.
+      // The publisher's next probe makes up for a lost report.
       if (!(error instanceof MeshError)) throw error
     }
   }

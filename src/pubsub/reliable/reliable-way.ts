@@ -15,7 +15,7 @@ export type ReliableWay = ReturnType<typeof createReliableWay>
 
 /** Gaps in a stream are filled from `logs`. */
 export function createReliableWay(context: WayContext, logs: LogWay, channels: Channels) {
-  const { membership, clock, codec, limits, admission, coalescer, reliableLocal: local, emit } = context
+  const { membership, clock, limits, reliableLocal: local, emit } = context
   const epoch = membership.self.incarnation
   const publisher = new ReliablePublisher({ ...context, epoch, log: logs.log })
   // This backpressure affects only the streams, and lasts for as long as the subscriptions make progress.
@@ -35,13 +35,11 @@ export function createReliableWay(context: WayContext, logs: LogWay, channels: C
   })
 
   const subscribe = (request: SubscribeRequest): Subscribed => {
-    const { pattern, options, owner, left } = request
     if (local.size === 0) receiver.forget()
-    const components = { codec, emit, clock, pressure, coalescer, admission, left }
     return openAnnounced(context, request, {
       channels,
       index: local,
-      create: (closed) => new ReliableSubscription(pattern, options, request.limits, owner, { ...components, closed }),
+      create: (own) => new ReliableSubscription(own, { ...context, pressure }),
       numbered: (subscription, number) => {
         subscription.interest = number
       }

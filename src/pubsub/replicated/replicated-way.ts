@@ -47,24 +47,13 @@ export class ReplicatedWay implements Way {
   }
 
   /** Opens a subscription with `durable: 'replicated'`. It reads nothing until it holds its position. */
-  subscribe({ pattern, options, limits, owner, closed, left, forgotten }: SubscribeRequest): Subscribed {
-    const { codec, emit, clock, pressure, coalescer, admission } = this.#c
+  subscribe(request: SubscribeRequest): Subscribed {
+    const { pattern, options, limits, owner } = request
+    const { emit } = this.#c
     const { topics } = this
-    const subscription: ReliableSubscription = new ReliableSubscription(pattern, options, limits, owner, {
-      codec,
-      emit,
-      clock,
-      pressure,
-      coalescer,
-      admission,
-      left,
-      forgotten,
-      closed: () => {
-        this.#held.delete(subscription)
-        closed(subscription)
-      },
-      release: (saved) => topics.track(position.release(saved))
-    })
+    const subscription = new ReliableSubscription(request, this.#c)
+    subscription.handOver = (saved) => topics.track(position.release(saved))
+    subscription.signal.addEventListener('abort', () => this.#held.delete(subscription))
     // The position exists, so a deployment need not wait for the old process before it stops that process.
     const { promise: standby, resolve } = Promise.withResolvers<void>()
     const report = (released: boolean): void =>

@@ -14,3 +14,5 @@ export interface Feed {
    */
   forget(closed: Promise<void>): Promise<void>
 }
+
+export type Settling = Pick<Feed, 'settled'>

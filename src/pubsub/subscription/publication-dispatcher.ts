@@ -13,28 +13,10 @@ import type { OrderedMessage } from '../../causality/ordered-message.ts'
 import type { PubSubStats } from '../common/stats.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import { Overtaking, type PublisherPosition } from './core/overtaking.ts'
+import type { LocalSubscriptions, Offered } from './local-subscriptions.ts'
 
 /** The local subscriptions with one delivery guarantee. */
-export interface Audience {
-  matching(topic: string): readonly unknown[]
-  deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean, head?: Head): number
-  /** Like `deliver` for each message, with the head at the same index. */
-  deliverRun(
-    publisher: string,
-    topic: string,
-    messages: readonly Uint8Array[],
-    view: boolean,
-    heads: readonly (Head | undefined)[]
-  ): number
-}
-
-/** What a run needs of its dispatcher. */
-interface RunHost {
-  readonly stats: PubSubStats
-  /** Whether the run is still in its publisher's order. Reports one that is not. */
-  isInOrder(source: PublicationSource, position: PublisherPosition): boolean
-  relieved(): void
-}
+export type Audience = Pick<LocalSubscriptions<Offered>, 'matching' | 'deliver' | 'deliverRun'>
 
 /** Consecutive publications under one causal stamp. They are held and delivered together. */
 class OrderedRun implements OrderedMessage {
@@ -44,13 +26,13 @@ class OrderedRun implements OrderedMessage {
   /** The total size of the messages. */
   bytes = 0
   readonly #audience: Audience
-  readonly #host: RunHost
+  readonly #host: PublicationDispatcher
   readonly #position: PublisherPosition
   #messages: Uint8Array[] = []
   readonly #heads: (Head | undefined)[] = []
   #view = true
 
-  constructor(source: PublicationSource, stamp: IncomingStamp, audience: Audience, host: RunHost) {
+  constructor(source: PublicationSource, stamp: IncomingStamp, audience: Audience, host: PublicationDispatcher) {
     this.source = source
     this.stamp = stamp
     this.#audience = audience
@@ -74,7 +56,7 @@ class OrderedRun implements OrderedMessage {
       const delivered = this.#audience.deliverRun(producer, topic, this.#messages, this.#view, this.#heads)
       this.#host.stats.delivered += delivered
     }
-    if (!this.#view) this.#host.relieved()
+    if (!this.#view) this.#host.onRelieved()
   }
 
   /** Still delivered: the subscription may be newer than the publication, in which case nothing waited for it. */
@@ -90,10 +72,11 @@ class OrderedRun implements OrderedMessage {
 
 /** Delivers each message immediately, or after its causal dependencies. */
 export class PublicationDispatcher {
+  readonly stats: PubSubStats
   readonly #order: CausalDriver | undefined
-  readonly #stats: PubSubStats
   readonly #admission: Pick<TopicAuthorizer, 'mayDeliver'>
-  readonly #host: RunHost
+  readonly #overtaking = new Overtaking()
+  readonly #overtaken: (publisher: string) => void
   /** Called when a held-back message is delivered. */
   onRelieved: () => void = () => {}
 
@@ -103,20 +86,18 @@ export class PublicationDispatcher {
     admission: Pick<TopicAuthorizer, 'mayDeliver'>,
     overtaken: (publisher: string) => void = () => {}
   ) {
-    const overtaking = new Overtaking()
     this.#order = order
-    this.#stats = stats
+    this.stats = stats
     this.#admission = admission
-    this.#host = {
-      stats,
-      relieved: () => this.onRelieved(),
-      isInOrder: ({ way, producer, topic }, position) => {
-        if (way === DeliveryPath.reliable) return true
-        if (overtaking.admit(producer, topic, way === DeliveryPath.broadcast, position)) return true
-        overtaken(producer)
-        return false
-      }
-    }
+    this.#overtaken = overtaken
+  }
+
+  /** Whether a run is still in its publisher's order. Reports one that is not. */
+  isInOrder({ way, producer, topic }: PublicationSource, position: PublisherPosition): boolean {
+    if (way === DeliveryPath.reliable) return true
+    if (this.#overtaking.admit(producer, topic, way === DeliveryPath.broadcast, position)) return true
+    this.#overtaken(producer)
+    return false
   }
 
   /** Whether an at-least-once message from the publisher awaits its causal dependencies. */
@@ -146,7 +127,7 @@ export class PublicationDispatcher {
       const isAllowed = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes, head)
       if (stamp.length === 0 || this.#order === undefined) {
         const delivered = isAllowed ? audience.deliver(publisher, topic, bytes, true, head) : 0
-        this.#stats.delivered += delivered
+        this.stats.delivered += delivered
         reached += delivered
         return
       }
@@ -176,6 +157,6 @@ export class PublicationDispatcher {
         `A publication with destination kind ${kind} arrived on delivery path ${way}.`
       )
     }
-    return new OrderedRun({ kind, way, topic, producer }, stamp, audience, this.#host)
+    return new OrderedRun({ kind, way, topic, producer }, stamp, audience, this)
   }
 }

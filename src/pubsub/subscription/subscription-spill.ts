@@ -2,17 +2,13 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { join, joinedLength } from '../../../protocols/envelope/head.ts'
-import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
-import type { SpillHost } from '../../storage/spill-queue.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
+import type { SubscriptionOverflow } from '../common/types.ts'
+import type { SubscribeRequest } from './open-subscription.ts'
 
 export interface SubscriptionSpillHost {
-  /** Throws `ERR_NO_DATA_DIR`. */
-  open(host: SpillHost<QueuedPublication>): Spill<QueuedPublication>
-  /** `discard` deletes the unread messages. */
-  close(queue: Spill<QueuedPublication>, discard: boolean): void
   /** Receives publications read back from disk, in order. */
   restored(publications: QueuedPublication[]): void
   lost(bytes: number): void
@@ -24,27 +20,28 @@ const REFILL_MESSAGES = 1_024
 
 /** Holds the messages that follow those in memory. Publishers do not resend them. */
 export class SubscriptionSpill {
+  readonly #overflow: SubscriptionOverflow
   readonly #host: SubscriptionSpillHost
   readonly #queue: Spill<QueuedPublication>
   #refilling = false
   #closed = false
 
-  constructor(host: SubscriptionSpillHost) {
+  /** Throws `ERR_NO_DATA_DIR`. */
+  constructor(overflow: SubscriptionOverflow, { owner, pattern }: SubscribeRequest, host: SubscriptionSpillHost) {
+    this.#overflow = overflow
     this.#host = host
-    const lost = (records: readonly Uint8Array[]): void => {
-      for (const { length } of records) host.lost(length)
+    // A refill in progress will wake the readers itself.
+    const wake = (): void => {
+      if (!this.#refilling) host.restored([])
     }
-    this.#queue = host.open({
+    this.#queue = overflow.openSpill(owner, pattern, {
       stored: () => {},
       failed: ({ head, bytes }) => host.lost(joinedLength(head, bytes)),
-      lost: (records: readonly Uint8Array[], _error: MeshError) => lost(records),
-      // A refill in progress will wake the readers itself.
-      opened: () => {
-        if (!this.#refilling) this.#host.restored([])
+      lost: (records) => {
+        for (const { length } of records) host.lost(length)
       },
-      broken: () => {
-        if (!this.#refilling) this.#host.restored([])
-      }
+      opened: wake,
+      broken: wake
     })
   }
 
@@ -74,9 +71,10 @@ export class SubscriptionSpill {
       .then((taken) => this.#restore(taken.map(({ bytes }) => read(bytes))))
   }
 
+  /** `discard` deletes the unread messages. */
   close(discard: boolean): void {
     this.#closed = true
-    this.#host.close(this.#queue, discard)
+    this.#overflow.closeSpill(this.#queue, discard)
   }
 
   #restore(publications: QueuedPublication[]): void {

@@ -1,32 +1,22 @@
-/** An at-most-once subscription and its overflow strategies. */
+/** An at-most-once subscription with a bounded queue. */
 
 import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { MeshError } from '../../../protocols/errors.ts'
 import { BoundedQueue } from '../../base/core/bounded-queue.ts'
 import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/overflow.ts'
-import type { QueueLimits } from '../../base/core/watermarks.ts'
-import { PendingReads } from '../../base/pending-reads.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
-import type {
-  RedirectTarget,
-  SubscribeOptions,
-  Subscription,
-  SubscriptionOverflow,
-  SubscriptionStats
-} from '../common/types.ts'
+import type { SubscribeOptions, SubscriptionOverflow } from '../common/types.ts'
 import { type BacklogIterator, STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
-import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
-import type { OrderedSubscription } from './ordered-subscription.ts'
+import type { MessageFilterComponents } from './message-filter.ts'
+import { OpenSubscription, type SubscribeRequest } from './open-subscription.ts'
 import { SubscriptionSpill } from './subscription-spill.ts'
 
 export interface SubscriptionComponents extends MessageFilterComponents {
-  pressure: Backpressure
-  closed(subscription: LocalSubscription): void
-  overflow: SubscriptionOverflow
-  /** Whether the node is stopping, in which case spilled messages are kept for its next run. */
-  stopping(): boolean
+  readonly pressure: Backpressure
+  readonly overflow: SubscriptionOverflow
+  /** Once the node is stopping, spilled messages are kept for its next run. */
+  readonly stopped: AbortSignal
 }
 
 /** `message` is set if the filter has already decoded the bytes. */
@@ -59,65 +49,43 @@ const MAX_PARKED = 65_536
  *
  * Invariants: loops wait only while the queue is empty, and messages are parked only while it is full.
  */
-export class LocalSubscription implements Subscription, PressureSource, OrderedSubscription {
-  readonly pattern: string
-  readonly owner: string
-  readonly selective: boolean
-  readonly overflow: NonNullable<SubscribeOptions['overflow']>
+export class LocalSubscription extends OpenSubscription implements PressureSource {
+  readonly acknowledges = false
+  readonly busy = false
+  readonly #overflow: NonNullable<SubscribeOptions['overflow']>
   readonly #rules: OverflowRules
   readonly #id = ++serial
-  readonly #messageFilter: MessageFilter
   readonly #queue: BoundedQueue<Queued>
   readonly #parked: BoundedQueue<Queued>
   readonly #components: SubscriptionComponents
-  readonly #redirect: RedirectTarget | undefined
   readonly #spill: SubscriptionSpill | undefined
-  readonly #aborter = new AbortController()
-  readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** The part of a batch from disk that did not fit in the queue. */
   #restored: Queued[] = []
-  readonly #waiting = new PendingReads<Message, AsyncIterator<Message>>()
   /** No unread message is older. It is reset only when the queue is empty, so a burst reads the clock once. */
   #backlogSince = STORED
   /** Its value when the latest message was taken. */
   #takenSince = STORED
   #overrun = false
-  #closed = false
-  ready: Promise<void> = Promise.resolve()
-  onCapacity: (() => void) | undefined
-  readonly throwsOnGap = false
-  /** Only log-based subscriptions have a position. */
-  readonly position = undefined
 
-  constructor(
-    pattern: string,
-    options: SubscribeOptions,
-    limits: QueueLimits,
-    owner: string,
-    components: SubscriptionComponents
-  ) {
-    this.pattern = pattern
-    this.owner = owner
-    this.selective = options.filter !== undefined
-    this.overflow = options.overflow ?? 'drop-oldest'
+  constructor(request: SubscribeRequest, components: SubscriptionComponents) {
+    super(request, components)
+    const { options, limits } = request
+    this.#overflow = options.overflow ?? 'drop-oldest'
     this.#components = components
-    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
     const parked = { ...limits, maxQueue: { messages: MAX_PARKED, bytes: limits.maxQueue.bytes } }
     this.#parked = new BoundedQueue(parked, 'reject', () => {})
-    this.#rules = OVERFLOW_RULES[this.overflow]
+    this.#rules = OVERFLOW_RULES[this.#overflow]
     this.#queue = new BoundedQueue(limits, this.#rules.queue, (_item, bytes) => this.#drop('queue-full', bytes))
-    this.#redirect = options.redirect
-    if (this.#rules.divertTo === 'disk') this.#spill = this.#openSpill()
+    if (this.#rules.divertTo !== 'disk') return
+    this.#spill = new SubscriptionSpill(components.overflow, request, {
+      lost: (bytes) => this.#drop('spill-failed', bytes),
+      restored: (publications) => this.#restore(publications)
+    })
   }
 
   /** Whether it is applying backpressure. */
   get appliesBackpressure(): boolean {
     return this.#rules.backpressure && this.#queue.pressed && !this.#overrun
-  }
-
-  /** Aborted when the subscription is closed. */
-  get signal(): AbortSignal {
-    return this.#aborter.signal
   }
 
   get paced(): boolean {
@@ -130,14 +98,13 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
 
   /** Queues a message from a group's log. The reader paces itself, so no backpressure is needed. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
-    if (this.#closed) return false
-    this.#stats.received++
+    if (this.isClosed) return false
+    this.counts.received++
     this.#backlogSince = STORED
     this.#receive(queued(publisher, topic, bytes), false)
     return false
   }
 
-  /** The unread messages in memory. */
   buffered(): Iterable<QueuedPublication> {
     return [...this.#queue, ...this.#parked, ...this.#restored]
   }
@@ -155,19 +122,19 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #offer(item: Queued, isRemote: boolean): void {
-    if (this.#closed) return
-    this.#stats.received++
+    if (this.isClosed) return
+    this.counts.received++
     if (this.#queue.length + this.#restored.length === 0) this.#backlogSince = this.#components.pressure.backlogSince()
-    if (!this.#messageFilter.refuses(item)) this.#receive(item, isRemote)
+    if (!this.filter.refuses(item)) this.#receive(item, isRemote)
   }
 
   #receive(item: Queued, isRemote: boolean): void {
-    const message = this.#messageFilter.admit(item)
+    const message = this.filter.admit(item)
     if (message === false) return
     item.message = message
-    if (this.#waiting.first !== undefined && !this.#spill?.active) {
+    if (this.waiting.first !== undefined && !this.#spill?.active) {
       const next = this.#read(item)
-      if (next !== undefined) this.#waiting.answer(next)
+      if (next !== undefined) this.waiting.answer(next)
       return
     }
     if (this.#rules.backpressure) this.#admit(item, isRemote)
@@ -188,34 +155,22 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #sendOn(item: Queued): boolean {
-    const message = item.message ?? this.#messageFilter.decode(item)
+    const message = item.message ?? this.filter.decode(item)
     const { overflow } = this.#components
-    return message !== undefined && overflow.redirect(this.owner, item.topic, message, this.#redirect!)
+    return message !== undefined && overflow.redirect(this.owner, item.topic, message, this.request.options.redirect!)
   }
 
-  #openSpill(): SubscriptionSpill {
-    const { overflow } = this.#components
-    return new SubscriptionSpill({
-      open: (host) => overflow.openSpill(this.owner, this.pattern, host),
-      close: (queue, discard) => overflow.closeSpill(queue, discard),
-      lost: (bytes) => this.#drop('spill-failed', bytes),
-      restored: (publications) => {
-        if (publications.length > 0) this.#backlogSince = STORED
-        for (const { publisher, topic, bytes } of publications) {
-          const item = queued(publisher, topic, bytes)
-          if (this.#restored.length > 0 || !this.#queue.push(item, sizeOf(item))) this.#restored.push(item)
-        }
-        this.#serve()
-      }
-    })
-  }
-
-  /** Wakes the loops that were waiting for a disk read. */
-  #serve(): void {
-    while (this.#waiting.first !== undefined) {
+  /** Queues what was read from disk, and wakes the loops that were waiting for it. */
+  #restore(publications: readonly QueuedPublication[]): void {
+    if (publications.length > 0) this.#backlogSince = STORED
+    for (const { publisher, topic, bytes } of publications) {
+      const item = queued(publisher, topic, bytes)
+      if (this.#restored.length > 0 || !this.#queue.push(item, sizeOf(item))) this.#restored.push(item)
+    }
+    while (this.waiting.first !== undefined) {
       const next = this.#take()
       if (next === undefined) return
-      this.#waiting.answer(next)
+      this.waiting.answer(next)
     }
   }
 
@@ -227,15 +182,23 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #drop(reason: string, bytes: number): void {
-    this.#stats.dropped++
+    this.counts.dropped++
     this.#components.overflow.dropped(1)
     this.#report(reason, bytes)
   }
 
   #report(reason: string, bytes: number): void {
-    const { owner, pattern, overflow } = this
+    const { owner, pattern } = this
     this.#components.coalescer.note(`overflow ${this.#id} ${reason}`, bytes, (messages, total) =>
-      this.#components.emit({ kind: 'overflow', owner, pattern, overflow, reason, messages, bytes: total })
+      this.#components.emit({
+        kind: 'overflow',
+        owner,
+        pattern,
+        overflow: this.#overflow,
+        reason,
+        messages,
+        bytes: total
+      })
     )
   }
 
@@ -245,8 +208,8 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #read(item: Queued): Message | undefined {
-    const message = this.#messageFilter.read(item, item.message)
-    if (message !== undefined) this.#stats.delivered++
+    const message = this.filter.read(item, item.message)
+    if (message !== undefined) this.counts.delivered++
     this.#takenSince = this.#backlogSince
     return message
   }
@@ -276,51 +239,34 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   [Symbol.asyncIterator](): PollingIterator {
-    const poll = (): Message | undefined => (this.#closed ? undefined : this.#take())
+    const poll = (): Message | undefined => (this.isClosed ? undefined : this.#take())
     const iterator: PollingIterator = {
       poll,
       backlogSince: () => this.#takenSince,
       next: () => {
         const message = poll()
         if (message !== undefined) return Promise.resolve({ done: false, value: message })
-        if (this.#closed) return Promise.resolve({ done: true, value: undefined })
-        return this.#waiting.wait(iterator)
+        return this.isClosed ? this.afterClose() : this.waiting.wait(iterator)
       },
       return: () => {
-        this.#waiting.leave(iterator)
+        this.waiting.leave(iterator)
         return Promise.resolve({ done: true, value: undefined })
       }
     }
     return iterator
   }
 
-  close(): Promise<void> {
-    if (this.#closed) return Promise.resolve()
-    this.#closed = true
-    this.#components.closed(this)
+  protected async release(): Promise<void> {
+    void this.request.left(this)
+    this.request.closed(this)
     this.#components.pressure.release(this)
-    this.#spill?.close(!this.#components.stopping())
+    this.#spill?.close(!this.#components.stopped.aborted)
     this.#queue.clear()
     this.#parked.clear()
-    this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
-    this.#waiting.end()
-    return Promise.resolve()
   }
 
-  unsubscribe(): Promise<void> {
-    return this.close()
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
-  }
-
-  stats(): SubscriptionStats {
-    return {
-      ...this.#stats,
-      ...this.#messageFilter.counts,
-      queued: this.#queue.length + this.#parked.length + this.#restored.length + (this.#spill?.length ?? 0),
-      queuedBytes: this.#queue.bytes + this.#parked.bytes
-    }
+  protected queued() {
+    const queued = this.#queue.length + this.#parked.length + this.#restored.length + (this.#spill?.length ?? 0)
+    return { queued, queuedBytes: this.#queue.bytes + this.#parked.bytes }
   }
 }

@@ -5,11 +5,11 @@ import type { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Settled } from '../../core/queue-types.ts'
 
 /** A publication that a queue group has not finished. */
-export interface Job {
+export interface WorkItem {
   readonly serial: number
   readonly topic: string
   readonly bytes: Uint8Array
-  /** Set if the job replays a dead letter. */
+  /** Set if the work item replays a dead letter. */
   readonly settled: Settled | undefined
   /** The earlier attempts that may have started. */
   redeliveries: number
@@ -24,19 +24,19 @@ export interface Job {
   failedAt: number
   /** It was lost with a member or on its way to one, so it is assigned by itself. */
   unbatched: boolean
-  /** It was the only job in its latest assignment, so it did not wait in a prefetched batch. */
+  /** It was the only work item in its latest assignment, so it did not wait in a prefetched batch. */
   alone: boolean
   /** Its entry in the backlog, while it waits there. */
   ticket: Ticket | undefined
 }
 
 interface Ticket {
-  readonly job: Job
+  readonly item: WorkItem
   readonly lines: RemovableQueue<Ticket>[]
   gone: boolean
 }
 
-/** FIFO queue with several named lanes. A job can wait in many lanes; taking it from one removes it from all. */
+/** FIFO queue with several named lanes. A work item can wait in many lanes; taking it from one removes it from all. */
 export class QueueBacklog {
   readonly #lanes = new Map<string, RemovableQueue<Ticket>>()
   #all = new RemovableQueue<Ticket>()
@@ -50,52 +50,52 @@ export class QueueBacklog {
     return this.#lanes.get(lane)?.length ?? 0
   }
 
-  add(job: Job, lanes: readonly string[], end: 'front' | 'back'): void {
-    const ticket: Ticket = { job, lines: [this.#all, ...lanes.map((lane) => this.#line(lane))], gone: false }
+  add(item: WorkItem, lanes: readonly string[], end: 'front' | 'back'): void {
+    const ticket: Ticket = { item, lines: [this.#all, ...lanes.map((lane) => this.#line(lane))], gone: false }
     for (const line of ticket.lines) {
       if (end === 'front') line.unshift(ticket)
       else line.push(ticket)
     }
-    job.ticket = ticket
-    this.bytes += job.bytes.length
+    item.ticket = ticket
+    this.bytes += item.bytes.length
   }
 
-  /** Removes the first job of a lane, or the first of all jobs. */
-  take(lane?: string): Job | undefined {
+  /** Removes the first work item of a lane, or the first of all work items. */
+  take(lane?: string): WorkItem | undefined {
     const line = lane === undefined ? this.#all : this.#lanes.get(lane)
     const ticket = line?.shift()
     if (ticket === undefined) return undefined
     this.#release(ticket, line)
-    return ticket.job
+    return ticket.item
   }
 
-  /** The jobs of these lanes, oldest first. */
-  jobsOf(...lanes: string[]): Job[] {
-    const jobs = lanes.flatMap((lane) => Array.from(this.#lanes.get(lane) ?? [], ({ job }) => job))
-    return jobs.sort((a, b) => a.serial - b.serial)
+  /** The work items of these lanes, oldest first. */
+  itemsOf(...lanes: string[]): WorkItem[] {
+    const items = lanes.flatMap((lane) => Array.from(this.#lanes.get(lane) ?? [], ({ item }) => item))
+    return items.sort((a, b) => a.serial - b.serial)
   }
 
-  /** Returns false if the job is not in the backlog. */
-  remove({ ticket }: Job): boolean {
+  /** Returns false if the work item is not in the backlog. */
+  remove({ ticket }: WorkItem): boolean {
     if (ticket !== undefined) this.#release(ticket, undefined)
     return ticket !== undefined
   }
 
   #release(ticket: Ticket, shiftedFrom: RemovableQueue<Ticket> | undefined): void {
     ticket.gone = true
-    ticket.job.ticket = undefined
+    ticket.item.ticket = undefined
     for (const line of ticket.lines) if (line !== shiftedFrom) line.forget()
-    this.bytes -= ticket.job.bytes.length
+    this.bytes -= ticket.item.bytes.length
   }
 
-  /** Removes all jobs and returns them in order. */
-  clear(): Job[] {
-    const jobs = Array.from(this.#all, ({ job }) => job)
-    for (const job of jobs) job.ticket = undefined
+  /** Removes all work items and returns them in order. */
+  clear(): WorkItem[] {
+    const items = Array.from(this.#all, ({ item }) => item)
+    for (const item of items) item.ticket = undefined
     this.#all = new RemovableQueue()
     this.#lanes.clear()
     this.bytes = 0
-    return jobs
+    return items
   }
 
   #line(lane: string): RemovableQueue<Ticket> {

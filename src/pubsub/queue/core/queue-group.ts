@@ -17,7 +17,7 @@ import {
   type QueueWaitReason,
   REPORT_FAILING_MS
 } from '../../core/queue-types.ts'
-import { type Job, QueueBacklog } from './queue-backlog.ts'
+import { QueueBacklog, type WorkItem } from './queue-backlog.ts'
 import { WorkerIdentities } from './worker-identities.ts'
 
 export interface QueueGroupPorts {
@@ -28,11 +28,11 @@ export interface QueueGroupPorts {
   writable(peer: string): boolean
   /** Whether this node has contact with no other node, so that its own network may be down. */
   isolated(): boolean
-  dropped(job: Job, reason: QueueDropReason): void
-  /** The job is not assigned again, and must become a dead letter. */
-  gaveUp(job: Job, code: QueueFailure): void
-  /** The job's `charges` may have changed. */
-  charged?(job: Job): void
+  dropped(item: WorkItem, reason: QueueDropReason): void
+  /** The work item is not assigned again, and must become a dead letter. */
+  gaveUp(item: WorkItem, code: QueueFailure): void
+  /** The work item's `charges` may have changed. */
+  charged?(item: WorkItem): void
   /** `dispatch` must be called again within `delay` ms. */
   dispatchAfter(delay: number): void
   stalled(reason: QueueWaitReason, messages: number): void
@@ -52,7 +52,7 @@ interface MemberState extends QueueMember {
   readonly judge: OutlierDetector<string>
   readonly worker: string
   /** Unfinished assignments by tag. */
-  readonly inFlight: Map<number, Job>
+  readonly inFlight: Map<number, WorkItem>
   /** Messages that the next assignment may carry. */
   credit: number
   /** The member is waiting for an answer to its request. */
@@ -85,7 +85,7 @@ const NEVER = Number.POSITIVE_INFINITY
 const LAST_REPORT_MS = 1_000
 /** When an outage ends, how long after the first peer the others may take to return to the view. */
 const REJOIN_MS = 10_000
-/** Lanes that no member reads: jobs that were failed or declined, and jobs that no member matches. */
+/** Lanes that no member reads: work items that were failed or declined, and work items that no member matches. */
 const REVIEW_LANE = ' review'
 const VACANT_LANE = ' vacant'
 
@@ -95,24 +95,24 @@ export function memberKey(peer: string, member: number): string {
 }
 
 /**
- * Work dispatcher for one queue group at one publisher. Jobs stay in the backlog until a member has credit, and a
+ * Work dispatcher for one queue group at one publisher. Work items stay in the backlog until a member has credit, and a
  * member grants credit only while one of its loops is idle. The failure policy judges every attempt that does not
  * succeed.
  *
- * The members with one pattern are a pool, which an `OutlierDetector` judges. An ejected member gets no new jobs, and
- * the members of a failing pool get only probes.
+ * The members with one pattern are a pool, which an `OutlierDetector` judges. An ejected member gets no new work items,
+ * and the members of a failing pool get only probes.
  *
- * A job that was lost with a member is no longer batched. Before the deciding crash it is a suspect, and its member
- * gets no further work, so that one poison job does not take others with it.
+ * A work item that was lost with a member is no longer batched. Before the deciding crash it is a suspect, and its member
+ * gets no further work, so that one poison work item does not take others with it.
  *
- * Invariant: a job is in the backlog, held, or in flight to exactly one member.
+ * Invariant: a work item is in the backlog, held, or in flight to exactly one member.
  */
 export class QueueGroup {
   readonly #limits: QueueGroupLimits
   readonly #ports: QueueGroupPorts
-  /** Has a lane for each pattern, and one for each member for the jobs that other members failed or declined. */
+  /** Has a lane for each pattern, and one for each member for the work items that other members failed or declined. */
   readonly #backlog = new QueueBacklog()
-  /** The jobs that all members have declined, while a member that has left may return. They block nothing. */
+  /** The work items that all members have declined, while a member that has left may return. They block nothing. */
   readonly #held = new QueueBacklog()
   #heldDueAt = NEVER
   readonly #identities = new WorkerIdentities()
@@ -121,12 +121,12 @@ export class QueueGroup {
   /** The member that was served longest ago comes first. */
   readonly #members = new Map<string, MemberState>()
   /** The assignments of members that were declared dead. If a member returns, its runs are adopted. */
-  readonly #lost = new Map<string, { member: MemberState; runs: [tag: number, job: Job][]; until: number }>()
+  readonly #lost = new Map<string, { member: MemberState; runs: [tag: number, item: WorkItem][]; until: number }>()
   readonly #vacant = new Map<string, Vacancy>()
   #patterns: string[] = []
-  /** When the jobs in `REVIEW_LANE` must be given new lanes. */
+  /** When the work items in `REVIEW_LANE` must be given new lanes. */
   #reviewAt = NEVER
-  /** When a job last ended, or arrived in an empty backlog. */
+  /** When a work item last ended, or arrived in an empty backlog. */
   #progressAt = 0
   readonly #reportedAt = new Map<QueueWaitReason, number>()
   /** Whether the group has had an at-least-once member. */
@@ -212,7 +212,7 @@ export class QueueGroup {
     return this.#congested && this.serves(topic)
   }
 
-  /** Whether making room would drop a job that a current member is owed at least once. */
+  /** Whether making room would drop a work item that a current member is owed at least once. */
   get #congested(): boolean {
     if (!this.#full || this.#backlog.lengthOf(VACANT_LANE) === this.waiting) return false
     return this.#present().some(({ delivery }) => delivery === 'at-least-once')
@@ -223,16 +223,16 @@ export class QueueGroup {
   }
 
   /** `charges` are those that an earlier dispatcher has counted. */
-  push(topic: string, bytes: Uint8Array, now: number, settled?: Job['settled'], charges?: Charges): void {
+  push(topic: string, bytes: Uint8Array, now: number, settled?: WorkItem['settled'], charges?: Charges): void {
     if (this.waiting === 0) this.#progressAt = now
     this.latestTopic = topic
-    // A replay must not displace other jobs. The number of dead letters bounds the excess.
+    // A replay must not displace other work items. The number of dead letters bounds the excess.
     while (this.#full && settled === undefined) {
       const oldest = this.#backlog.take(VACANT_LANE) ?? (this.#congested ? undefined : this.#backlog.take())
       if (oldest === undefined) break
       this.#ports.dropped(oldest, 'backlog-full')
     }
-    const job: Job = {
+    const item: WorkItem = {
       serial: this.#ports.serial(),
       topic,
       bytes,
@@ -246,7 +246,7 @@ export class QueueGroup {
       alone: false,
       ticket: undefined
     }
-    this.#enqueue(job, 'back', now)
+    this.#enqueue(item, 'back', now)
   }
 
   join(member: QueueMember, now: number): void {
@@ -255,7 +255,7 @@ export class QueueGroup {
     if (this.#lost.has(key)) this.reconnected(member.peer, now)
     const known = this.#members.get(key)
     if (known !== undefined && known.removeAt === undefined) return
-    const inFlight = known?.inFlight ?? new Map<number, Job>()
+    const inFlight = known?.inFlight ?? new Map<number, WorkItem>()
     const judge = this.#judges.get(member.pattern) ?? new OutlierDetector<string>()
     this.#judges.set(member.pattern, judge)
     this.#members.set(key, {
@@ -319,20 +319,21 @@ export class QueueGroup {
 
   /**
    * A peer that was declared dead has turned out to be alive, so its members did not crash. The other lost members may
-   * have been cut off by the same outage. They all get back their jobs that still wait, for as long as a return takes.
+   * have been cut off by the same outage. They all get back their work items that still wait, for as long as a return
+   * takes.
    */
   reconnected(peer: string, now: number): void {
     const lost = [...this.#lost.values()]
     const own = lost.filter(({ member }) => member.peer === peer)
     for (const { member, runs } of own) {
-      for (const [, job] of runs) {
-        job.charges?.acquit((worker) => worker === member.key)
-        this.#ports.charged?.(job)
+      for (const [, item] of runs) {
+        item.charges?.acquit((worker) => worker === member.key)
+        this.#ports.charged?.(item)
       }
       this.#lost.delete(member.key)
     }
     for (const { member, runs } of new Set([...own, ...lost])) {
-      for (const [tag, job] of runs) if (this.#backlog.remove(job)) member.inFlight.set(tag, job)
+      for (const [tag, item] of runs) if (this.#backlog.remove(item)) member.inFlight.set(tag, item)
       if (member.inFlight.size > 0) this.#members.set(member.key, member)
     }
     for (const member of this.#members.values()) {
@@ -371,39 +372,39 @@ export class QueueGroup {
   /** Returns the tags that the member still holds. */
   #applyOutcomes(member: MemberState, { outcomes }: QueueReport, now: number): Set<number> {
     const held = new Set<number>()
-    const returned: Job[] = []
+    const returned: WorkItem[] = []
     for (const [tag, outcome] of outcomes) {
-      const job = member.inFlight.get(tag)
+      const item = member.inFlight.get(tag)
       if (outcome === 'held') held.add(tag)
-      if (job === undefined || outcome === 'held') continue
+      if (item === undefined || outcome === 'held') continue
       member.inFlight.delete(tag)
-      if (outcome === 'declined') job.declined = [...(job.declined ?? []), member.key]
-      if (outcome === 'failed') this.#failed(member, job, now)
-      else if (outcome !== 'done') member.judge.jobReturned(job.assignedAt)
-      if ((outcome === 'failed' || outcome === 'interrupted') && !this.#judge(job, outcome, member, now)) continue
-      if (outcome !== 'done') returned.push(job)
-      else this.#done(member, job, now)
+      if (outcome === 'declined') item.declined = [...(item.declined ?? []), member.key]
+      if (outcome === 'failed') this.#failed(member, item, now)
+      else if (outcome !== 'done') member.judge.jobReturned(item.assignedAt)
+      if ((outcome === 'failed' || outcome === 'interrupted') && !this.#judge(item, outcome, member, now)) continue
+      if (outcome !== 'done') returned.push(item)
+      else this.#done(member, item, now)
     }
     this.#requeue(returned, now)
     return held
   }
 
-  #done({ judge, worker }: MemberState, job: Job, now: number): void {
+  #done({ judge, worker }: MemberState, item: WorkItem, now: number): void {
     this.#progressAt = now
     if (!judge.isProven(worker)) this.#reviewAt = now
-    judge.jobSucceeded(worker, job.assignedAt)
+    judge.jobSucceeded(worker, item.assignedAt)
     judge.succeeded(worker, now)
-    job.settled?.()
+    item.settled?.()
   }
 
-  #failed(member: MemberState, job: Job, now: number): void {
+  #failed(member: MemberState, item: WorkItem, now: number): void {
     const { judge, worker, peer } = member
     const pool = (): Set<string> => this.#poolOf(member)
     const wasFailing = judge.isFailing(now)
-    job.failedAt = now
-    // A job that has failed before says little about the member.
-    const duration = job.charges?.retries ? undefined : judge.failed(worker, now, pool)
-    judge.jobFailed(worker, job.serial, job.assignedAt, now, pool)
+    item.failedAt = now
+    // A work item that has failed before says little about the member.
+    const duration = item.charges?.retries ? undefined : judge.failed(worker, now, pool)
+    judge.jobFailed(worker, item.serial, item.assignedAt, now, pool)
     if (duration !== undefined || judge.isFailing(now) !== wasFailing) this.#reviewAt = now
     if (duration !== undefined && !judge.isFailing(now)) this.#ports.ejected(peer, duration)
   }
@@ -414,22 +415,22 @@ export class QueueGroup {
     return new Set([worker, ...active.map((one) => one.worker)])
   }
 
-  /** Charges an attempt that may have started. Returns whether the job runs again. */
-  #judge(job: Job, outcome: Outcome, { key, worker }: MemberState, now: number): boolean {
-    job.redeliveries++
+  /** Charges an attempt that may have started. Returns whether the work item runs again. */
+  #judge(item: WorkItem, outcome: Outcome, { key, worker }: MemberState, now: number): boolean {
+    item.redeliveries++
     const { maxRetries, maxCrashes } = this.#limits
     // The free losses bound an assignment that never arrives. Crashes have their own limit, and may be taken back.
     const limits = { maxRetries, maxCrashes, durable: outcome === 'crashed', repeatable: true }
-    const verdict = (job.charges ??= new Charges()).judge(outcome, outcome === 'failed' ? worker : key, now, limits)
-    this.#ports.charged?.(job)
-    // A job in a batch may only have been prefetched, so that crash cannot be the deciding one.
-    if (verdict !== 'exhausted' && (verdict !== 'poison' || !job.alone)) return true
+    const verdict = (item.charges ??= new Charges()).judge(outcome, outcome === 'failed' ? worker : key, now, limits)
+    this.#ports.charged?.(item)
+    // A work item in a batch may only have been prefetched, so that crash cannot be the deciding one.
+    if (verdict !== 'exhausted' && (verdict !== 'poison' || !item.alone)) return true
     this.#progressAt = now
-    this.#ports.gaveUp(job, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')
+    this.#ports.gaveUp(item, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')
     return false
   }
 
-  /** Assigns waiting jobs to the members that have credit. Members on the peer `avoid` are a last resort. */
+  /** Assigns waiting work items to the members that have credit. Members on the peer `avoid` are a last resort. */
   dispatch(now: number, avoid?: string): void {
     if (now >= this.#reviewAt) this.#review(now)
     const members = this.#eligible(avoid)
@@ -450,31 +451,31 @@ export class QueueGroup {
   /** A probe comes from its member's own lanes, so it follows the rules for retries. */
   #probePools(members: MemberState[], now: number): void {
     const patience = lastRetryPatience(this.#backlog.length)
-    const describe = ({ charges }: Job): ProbeCandidate => ({
+    const describe = ({ charges }: WorkItem): ProbeCandidate => ({
       retriesLeft: Math.max(0, this.#limits.maxRetries - (charges?.retries ?? 0)),
       isOrdered: false,
       maxRetryDelay: charges?.retries ? patience : 0
     })
     const idle = members.filter((one) => one.judge.isFailing(now) && one.credit > 0 && this.#mayTake(one))
-    const hadTurn = ({ judge, worker }: MemberState): number => Number(judge.isEjected(worker, now))
-    for (const member of idle.sort((a, b) => hadTurn(a) - hadTurn(b))) {
-      const jobs = (): Job[] => this.#backlog.jobsOf(member.key, member.pattern)
-      const job = member.judge.nextProbe(now, jobs, describe, () => this.#poolOf(member))
-      if (job === undefined) continue
-      this.#backlog.remove(job)
-      this.#send(member, 'work', [this.#assign(member, job, now)], now)
-      job.alone = true
+    const wasProbed = ({ judge, worker }: MemberState): number => Number(judge.isEjected(worker, now))
+    for (const member of idle.sort((a, b) => wasProbed(a) - wasProbed(b))) {
+      const items = (): WorkItem[] => this.#backlog.itemsOf(member.key, member.pattern)
+      const item = member.judge.nextProbe(now, items, describe, () => this.#poolOf(member))
+      if (item === undefined) continue
+      this.#backlog.remove(item)
+      this.#send(member, 'work', [this.#assign(member, item, now)], now)
+      item.alone = true
     }
     this.#ports.dispatchAfter(FAILING_POLL_MS)
   }
 
   /**
    * Splits the backlog among the members regardless of credit, because the publisher `self` is stopping. Returns the
-   * number of jobs whose handover is unconfirmed; call it again until that is 0.
+   * number of work items whose handover is unconfirmed; call it again until that is 0.
    */
   handOver(now: number, self: string): number {
     const members = this.#eligible(self)
-    // These jobs cannot move again, so they avoid the members that are likely to fail them.
+    // These work items cannot move again, so they avoid the members that are likely to fail them.
     const isFit = (one: MemberState): boolean =>
       one.state === 'active' && !one.judge.isSuspect(one.worker) && !this.#isEjected(one, now)
     const takers = members.filter(
@@ -507,7 +508,7 @@ export class QueueGroup {
       this.#ports.vacanciesChanged()
       this.#reindex(now)
     }
-    if (now >= this.#heldDueAt) for (const job of this.#release()) this.#enqueue(job, 'back', now)
+    if (now >= this.#heldDueAt) for (const item of this.#release()) this.#enqueue(item, 'back', now)
     const isFailing = this.waiting > 0 && this.status(now).isFailing
     if (isFailing) this.#reportWait('failing', now)
     const reason = this.#waitReason(now)
@@ -523,12 +524,12 @@ export class QueueGroup {
 
   /** Ends the group because its publisher stops. */
   close(): void {
-    for (const job of this.#backlog.clear()) this.#ports.dropped(job, 'closed')
-    for (const job of this.#release()) this.#ports.dropped(job, job.redeliveries > 0 ? 'closed' : 'filtered')
+    for (const item of this.#backlog.clear()) this.#ports.dropped(item, 'closed')
+    for (const item of this.#release()) this.#ports.dropped(item, item.redeliveries > 0 ? 'closed' : 'filtered')
     for (const { inFlight, handedOver, removeAt } of this.#members.values()) {
-      for (const job of inFlight.values()) {
-        if (removeAt !== undefined && !handedOver) this.#ports.dropped(job, 'closed')
-        else job.settled?.('closed')
+      for (const item of inFlight.values()) {
+        if (removeAt !== undefined && !handedOver) this.#ports.dropped(item, 'closed')
+        else item.settled?.('closed')
       }
     }
   }
@@ -569,42 +570,42 @@ export class QueueGroup {
 
   #take(member: MemberState, limit: number, isolate: boolean, now: number): AssignedMessage[] {
     const isEjected = this.#isEjected(member, now)
-    // Only different jobs show whether the pool is failing, so retries wait until new jobs have decided that.
+    // Only different work items show whether the pool is failing, so retries wait until new work items have decided that.
     const newFirst = member.judge.hasStreak && !isEjected
     const messages: AssignedMessage[] = []
     let size = 0
     while (messages.length < limit) {
-      const job =
+      const item =
         (newFirst ? this.#backlog.take(member.pattern) : undefined) ??
         this.#backlog.take(member.key) ??
         (isEjected ? undefined : this.#backlog.take(member.pattern))
-      if (job === undefined) break
-      const isLast = job.charges?.retries === this.#limits.maxRetries
-      const wait = isLast ? job.failedAt + member.judge.lastRetryDelay - now : 0
+      if (item === undefined) break
+      const isLast = item.charges?.retries === this.#limits.maxRetries
+      const wait = isLast ? item.failedAt + member.judge.lastRetryDelay - now : 0
       if (wait > 0) {
-        this.#enqueue(job, 'front', now)
+        this.#enqueue(item, 'front', now)
         this.#ports.dispatchAfter(wait)
         break
       }
-      size += job.bytes.length
-      const isolated = isolate && job.unbatched
+      size += item.bytes.length
+      const isolated = isolate && item.unbatched
       if ((isolated || size > MAX_BATCH_BYTES) && messages.length > 0) {
-        this.#enqueue(job, 'front', now)
+        this.#enqueue(item, 'front', now)
         break
       }
-      messages.push(this.#assign(member, job, now))
+      messages.push(this.#assign(member, item, now))
       if (isolated) break
     }
     if (messages.length === 1) member.inFlight.get(messages[0]!.tag)!.alone = true
     return messages
   }
 
-  #assign(member: MemberState, job: Job, now: number): AssignedMessage {
+  #assign(member: MemberState, item: WorkItem, now: number): AssignedMessage {
     const tag = this.#ports.serial()
-    member.inFlight.set(tag, job)
-    job.assignedAt = now
-    job.alone = false
-    return { tag, redeliveries: job.redeliveries, topic: job.topic, bytes: job.bytes }
+    member.inFlight.set(tag, item)
+    item.assignedAt = now
+    item.alone = false
+    return { tag, redeliveries: item.redeliveries, topic: item.topic, bytes: item.bytes }
   }
 
   #send(member: MemberState, mode: QueueAssignment['mode'], messages: AssignedMessage[], now: number): void {
@@ -625,13 +626,13 @@ export class QueueGroup {
   #remove(member: MemberState, now: number): void {
     const { key, inFlight, lostAt } = member
     if (lostAt !== undefined && inFlight.size > 0) {
-      const isLastCrash = ({ alone, charges }: Job): boolean =>
+      const isLastCrash = ({ alone, charges }: WorkItem): boolean =>
         alone && (charges?.crashes ?? 0) + 1 >= this.#limits.maxCrashes
       // A dead letter cannot be taken back, so it waits for evidence that this node's own network works.
       if (now < lostAt + STALL_LIMIT_MS && inFlight.values().some(isLastCrash) && this.#ports.isolated()) return
       this.#lost.set(key, { member, runs: [...inFlight], until: lostAt + this.#limits.retention })
       // Other members may have died at the same time. They must answer a probe before they can be charged to these
-      // jobs.
+      // work items.
       for (const other of this.#members.values()) other.credit = other.probeAt = 0
     }
     this.#members.delete(key)
@@ -640,60 +641,65 @@ export class QueueGroup {
 
   /** Takes back assignments whose outcome the member has not reported. */
   #reclaim(member: MemberState, outcome: Outcome, now: number, isLost: (tag: number) => boolean): void {
-    const jobs: Job[] = []
-    for (const [tag, job] of member.inFlight) {
+    const items: WorkItem[] = []
+    for (const [tag, item] of member.inFlight) {
       if (!isLost(tag)) continue
       member.inFlight.delete(tag)
-      if (member.delivery !== 'at-least-once') this.#ports.dropped(job, 'member-lost')
-      else if (this.#judge(job, outcome, member, now)) {
-        // A job that keeps getting lost on its way, for example for its size, must not hold up the others.
-        if (outcome === 'disconnected' && job.unbatched) this.#enqueue(job, 'back', now)
-        else jobs.push(job)
-        job.unbatched ||= outcome !== 'interrupted'
+      if (member.delivery !== 'at-least-once') this.#ports.dropped(item, 'member-lost')
+      else if (this.#judge(item, outcome, member, now)) {
+        // A work item that keeps getting lost on its way, for example for its size, must not hold up the others.
+        if (outcome === 'disconnected' && item.unbatched) this.#enqueue(item, 'back', now)
+        else items.push(item)
+        item.unbatched ||= outcome !== 'interrupted'
       }
     }
-    this.#requeue(jobs, now)
+    this.#requeue(items, now)
   }
 
-  #requeue(jobs: Job[], now: number): void {
-    for (const job of jobs.sort((a, b) => b.serial - a.serial)) this.#enqueue(job, 'front', now)
+  #requeue(items: WorkItem[], now: number): void {
+    for (const item of items.sort((a, b) => b.serial - a.serial)) this.#enqueue(item, 'front', now)
   }
 
   /** `takers` are the members that share a handover. */
-  #enqueue(job: Job, end: 'front' | 'back', now: number, takers?: MemberState[]): void {
-    const { topic, declined, charges, redeliveries, settled } = job
+  #enqueue(item: WorkItem, end: 'front' | 'back', now: number, takers?: MemberState[]): void {
+    const { topic, declined, charges, redeliveries, settled } = item
     const isMatch = (pattern: string): boolean => matches(pattern, topic)
     const hasFailed = charges !== undefined && charges.failedOn.length > 0
     const lanes =
-      declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#retryLanes(job, now, takers)
-    if (lanes.length > 0) this.#backlog.add(job, lanes, end)
-    else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(job, [VACANT_LANE], end)
-    else if (this.#hold(job, now)) return
-    else if (hasFailed) this.#ports.gaveUp(job, 'ERR_NO_RESPONDERS')
-    else if (declined === undefined || redeliveries > 0 || settled !== undefined) this.#ports.dropped(job, 'no-members')
-    // A new job that every member declined is not a loss, unless a member that has left may have wanted it.
-    else if (job.heldUntil !== undefined) this.#ports.dropped(job, 'filtered')
+      declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#retryLanes(item, now, takers)
+    if (lanes.length > 0) this.#backlog.add(item, lanes, end)
+    else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(item, [VACANT_LANE], end)
+    else if (this.#hold(item, now)) return
+    else if (hasFailed) this.#ports.gaveUp(item, 'ERR_NO_RESPONDERS')
+    else if (declined === undefined || redeliveries > 0 || settled !== undefined)
+      this.#ports.dropped(item, 'no-members')
+    // A new work item that every member declined is not a loss, unless a member that has left may have wanted it.
+    else if (item.heldUntil !== undefined) this.#ports.dropped(item, 'filtered')
   }
 
-  /** A job keeps its first deadline. One with `settled` is stored elsewhere, so its owner decides. */
-  #hold(job: Job, now: number): boolean {
-    if (job.declined === undefined || job.settled !== undefined) return false
-    if (now < this.awaitedUntil) job.heldUntil ??= this.awaitedUntil
-    const { heldUntil = 0 } = job
+  /** A work item keeps its first deadline. One with `settled` is stored elsewhere, so its owner decides. */
+  #hold(item: WorkItem, now: number): boolean {
+    if (item.declined === undefined || item.settled !== undefined) return false
+    if (now < this.awaitedUntil) item.heldUntil ??= this.awaitedUntil
+    const { heldUntil = 0 } = item
     if (now >= heldUntil || this.#held.length >= this.#limits.messages || this.#held.bytes >= this.#limits.bytes)
       return false
-    this.#held.add(job, [], 'back')
+    this.#held.add(item, [], 'back')
     this.#heldDueAt = Math.min(this.#heldDueAt, heldUntil)
     return true
   }
 
-  #release(): Job[] {
+  #release(): WorkItem[] {
     this.#heldDueAt = NEVER
     return this.#held.clear()
   }
 
-  /** The lanes of a job that some member has failed or declined. Empty if no member could ever take it. */
-  #retryLanes({ topic, declined, charges, failedAt }: Job, now: number, takers: MemberState[] | undefined): string[] {
+  /** The lanes of a work item that some member has failed or declined. Empty if no member could ever take it. */
+  #retryLanes(
+    { topic, declined, charges, failedAt }: WorkItem,
+    now: number,
+    takers: MemberState[] | undefined
+  ): string[] {
     const matching = this.#present().filter(({ key, pattern }) => matches(pattern, topic) && !declined?.includes(key))
     if (matching.length === 0) return []
     const able = preferring(matching, (one) => takers?.includes(one) ?? one.state === 'active')
@@ -708,8 +714,8 @@ export class QueueGroup {
   }
 
   /**
-   * Returns the members that may retry a job now, and when to choose again. The job waits for a member that has not
-   * failed it, even a busy one. Each wait is bounded, and doubles with every failure of the job.
+   * Returns the members that may retry a work item now, and when to choose again. The work item waits for a member that
+   * has not failed it, even a busy one. Each wait is bounded, and doubles with every failure of the work item.
    */
   #chooseForRetry(
     members: MemberState[],
@@ -720,7 +726,7 @@ export class QueueGroup {
     const after = (base: number, max?: number): number => failedAt + backoff(base, failedOn.length - 1, max)
     const isProven = ({ judge, worker }: MemberState): boolean => judge.isProven(worker)
     const admitted = preferring(members, (one) => !this.#isEjected(one, now))
-    // Until another member has finished a job, an ejection may be the fault of the jobs.
+    // Until another member has finished a work item, an ejection may be the fault of the work items.
     const usable = admitted.some(isProven) ? admitted : members
     const untried = usable.filter(({ worker }) => !failedOn.includes(worker))
     if (untried.length > 0) {
@@ -741,15 +747,15 @@ export class QueueGroup {
 
   #review(now: number, takers?: MemberState[]): void {
     this.#reviewAt = NEVER
-    const jobs = Array.from({ length: this.#backlog.lengthOf(REVIEW_LANE) }, () => this.#backlog.take(REVIEW_LANE)!)
-    for (const job of jobs) this.#enqueue(job, 'back', now, takers)
+    const items = Array.from({ length: this.#backlog.lengthOf(REVIEW_LANE) }, () => this.#backlog.take(REVIEW_LANE)!)
+    for (const item of items) this.#enqueue(item, 'back', now, takers)
   }
 
   #reindex(now: number): void {
     this.#patterns = [...new Set(this.#present().map(({ pattern }) => pattern))]
     const isKnown = (pattern: string): boolean => this.#patterns.includes(pattern) || this.#vacant.has(pattern)
     for (const pattern of this.#judges.keys()) if (!isKnown(pattern)) this.#judges.delete(pattern)
-    for (const job of [...this.#backlog.clear(), ...this.#release()]) this.#enqueue(job, 'back', now)
+    for (const item of [...this.#backlog.clear(), ...this.#release()]) this.#enqueue(item, 'back', now)
   }
 }
 

@@ -55,7 +55,7 @@ interface Source {
 export interface Task extends AssignedMessage {
   readonly publisher: string
   /** Undefined for a message that was sent to all members, which chose this one by hash. */
-  readonly source: Source | undefined
+  readonly source?: Source
   /** Set if the task comes from the log of a consensus group. */
   readonly isCommitted?: boolean
   /** Set if that is the topics group. `after` is its sequence number. */

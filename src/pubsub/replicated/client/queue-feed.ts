@@ -91,13 +91,13 @@ export class QueueFeed {
     const { subscription, caller, durable } = this.#c
     const start = { after: this.#start?.after, run: this.#start?.run, since: this.#start?.since }
     const known = { session: this.#session, serial: this.#serial, ...start }
-    const call = { op: 'pull', ...caller, durable, acknowledges: subscription.throwsOnGap, ...known } as const
+    const call = { op: 'pull', ...caller, durable, acknowledges: subscription.acknowledges, ...known } as const
     const { session, serial, after, run, assignments, gap, start: created } = await this.#call<PullReply>(call, POLL_MS)
     if (subscription.signal.aborted) return
     if (created !== undefined) this.#c.client.countSkipped(caller, created, subscription.signal)
     this.#hasCalled = true
     this.#serial = serial
-    this.#start = subscription.throwsOnGap ? { after, run } : undefined
+    this.#start = subscription.acknowledges ? { after, run } : undefined
     if (session !== this.#session) {
       this.#session = session
       this.#unsent = []

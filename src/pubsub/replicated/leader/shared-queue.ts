@@ -16,7 +16,7 @@ import type { Timer } from '../../../base/ports.ts'
 import { waitingEvent } from '../../common/incident-reporter.ts'
 import { randomId } from '../../common/random-id.ts'
 import type { QueueDropReason, QueueGroupStatus } from '../../core/queue-types.ts'
-import type { Job } from '../../queue/core/queue-backlog.ts'
+import type { WorkItem } from '../../queue/core/queue-backlog.ts'
 import { memberKey, type QueueFailure, QueueGroup } from '../../queue/core/queue-group.ts'
 import { poisonedEvent } from '../../queue/queue-letters.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
@@ -45,7 +45,7 @@ const LOW_MESSAGES = 512
 const LOW_BYTES = 8 * 2 ** 20
 const READS = { ample: { messages: 1_024, bytes: 2 ** 20 }, scarce: { messages: 32, bytes: SCARCE_BYTES } }
 /** The estimated memory of a publication beyond its bytes, and of a sequence number that a member holds. */
-const JOB_BYTES = 512
+const ITEM_BYTES = 512
 const HELD_BYTES = 32
 /** How often a position that only other topics have moved is committed, and a failed read is repeated. */
 const IDLE_COMMIT_MS = 5_000
@@ -66,12 +66,12 @@ export class SharedQueue {
   /** The interest is a member's key. */
   readonly #pulls: HeldCalls<string>
   readonly #outboxes = new Map<string, Outbox>()
-  /** The group's jobs, by their bytes. */
-  readonly #jobs = new Map<Uint8Array, StoredPublication>()
+  /** The group's items, by their bytes. */
+  readonly #items = new Map<Uint8Array, StoredPublication>()
   /** What each member has from earlier dispatchers, and those of these publications that have been read. */
   readonly #held = new Map<string, ReadonlySet<number>>()
   readonly #withheld = new Map<number, StoredPublication>()
-  /** For `#jobs`, `#held` and `#withheld`. */
+  /** For `#items`, `#held` and `#withheld`. */
   readonly #backlog: MemoryShare
   /** For the assignments in `#outboxes`. */
   readonly #replies: MemoryShare
@@ -106,9 +106,9 @@ export class SharedQueue {
       send: (peer, assignment) => this.#send(memberKey(peer, assignment.member), assignment),
       writable: () => this.#replies.room !== 'none',
       isolated: () => false,
-      dropped: (job, reason) => this.#dropped(job, reason),
-      gaveUp: (job, code) => (code === 'ERR_NO_RESPONDERS' ? this.#declined(job) : this.#gaveUp(job, code)),
-      charged: (job) => this.#charged(job),
+      dropped: (item, reason) => this.#dropped(item, reason),
+      gaveUp: (item, code) => (code === 'ERR_NO_RESPONDERS' ? this.#declined(item) : this.#gaveUp(item, code)),
+      charged: (item) => this.#charged(item),
       dispatchAfter: (delay) => {
         this.#wakeUp?.cancel()
         this.#wakeUp = term.clock.after(delay, () => this.#schedule())
@@ -237,7 +237,7 @@ export class SharedQueue {
 
   #takeWithheld(sequence: number): StoredPublication | undefined {
     const publication = this.#withheld.get(sequence)
-    if (this.#withheld.delete(sequence)) this.#backlog.add(-publication!.bytes.length - JOB_BYTES)
+    if (this.#withheld.delete(sequence)) this.#backlog.add(-publication!.bytes.length - ITEM_BYTES)
     return publication
   }
 
@@ -282,7 +282,7 @@ export class SharedQueue {
     const { sequence, bytes } = publication
     if (this.#isHeld(sequence)) {
       this.#withheld.set(sequence, publication)
-      this.#backlog.add(bytes.length + JOB_BYTES)
+      this.#backlog.add(bytes.length + ITEM_BYTES)
     } else this.#push(publication)
   }
 
@@ -293,23 +293,23 @@ export class SharedQueue {
 
   #push(publication: StoredPublication): void {
     const { topic, bytes, sequence } = publication
-    this.#jobs.set(bytes, publication)
-    this.#backlog.add(bytes.length + JOB_BYTES)
+    this.#items.set(bytes, publication)
+    this.#backlog.add(bytes.length + ITEM_BYTES)
     const charges = this.#window.holds.chargesOf(sequence) ?? this.#charges.get(sequence)
     this.#group.push(topic, bytes, this.#term.clock.monotonic(), () => this.#finish(bytes), charges)
   }
 
-  /** A new leader must find out again that the pool is failing. One retry is kept for that, so that it costs no job. */
-  #charged({ bytes, charges }: Job): void {
+  /** A new leader must find out again that the pool is failing. One retry is kept for that, so that it costs no item. */
+  #charged({ bytes, charges }: WorkItem): void {
     const { clock, limits } = this.#term
-    const publication = this.#jobs.get(bytes)
+    const publication = this.#items.get(bytes)
     if (publication === undefined || charges === undefined) return
     const most = Math.max(0, limits.queue.maxRetries - Number(this.#group.isProbing(clock.monotonic())))
     this.#charges.set(publication.sequence, Math.min(charges.retries, most), charges.crashes)
   }
 
   #finish(bytes: Uint8Array): void {
-    const publication = this.#jobs.get(bytes)
+    const publication = this.#items.get(bytes)
     if (publication === undefined || this.#stopped) return
     this.#unload(bytes)
     this.#window.finish(publication.sequence)
@@ -317,13 +317,13 @@ export class SharedQueue {
   }
 
   #unload(bytes: Uint8Array): void {
-    this.#jobs.delete(bytes)
-    this.#backlog.add(-bytes.length - JOB_BYTES)
+    this.#items.delete(bytes)
+    this.#backlog.add(-bytes.length - ITEM_BYTES)
   }
 
-  #dropped(job: Job, reason: QueueDropReason): void {
-    if (reason === 'no-members' && job.declined !== undefined) this.#declined(job)
-    else this.#drop(job.bytes, reason)
+  #dropped(item: WorkItem, reason: QueueDropReason): void {
+    if (reason === 'no-members' && item.declined !== undefined) this.#declined(item)
+    else this.#drop(item.bytes, reason)
   }
 
   #drop(bytes: Uint8Array, reason: QueueDropReason): void {
@@ -332,24 +332,24 @@ export class SharedQueue {
   }
 
   /** No present member takes the publication. That is no loss unless a former member began it, or may have wanted it. */
-  #declined(job: Job): void {
-    const { bytes, charges } = job
+  #declined(item: WorkItem): void {
+    const { bytes, charges } = item
     const { clock, logTime, limits } = this.#term
-    const { sequence, time } = this.#jobs.get(bytes)!
+    const { sequence, time } = this.#items.get(bytes)!
     // The latest departure may not be committed yet.
     const awaited = logTime() + this.#group.awaitedUntil - clock.monotonic()
     const until = Math.max(awaited, lastAbsenceOf(this.#consumer) + limits.queue.retention)
     if (this.#window.holds.hold(sequence, charges, until, logTime())) this.#unload(bytes)
-    else if (charges !== undefined) this.#gaveUp(job, 'ERR_NO_RESPONDERS')
+    else if (charges !== undefined) this.#gaveUp(item, 'ERR_NO_RESPONDERS')
     else if (time < until) this.#drop(bytes, 'filtered')
     else this.#finish(bytes)
   }
 
   /** One command finishes the publication and stores its dead letter. */
-  #gaveUp({ topic, bytes, charges }: Job, code: QueueFailure): void {
+  #gaveUp({ topic, bytes, charges }: WorkItem, code: QueueFailure): void {
     if (this.#stopped) return
     const { codec, emit, addLetter } = this.#term
-    const publication = this.#jobs.get(bytes)!
+    const publication = this.#items.get(bytes)!
     const event = poisonedEvent(this.queue, topic, codec.header(bytes, publication.publisher).id, charges!, code)
     emit(event)
     this.#finish(bytes)
@@ -361,7 +361,7 @@ export class SharedQueue {
     const assignments = this.#outboxes.get(member)?.assignments
     if (assignments === undefined || (mode === 'empty' && assignments.at(-1)?.mode === mode)) return
     const tags = messages.flatMap(({ tag, redeliveries }) => [tag, redeliveries])
-    const publications = encodePublications(messages.map(({ bytes }) => this.#jobs.get(bytes)!))
+    const publications = encodePublications(messages.map(({ bytes }) => this.#items.get(bytes)!))
     assignments.push({ round, mode, tags, publications })
     this.#replies.add(publications.length)
     this.#pulls.wake((waiting) => waiting === member)

@@ -16,14 +16,15 @@ import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
 import { gapError, gapEvent, rewoundError } from '../../common/gaps.ts'
 import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'
 import type { LogOffset } from '../../common/types.ts'
-import type { OrderedSubscription, Settling } from '../../subscription/ordered-subscription.ts'
+import type { Settling } from '../../subscription/feed.ts'
+import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { OrderedCursors } from '../cursors.ts'
 import { waitReady } from '../wait-ready.ts'
 
 export interface OrderedFeedComponents {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
-  readonly subscription: OrderedSubscription
+  readonly subscription: OpenSubscription
   /** Whether to start at the oldest retained publication or at the next one. */
   readonly from: 'start' | 'now'
   /** Undefined unless the subscription is durable. */
@@ -73,7 +74,7 @@ export class OrderedFeed implements Settling {
       diverged: () => {
         this.#marks.delete(group)
         this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
-        if (subscription.throwsOnGap) this.#rewound.add(group)
+        if (subscription.acknowledges) this.#rewound.add(group)
       },
       clock,
       client,
@@ -123,7 +124,7 @@ export class OrderedFeed implements Settling {
     const topic = topicOf(missing.sequence)
     if (topic !== undefined && !matches(pattern, topic)) return
     emit(gapEvent(group, missing, owner, pattern))
-    if (!subscription.throwsOnGap) return
+    if (!subscription.acknowledges) return
     this.#rewound.delete(group)
     // The gap holds the cursor back until the application has seen it.
     this.#progress.get(group)!.delivered(index)

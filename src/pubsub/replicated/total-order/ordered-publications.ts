@@ -10,7 +10,7 @@ import type { PublicationOrdering } from '../../common/ordered-types.ts'
 import type { PublishOptions, SubscribeOptions } from '../../common/types.ts'
 import type { CursorStorage } from '../../log/cursor-store.ts'
 import type { QueueDispatcher } from '../../queue/queue-dispatcher.ts'
-import type { OrderedSubscription } from '../../subscription/ordered-subscription.ts'
+import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { WayContext } from '../../way.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
@@ -61,7 +61,7 @@ export class OrderedPublications {
    * for the readers, but only briefly: unordered publications must not depend on a group.
    */
   async join(
-    subscription: OrderedSubscription,
+    subscription: OpenSubscription,
     options: SubscribeOptions,
     announce: () => Promise<void>,
     storage: CursorStorage | undefined
@@ -71,7 +71,7 @@ export class OrderedPublications {
     await Promise.all([atMost(reading, this.#components.clock, MAX_ANNOUNCE_DELAY_MS).then(announce), reading])
   }
 
-  leave(subscription: OrderedSubscription): Promise<void> {
+  leave(subscription: OpenSubscription): Promise<void> {
     return this.#subscriptions.leave(subscription)
   }
 

@@ -10,7 +10,7 @@ import type { PubSubStats } from '../../common/stats.ts'
 import type { SubscribeOptions } from '../../common/types.ts'
 import type { CursorStorage } from '../../log/cursor-store.ts'
 import type { LocalSubscriptions } from '../../subscription/local-subscriptions.ts'
-import type { OrderedSubscription } from '../../subscription/ordered-subscription.ts'
+import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { LocalSubscription } from '../../subscription/subscription.ts'
 import { OrderedCursors } from '../cursors.ts'
 import { waitReady } from '../wait-ready.ts'
@@ -36,8 +36,8 @@ export interface OrderedSubscriptionsComponents {
 export class OrderedSubscriptions {
   readonly #c: OrderedSubscriptionsComponents
   readonly #shared = new Map<string, SequenceReader>()
-  readonly #feeds = new Map<OrderedSubscription, OrderedFeed>()
-  readonly #all = new Set<OrderedSubscription>()
+  readonly #feeds = new Map<OpenSubscription, OrderedFeed>()
+  readonly #all = new Set<OpenSubscription>()
   #stopped = false
 
   constructor(parts: OrderedSubscriptionsComponents) {
@@ -50,7 +50,7 @@ export class OrderedSubscriptions {
    * Rejects with `ERR_STORAGE`.
    */
   join(
-    subscription: OrderedSubscription,
+    subscription: OpenSubscription,
     { name, from }: SubscribeOptions,
     storage: CursorStorage | undefined
   ): Promise<unknown> | undefined {
@@ -73,7 +73,7 @@ export class OrderedSubscriptions {
   }
 
   /** Resolves once durable cursors are on disk. Rejects with `ERR_STORAGE`. */
-  async leave(subscription: OrderedSubscription): Promise<void> {
+  async leave(subscription: OpenSubscription): Promise<void> {
     const feed = this.#feeds.get(subscription)
     this.#feeds.delete(subscription)
     this.#all.delete(subscription)
