@@ -29,10 +29,9 @@ export interface HttpCaller {
  * A web-standard handler behind the listener's Host and Origin checks, authentication, size limit and timeouts.
  *
  * The body comes as bytes, because passing it through a `Request` takes two copies and a stream. A response other than
- * JSON is streamed with backpressure. If the client disconnects,
- * `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details.
- * A drain waits for the responses to POST requests, and the mount refuses those that start a new call.
- * The request has no `Authorization` header, so a handler cannot forward the client's token.
+ * JSON is streamed with backpressure. If the client disconnects, `request.signal` is aborted and the response body is
+ * cancelled. A thrown error becomes problem details. A drain waits for the responses to POST requests, and the mount
+ * must refuse those that start a new call. The request has no `Authorization` header, so a handler cannot forward it.
  */
 export interface HttpMount {
   /** Paths such as `/mcp`, which also matches `/mcp/`, or prefixes such as `/a2a/`. Built-in routes take precedence. */

@@ -3,6 +3,7 @@
 import { MAX_OFFSETS } from '../../../protocols/http2/constants.ts'
 import { type EventOffset, formatProgress, type Progress } from '../../../protocols/http2/offsets.ts'
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
+import type { Departures } from '../../membership/departures.ts'
 
 /** Publishers that have sent this client nothing are tracked up to this many offsets, since each lengthens every id. */
 const MAX_QUIET_OFFSETS = 16
@@ -11,11 +12,6 @@ const MAX_NAMED_PEERS = 5
 interface LogState extends EventOffset {
   readonly unfetched: number
   readonly resets: number
-}
-
-interface DepartureView {
-  isAbsent(peer: string): boolean
-  after(time: number): string[]
 }
 
 /** `id` is updated before a gap is reported, so resuming from a gap event does not repeat it. */
@@ -67,7 +63,7 @@ export class SseCursor {
   }
 
   /** Reports the nodes that left while the client was away. Whether they published anything is unknown. */
-  resume(departures: DepartureView, now: number): void {
+  resume(departures: Departures, now: number): void {
     const absent = [...this.#offsets.keys()].filter((peer) => departures.isAbsent(peer))
     this.#reportDeparted([...new Set([...absent, ...this.#takeDepartures(departures, now)])])
   }
@@ -84,7 +80,7 @@ export class SseCursor {
   }
 
   /** Catches up with entries that did not match, and with nodes that left while the client was connected. */
-  sync(logs: readonly LogState[], departures: DepartureView, now: number): void {
+  sync(logs: readonly LogState[], departures: Departures, now: number): void {
     this.checkResets(logs)
     const left = this.#takeDepartures(departures, now)
     for (const log of logs.toSorted((a, b) => b.sequence - a.sequence)) {
@@ -100,7 +96,7 @@ export class SseCursor {
     this.#reportDeparted(left.filter((peer) => logs.some((log) => log.publisher === peer && log.unfetched > 0)))
   }
 
-  #takeDepartures(departures: DepartureView, now: number): string[] {
+  #takeDepartures(departures: Departures, now: number): string[] {
     const left = departures.after(this.#checked ?? this.since)
     if (left.length > 0) this.#checked = Math.floor(now)
     return left
