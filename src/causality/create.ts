@@ -1,7 +1,7 @@
 import { isLongPath } from '../base/core/adaptive-window.ts'
 import type { Limits } from '../base/limits.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { CausalDriver, type CausalEvent } from './driver.ts'
 

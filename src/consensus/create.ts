@@ -3,7 +3,7 @@
 import { type Limits, maxFrameOf } from '../base/limits.ts'
 import type { Disk } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { Store } from '../storage/types.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'

@@ -98,7 +98,7 @@ export class Association implements PathOwner, AssociationPort {
       code: DataCode.none,
       data: NOTHING
     }
-    const packet = this.#encode(Content.define, undefined, undefined, attributesOnly, true)
+    const packet = this.compose(Content.define, undefined, undefined, attributesOnly, true)
     if (!this.path.takes(packet.content.length)) return
     this.#defining.add(attributes)
     this.path.send(packet)
@@ -111,10 +111,10 @@ export class Association implements PathOwner, AssociationPort {
   }
 
   post(message: Draft): void {
-    this.path.send(this.#encode(Content.message, undefined, undefined, message, false))
+    this.path.send(this.compose(Content.message, undefined, undefined, message, false))
   }
 
-  #encode(
+  compose(
     kind: number,
     number: number | undefined,
     second: number | undefined,
@@ -138,12 +138,8 @@ export class Association implements PathOwner, AssociationPort {
     return this.#next++
   }
 
-  compose(kind: number, number: number, second: number | undefined, message: Outgoing): PacketContents {
-    return this.#encode(kind, number, second, message)
-  }
-
   answer(kind: number, number: number, attributes: AttributeSet, data: unknown): PacketContents {
-    return this.#encode(kind, number, undefined, this.#components.messageBuilder.compose(attributes, data, this.link))
+    return this.compose(kind, number, undefined, this.#components.messageBuilder.compose(attributes, data, this.link))
   }
 
   send(packet: PacketContents): void {

@@ -6,7 +6,7 @@ import type { MeshError } from '../../protocols/errors.ts'
 import type { Datagrams, Gatekeeper } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { Deliver } from '../messaging/inbound.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { Serve } from '../messaging/served-call.ts'
@@ -33,23 +33,14 @@ interface Components extends FeatureContext {
 
 /** Creates the datagram transport. Returns undefined if it is not configured or the platform has no UDP. */
 export function createDatagrams({ transports }: Config, components: Components): DatagramDriver | undefined {
-  const { host, clock, rng, counters, udp, gate, links, membership, order, messageBuilder, registry } = components
-  const { droppedLate, orphaned } = components
+  const { counters, udp, registry, droppedLate } = components
   if (transports.datagram === undefined || udp === undefined) return undefined
   const late = (peer: string, dropped: boolean): void => {
     counters.datagramsLate++
     if (dropped) droppedLate(peer)
   }
   return new DatagramDriver({
-    host,
-    clock,
-    rng,
-    gate,
-    links,
-    membership,
-    order,
-    messageBuilder,
-    orphaned,
+    ...components,
     limit: components.decoding,
     datagrams: udp,
     listen: transports.datagram.listen,

@@ -93,7 +93,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     this.#socket = undefined
   }
 
-  // ---- DatagramRoad ------------------------------------------------------------------------------------------------
+  // ---- DatagramTransport -------------------------------------------------------------------------------------------
 
   takes(peer: string, message: Draft): boolean {
     if (message.attributes.qos?.latency !== 'realtime') return false
@@ -142,17 +142,10 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   }
 
   #associate(associations: Map<string, Association>, link: StreamLink): Association {
-    const { clock, rng, messageBuilder, order, serve, arrivals, orphaned, lost } = this.#components
+    const { rng } = this.#components
     const association = new Association(
       {
-        clock,
-        messageBuilder,
-        order,
-        serve,
-        arrivals,
-        orphaned,
-        limit: this.#components.limit,
-        lost,
+        ...this.#components,
         timerQueue: this.#timerQueue,
         waiting: this.#waiting,
         random: () => rng.random(),

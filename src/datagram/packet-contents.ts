@@ -14,9 +14,9 @@ export class PacketContents {
   /** Acknowledged or no longer needed. */
   settled = false
 
-  constructor(content: Uint8Array, certain: boolean, defines?: AttributeSet, mark?: number) {
+  constructor(content: Uint8Array, reliable: boolean, defines?: AttributeSet, mark?: number) {
     this.content = content
-    this.reliable = certain
+    this.reliable = reliable
     this.defines = defines
     this.mark = mark
   }

@@ -3,9 +3,8 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
-import type { Due } from '../base/core/deadline-heap.ts'
 import type { HasId } from '../base/core/id-table.ts'
-import type { ServedCall } from '../messaging/served-call.ts'
+import { AbortableCall, type ServedCall } from '../messaging/served-call.ts'
 
 /** Sends replies to the caller. */
 export interface ReplySender {
@@ -16,47 +15,22 @@ export interface ReplySender {
   served(call: ServedRequest): void
 }
 
-export class ServedRequest implements ServedCall, Due, HasId {
+export class ServedRequest extends AbortableCall implements ServedCall, HasId {
   readonly number: number
-  readonly message: WireMessage
   readonly stream = false
   readonly bytes: number
-  at: number
-  slot = -1
-  finished = false
-  onCancel: (() => void) | undefined
   readonly #owner: ReplySender
-  #abort: AbortController | undefined
-  #reason: unknown
 
   /** `at` is the deadline in monotonic ms. */
   constructor(owner: ReplySender, number: number, message: WireMessage, at: number) {
+    super(message, at)
     this.#owner = owner
     this.number = number
-    this.message = message
     this.bytes = message.byteLength
-    this.at = at
   }
 
-  get target(): string {
-    return this.message.attributes.routing?.target ?? ''
-  }
-  get instance(): string | undefined {
-    return this.message.attributes.routing?.instance
-  }
   get peer(): string {
     return this.#owner.peer
-  }
-  get deadline(): number | undefined {
-    return this.at === Number.POSITIVE_INFINITY ? undefined : this.at
-  }
-
-  get signal(): AbortSignal {
-    if (this.#abort === undefined) {
-      this.#abort = new AbortController()
-      if (this.finished) this.#abort.abort(this.#reason ?? new MeshError('ERR_ABORTED', 'The request has ended'))
-    }
-    return this.#abort.signal
   }
 
   /** There is no credit to return. Datagram requests are limited by count. */
@@ -67,7 +41,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   reply(attributes: AttributeSet, data: unknown): void {
     if (this.finished) return
     this.#owner.reply(this, attributes, data)
-    this.#finish()
+    this.finish()
   }
 
   /** Streaming requests always use a link. */
@@ -82,26 +56,10 @@ export class ServedRequest implements ServedCall, Due, HasId {
   fail(error: unknown, thrown = false): void {
     if (this.finished) return
     this.#owner.fail(this, { ...toRemoteShape(error), thrown })
-    this.#finish()
+    this.finish()
   }
 
-  abort(reason: MeshError): void {
-    this.#reason = reason
-    this.fail(reason, true)
-    this.#abort?.abort(reason)
-    this.onCancel?.()
-  }
-
-  /** Aborts the handler without replying. */
-  cancel(reason: MeshError): void {
-    if (this.finished) return
-    this.#reason = reason
-    this.#finish()
-    this.#abort?.abort(reason)
-    this.onCancel?.()
-  }
-
-  #finish(): void {
+  protected finish(): void {
     this.finished = true
     this.#owner.served(this)
   }

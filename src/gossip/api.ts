@@ -20,9 +20,8 @@ import type { Sealer } from '../security/sealed/sealer.ts'
 import type { TopicReaders } from '../security/sealed/topic-readers.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { Gossip } from './api-types.ts'
+import { LastWriterWinsMap, ObservedRemoveSet } from './collections.ts'
 import type { GossipDriver as Driver } from './gossip.ts'
-import { LastWriterWinsMap } from './last-writer-wins-map.ts'
-import { ObservedRemoveSet } from './observed-remove-set.ts'
 import type { GossipMap, GossipSet, ListenOptions, MapOptions, SpreadOptions } from './types.ts'
 import { UnsealedRumours } from './unsealed-rumours.ts'
 
@@ -46,8 +45,8 @@ interface GossipComponents {
 }
 
 /** Validates the caller's arguments and converts between messages and the driver's rumours. */
-export function gossipOf({ driver, messageBuilder, clock, peer, running, ...parts }: GossipComponents): Gossip {
-  const { policy, sealer, unsealing, readers, authority } = parts
+export function gossipOf(components: GossipComponents): Gossip {
+  const { driver, messageBuilder, clock, peer, running, policy, sealer, unsealing, readers, authority } = components
   /** Throws `ERR_FORBIDDEN`. */
   const check = (name: string): void => {
     const refusal = authority.refusalOfOwn('gossip', name)

@@ -1,13 +1,9 @@
 import type { Limits } from '../base/limits.ts'
-import type { Broadcast } from '../base/ports.ts'
-import type { LinkTable } from '../links/link-table.ts'
-import type { FirstJoin, MembershipDriver } from '../membership/types.ts'
 import { publicationCodec } from '../pubsub/common/publishing.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
-import type { Store } from '../storage/types.ts'
-import type { FeatureContext } from '../telemetry/feature-context.ts'
+import type { Counters } from '../telemetry/core/counters.ts'
 import { GossipDriver } from './gossip.ts'
-import type { GossipEvent } from './types.ts'
+import type { GossipComponents } from './types.ts'
 
 interface Config {
   security: { clockSkew: number }
@@ -15,14 +11,9 @@ interface Config {
   limits: Limits
 }
 
-interface Components extends FeatureContext<GossipEvent> {
-  broadcast: Broadcast
-  links: LinkTable
-  membership: MembershipDriver
-  firstJoin: FirstJoin
-  neighbours: () => readonly string[]
+interface Components extends Omit<GossipComponents, 'codec' | 'admits' | 'dropped' | 'options' | 'skew'> {
+  counters: Counters
   authority: Authorizer
-  store: () => Store
 }
 
 /** Creates the gossip service. Call it after publish-subscribe is created, because they share the broadcast. */

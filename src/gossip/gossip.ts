@@ -13,16 +13,13 @@ import type { Link, LinkHandler } from '../links/types.ts'
 import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { type GossipEffect, type GossipInput, GossipMachine } from './core/machine.ts'
-import type { ReceivedRumour, RumourListener } from './listener.ts'
+import type { ReceivedRumour, RumourListener } from './listeners.ts'
 import { Listeners } from './listeners.ts'
 import { Maps, mapName } from './maps.ts'
 import { RumourOutbox } from './outbox.ts'
 import { RumourValidator } from './rumour-validator.ts'
 import { COUNTED, sendAll } from './sender.ts'
 import type { GossipComponents } from './types.ts'
-
-/** The default of `security.clockSkew`. */
-const CLOCK_SKEW_MS = 60_000
 
 /**
  * Implements protocols/gossip/README.md. It registers its handlers immediately, but joins the broadcast channel and
@@ -50,17 +47,15 @@ export class GossipDriver implements LinkHandler {
   #round: { timer: Timer; due: number } | undefined
 
   constructor(components: GossipComponents) {
-    const { host, links, clock, rng, codec, emit, dropped = () => {}, options = {}, skew = CLOCK_SKEW_MS } = components
+    const { host, links, clock, rng, options } = components
     this.#c = components
     this.#coalescer = new Coalescer(clock)
     this.#machine = new GossipMachine(options, () => rng.random())
-    this.#listeners = new Listeners({ codec, coalescer: this.#coalescer, emit, dropped })
+    this.#listeners = new Listeners({ ...components, coalescer: this.#coalescer })
     const refused = (peer: string, reason: RefusalReason): void => this.#refused(peer, reason)
-    this.#arrivals = new RumourValidator({ host, clock, skew, refused, heard: (packet) => this.#machine.heard(packet) })
+    this.#arrivals = new RumourValidator({ ...components, refused, heard: (packet) => this.#machine.heard(packet) })
     this.#outbox = new RumourOutbox({
-      host,
-      clock,
-      rng,
+      ...components,
       living: (life) => ({
         bytes: this.#machine.bytesOf(host.peer, life),
         oldest: this.#machine.oldestOf(host.peer, life)
@@ -215,7 +210,7 @@ export class GossipDriver implements LinkHandler {
   }
 
   #admits(origin: string, name: string): boolean {
-    return origin === this.#c.host.peer || this.#c.admits?.(origin, name) !== false
+    return origin === this.#c.host.peer || this.#c.admits(origin, name)
   }
 
   #refused(peer: string, reason: RefusalReason): void {

@@ -1,7 +1,10 @@
+import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import { PatternTrie } from '../base/core/pattern-trie.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
-import type { ReceivedRumour, RumourListenerComponents } from './listener.ts'
-import { RumourListener } from './listener.ts'
+import { QueuedIterator } from '../base/queued-iterator.ts'
+import type { MessageCodec } from '../pubsub/common/types.ts'
+import type { Coalescer } from '../telemetry/coalesce.ts'
+import type { GossipEvent, Rumour } from './types.ts'
 
 /** The node's rumour listeners, indexed by topic pattern. */
 export class Listeners {
@@ -39,5 +42,107 @@ export class Listeners {
 
   stop(): void {
     for (const listeners of [...this.#patterns.values()]) for (const listener of [...listeners]) listener.close()
+  }
+}
+
+/** An undecoded rumour. Its bytes are shared and immutable. */
+export interface ReceivedRumour {
+  readonly topic: string
+  readonly bytes: Uint8Array
+  readonly hops: number
+  readonly origin: string
+}
+
+interface RumourListenerComponents {
+  codec: Pick<MessageCodec, 'decode' | 'refusal'>
+  coalescer: Coalescer
+  emit(event: GossipEvent): void
+  dropped(): void
+  left(listener: RumourListener): void
+}
+
+/**
+ * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. Invariant: reads
+ * are pending only while nothing is available.
+ */
+export class RumourListener extends QueuedIterator<Rumour> {
+  readonly pattern: string
+  #before: Iterator<ReceivedRumour>
+  readonly #queue: BoundedQueue<ReceivedRumour>
+  readonly #components: RumourListenerComponents
+
+  constructor(
+    pattern: string,
+    limits: QueueLimits,
+    before: Iterator<ReceivedRumour>,
+    components: RumourListenerComponents
+  ) {
+    super()
+    this.pattern = pattern
+    this.#before = before
+    this.#components = components
+    this.#queue = new BoundedQueue(limits, 'drop-oldest', (_rumour, bytes) => this.#drop(bytes))
+  }
+
+  offer(heard: ReceivedRumour): void {
+    if (!this.hasReader) {
+      this.#queue.push(heard, heard.bytes.length)
+      return
+    }
+    const rumour = this.#read(heard)
+    if (rumour !== undefined) this.deliver(rumour)
+  }
+
+  protected discard(): void {
+    this.#before = [].values()
+    this.#queue.clear()
+  }
+
+  protected detach(): void {
+    // A closed listener yields nothing more, not even buffered rumours.
+    this.discard()
+    this.#components.left(this)
+  }
+
+  protected take(): Rumour | undefined {
+    for (;;) {
+      const { done, value } = this.#before.next()
+      const heard = done ? this.#queue.shift() : value
+      if (heard === undefined) return undefined
+      const rumour = this.#read(heard)
+      if (rumour !== undefined) return rumour
+    }
+  }
+
+  /**
+   * Decodes a private copy. Returns undefined if it is malformed or too large, or claims a different topic or origin.
+   */
+  #read({ topic, bytes, hops, origin }: ReceivedRumour): Rumour | undefined {
+    const { codec, coalescer, emit } = this.#components
+    const refusal = codec.refusal(bytes, origin)
+    try {
+      if (refusal !== undefined) throw refusal
+      const message = codec.decode(bytes, origin)
+      if (message.routing?.topic === topic) return { message, hops, origin }
+    } catch {
+      // Reported below.
+    }
+    const reason = refusal === undefined ? 'malformed' : 'too-large'
+    coalescer.note(`${reason} ${origin}`, 0, (count) => emit({ kind: 'refused', peer: origin, reason, count }))
+    return undefined
+  }
+
+  #drop(bytes: number): void {
+    const { coalescer, emit, dropped } = this.#components
+    dropped()
+    const { pattern } = this
+    const overflow = {
+      kind: 'overflow',
+      owner: 'gossip',
+      pattern,
+      overflow: 'drop-oldest',
+      reason: 'queue-full'
+    } as const
+    coalescer.note(`overflow ${pattern}`, bytes, (messages, total) => emit({ ...overflow, messages, bytes: total }))
   }
 }

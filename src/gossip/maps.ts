@@ -7,18 +7,14 @@ import { decodeChanges, encodeChanges } from '../../protocols/gossip/map-codec.t
 import type { MapChange, MapMessage } from '../../protocols/gossip/messages.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
-import type { ReceivedRumour } from './listener.ts'
-import { elementOf } from './observed-remove-set.ts'
+import { elementOf } from './collections.ts'
+import type { ReceivedRumour } from './listeners.ts'
 import { randomIncarnation } from './outbox.ts'
 import { sendAll } from './sender.ts'
 import { SharedMap } from './shared-map.ts'
 import type { GossipComponents, MapKind } from './types.ts'
 
-export interface MapsComponents
-  extends Pick<
-    GossipComponents,
-    'host' | 'links' | 'membership' | 'firstJoin' | 'clock' | 'rng' | 'store' | 'options' | 'admits' | 'neighbours'
-  > {
+export interface MapsComponents extends GossipComponents {
   /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
   refused(peer: string): void
@@ -115,7 +111,7 @@ export class Maps {
   }
 
   #admits(peer: string, { id }: SharedMap): boolean {
-    return this.#c.admits?.(peer, mapName(id)) !== false
+    return this.#c.admits(peer, mapName(id))
   }
 
   /** Resolves once local writes are broadcast and durable maps are on disk. Rejects with `ERR_STORAGE`. */
@@ -212,7 +208,7 @@ export class Maps {
   #compare(): void {
     if (this.#round !== undefined) return
     const { clock, rng, options } = this.#c
-    const interval = (options?.interval ?? 1_000) * (1 - 0.2 * rng.random())
+    const interval = options.interval * (1 - 0.2 * rng.random())
     this.#round = clock.after(interval, () => {
       this.#round = undefined
       if (this.#open.size === 0) return
@@ -232,7 +228,7 @@ export class Maps {
     const { host, rng, neighbours } = this.#c
     const holders = this.#holders(map)
     const connected = holders.filter((peer) => host.isConnected(peer))
-    const adjacent = new Set(neighbours?.())
+    const adjacent = new Set(neighbours())
     const near = connected.some((peer) => adjacent.has(peer))
       ? connected.filter((peer) => adjacent.has(peer))
       : connected

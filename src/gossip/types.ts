@@ -15,19 +15,19 @@ export interface GossipComponents {
   membership: Membership
   firstJoin: FirstJoin
   /** The overlay's neighbours, which map rounds prefer to other connected peers. */
-  neighbours?: () => readonly string[]
+  neighbours: () => readonly string[]
   clock: Clock
   rng: RandomSource
   codec: Pick<MessageCodec, 'decode' | 'refusal'>
   store(): Store
   emit(event: GossipEvent): void
-  /** Whether a peer may gossip on the named topic or map. By default all may. */
-  admits?: (peer: string, name: string) => boolean
+  /** Whether a peer may gossip on the named topic or map. */
+  admits: (peer: string, name: string) => boolean
   /** Called for each rumour dropped from a full listener queue. */
-  dropped?: () => void
-  options?: Partial<GossipOptions>
-  /** Tolerated clock skew for rumour expiry, in ms. Default 60,000. */
-  skew?: number | undefined
+  dropped: () => void
+  options: Pick<GossipOptions, 'interval'>
+  /** Tolerated clock skew for rumour expiry, in ms. */
+  skew: number
 }
 
 export type GossipEvent =

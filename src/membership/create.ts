@@ -4,8 +4,8 @@ import type { Limits } from '../base/limits.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { bootstrapFile } from './bootstrap.ts'
-import { SwimDriver } from './driver.ts'
-import type { DuplicateIdentityEvent, MembershipDriver } from './types.ts'
+import { MembershipDriver } from './driver.ts'
+import type { DuplicateIdentityEvent } from './types.ts'
 
 interface Config {
   name: string
@@ -26,7 +26,7 @@ interface Components
 /** Creates the membership service and registers its protocol. It stays idle until `start`. */
 export function createMembership(config: Config, { host, links, clock, rng, emit }: Components): MembershipDriver {
   const { name, region, zone, bootstrap, bootstrapFile: file, limits } = config
-  return new SwimDriver({
+  return new MembershipDriver({
     host,
     links,
     clock,

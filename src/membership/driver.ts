@@ -13,15 +13,17 @@ import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
 import { JoinDiagnostics } from './join-diagnostics.ts'
 import { OverlayLinks } from './overlay-links.ts'
 import { RecordSigner } from './record-signer.ts'
-import type { MembershipDriver, MembershipInit } from './types.ts'
+import type { Membership, MembershipInit, Pinning } from './types.ts'
 import { Waiters } from './waiters.ts'
 
 const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
 
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
-export class SwimDriver implements MembershipDriver {
+export class MembershipDriver implements Membership, Pinning {
+  /** Called when the node must stop because another copy keeps its identity. */
   onDisplaced: () => void = () => {}
+  /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */
   onOutranked: () => void = () => {}
   readonly #init: MembershipInit
   readonly #machine: MembershipMachine
@@ -76,6 +78,7 @@ export class SwimDriver implements MembershipDriver {
     return this.#machine.crowded
   }
 
+  /** True if an overlay keeps a few connections per node. Otherwise membership tries to build a full mesh. */
   get sparse(): boolean {
     return this.#machine.sparse
   }
@@ -92,14 +95,17 @@ export class SwimDriver implements MembershipDriver {
     return this.#machine.member(peer)
   }
 
+  /** The connected peers, including those that are not members yet. */
   contacts(): string[] {
     return this.#machine.contacts()
   }
 
+  /** The minimum recent round-trip time in ms, or undefined if none was measured on this connection. */
   rtt(peer: string): number | undefined {
     return this.#machine.rtt(peer)
   }
 
+  /** The signed record of a member or of this node, as the directory stores it. */
   signedRecord(peer: string): SignedRecord | undefined {
     return this.#machine.signedRecord(peer)
   }
@@ -153,10 +159,12 @@ export class SwimDriver implements MembershipDriver {
     return this.#waiters.until(() => this.#machine.announced.exchanged >= peers, options)
   }
 
+  /** `exchanged` is the peer count of `joined`. `isSettled` is false while a bootstrap dial or view exchange is pending. */
   get joinProgress(): AnnouncementTracker {
     return this.#machine.announced
   }
 
+  /** The number of peers that `joined` counts, and sentences that say what was tried to reach more. */
   joinStatus(): { peers: number; attempts: string[] } {
     const { host } = this.#init
     const attempts = this.#diagnostics.explain(this.self.addresses, [...this.members()], (peer) =>
@@ -170,6 +178,7 @@ export class SwimDriver implements MembershipDriver {
     return () => this.#listeners.delete(listener)
   }
 
+  /** Signs the local record and starts joining. The host must already be listening. */
   async start(): Promise<void> {
     if (this.#running) return
     this.#running = true
@@ -186,6 +195,10 @@ export class SwimDriver implements MembershipDriver {
     this.#tickAfter(0)
   }
 
+  /**
+   * Optionally sends a leave notice, waiting up to `leaveTimeout`, then stops. Pending `announced` and `joined` calls
+   * reject with `ERR_STOPPED`.
+   */
   async stop({ leave }: { leave: boolean }): Promise<void> {
     if (!this.#running) return
     if (leave) await this.#leave()
@@ -198,6 +211,7 @@ export class SwimDriver implements MembershipDriver {
     this.#waiters.close(new MeshError('ERR_STOPPED', 'The node was stopped.'))
   }
 
+  /** Call these from `Host.onConnect` and `Host.onDisconnect`. */
   connected(peer: string): void {
     if (this.#running && this.#links.isSpokenBy(peer)) this.#handle({ kind: 'connected', peer })
   }
@@ -209,10 +223,12 @@ export class SwimDriver implements MembershipDriver {
     this.#handle({ kind: 'disconnected', peer })
   }
 
+  /** Marks a connection as closing deliberately, so that its end raises no suspicion. */
   parting(peer: string, parting: boolean): void {
     this.#handle({ kind: 'parting', peer, parting })
   }
 
+  /** Records traffic of any protocol as evidence that the peer is alive. Call it per batch, not per message. */
   heard(peer: string): void {
     this.#handle({ kind: 'heard', peer })
   }

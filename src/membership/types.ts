@@ -1,5 +1,4 @@
 import type { MeshError } from '../../protocols/errors.ts'
-import type { SignedRecord } from '../../protocols/overlay/messages.ts'
 import type { Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { BootstrapSource } from './bootstrap.ts'
@@ -86,38 +85,4 @@ export interface MembershipInit {
   /** Receives an `ERR_BOOTSTRAP` for each failed attempt, which is retried. Must not throw. */
   report?: (error: MeshError) => void
   emit?: (event: DuplicateIdentityEvent) => void
-}
-
-/** The membership view plus the lifecycle and network hooks that the node's wiring uses. */
-export interface MembershipDriver extends Membership, Pinning {
-  /** Called when the node must stop because another copy keeps its identity. */
-  onDisplaced: () => void
-  /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */
-  onOutranked: () => void
-  /** Signs the local record and starts joining. The host must already be listening. */
-  start(): Promise<void>
-  /**
-   * Optionally sends a leave notice, waiting up to `leaveTimeout`, then stops. Pending `announced` and `joined` calls
-   * reject with `ERR_STOPPED`.
-   */
-  stop(options: { leave: boolean }): Promise<void>
-  /** `exchanged` is the peer count of `joined`. `isSettled` is false while a bootstrap dial or view exchange is pending. */
-  readonly joinProgress: { readonly exchanged: number; readonly isSettled: boolean }
-  /** The number of peers that `joined` counts, and sentences that say what was tried to reach more. */
-  joinStatus(): { peers: number; attempts: string[] }
-  /** Call these from `Host.onConnect` and `Host.onDisconnect`. */
-  connected(peer: string): void
-  disconnected(peer: string): void
-  /** Marks a connection as closing deliberately, so that its end raises no suspicion. */
-  parting(peer: string, parting: boolean): void
-  /** True if an overlay keeps a few connections per node. Otherwise membership tries to build a full mesh. */
-  sparse: boolean
-  /** Records traffic of any protocol as evidence that the peer is alive. Call it per batch, not per message. */
-  heard(peer: string): void
-  /** The connected peers, including those that are not members yet. */
-  contacts(): string[]
-  /** The minimum recent round-trip time in ms, or undefined if none was measured on this connection. */
-  rtt(peer: string): number | undefined
-  /** The signed record of a member or of this node, as the directory stores it. */
-  signedRecord(peer: string): SignedRecord | undefined
 }

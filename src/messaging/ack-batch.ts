@@ -6,16 +6,16 @@ import type { StreamLink } from '../links/link.ts'
 /** Merges a link's acknowledgements of one kind (`ack` or `again`) into ranges, and sends them at the next flush. */
 export class AckBatch implements Flushable {
   readonly #link: StreamLink
-  readonly #turn: FlushScheduler
+  readonly #flushes: FlushScheduler
   readonly #kind: number
   #ranges: number[] = []
   #rising = true
   #scheduled = false
   #flushedIn = -1
 
-  constructor(link: StreamLink, turn: FlushScheduler, kind: number = Kind.ack) {
+  constructor(link: StreamLink, flushes: FlushScheduler, kind: number = Kind.ack) {
     this.#link = link
-    this.#turn = turn
+    this.#flushes = flushes
     this.#kind = kind
   }
 
@@ -31,13 +31,13 @@ export class AckBatch implements Flushable {
     if (ranges.length >= 2 * MAX_RANGES) this.flush()
     else if (!this.#scheduled) {
       this.#scheduled = true
-      this.#turn.schedule(this, this.#flushedIn)
+      this.#flushes.schedule(this, this.#flushedIn)
     }
   }
 
   flush(): void {
     this.#scheduled = false
-    this.#flushedIn = this.#turn.number
+    this.#flushedIn = this.#flushes.number
     const ranges = this.#rising ? this.#ranges : sorted(this.#ranges)
     if (ranges.length === 0 || this.#link.closed) return
     this.#ranges = []

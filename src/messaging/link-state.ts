@@ -51,7 +51,7 @@ export class LinkState {
   holdIntervalMs = HOLD_INTERVAL_MS
   readonly acks: AckBatch
   readonly #link: StreamLink
-  readonly #turn: FlushScheduler
+  readonly #flushes: FlushScheduler
   #repeats: AckBatch | undefined
   /** Received tracked messages that are not settled. */
   open = 0
@@ -61,10 +61,10 @@ export class LinkState {
   /** Numbers of received messages that their sender has cancelled. */
   cancelled: Set<number> | undefined
 
-  constructor(link: StreamLink, turn: FlushScheduler) {
+  constructor(link: StreamLink, flushes: FlushScheduler) {
     this.#link = link
-    this.#turn = turn
-    this.acks = new AckBatch(link, turn)
+    this.#flushes = flushes
+    this.acks = new AckBatch(link, flushes)
   }
 
   /** Fails a message that has had no answer. `busy` says that another message of the link was running. */
@@ -84,7 +84,7 @@ export class LinkState {
 
   /** Acknowledgements of duplicates. Allocated lazily because they are rare. */
   get repeats(): AckBatch {
-    this.#repeats ??= new AckBatch(this.#link, this.#turn, Kind.again)
+    this.#repeats ??= new AckBatch(this.#link, this.#flushes, Kind.again)
     return this.#repeats
   }
 }

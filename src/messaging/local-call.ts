@@ -4,31 +4,25 @@ import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { fromAnswerShape, toAnswerShape } from '../../protocols/error-details.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Due } from '../base/core/deadline-heap.ts'
 import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { Requester } from './client-call.ts'
 import type { LocalBus } from './local-bus.ts'
 import { Draft, type MessageBuilder } from './message-builder.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
-import type { ServedCall } from './served-call.ts'
+import { AbortableCall, type ServedCall } from './served-call.ts'
 
 /** The assumed size of a local stream part, which is never encoded. */
 const PART_BYTES = 1024
 
-export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
-  readonly message: WireMessage
+export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSetMember {
   readonly peer: string
   readonly stream: boolean
   readonly bytes = 256
-  at: number
-  slot = -1
   setIndex = -1
-  finished = false
   streamed = false
   /** Undefined for a host outside the mesh, which reports nothing. */
   started: boolean | undefined
-  onCancel: (() => void) | undefined
   /** Called on any completion. Set by the writer of a streamed request body. */
   onFinished: (() => void) | undefined
   /** Set if the caller expects a stream. */
@@ -39,8 +33,6 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   readonly #settled: (call: LocalCall) => void
   /** The send window of the reply stream. */
   readonly #window: PartWindow | undefined
-  #abort: AbortController | undefined
-  #reason: unknown
 
   constructor(
     message: WireMessage,
@@ -52,10 +44,9 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     asker: Requester,
     settled: (call: LocalCall) => void
   ) {
-    this.message = message
+    super(message, at)
     this.peer = self
     this.stream = stream
-    this.at = at
     this.#messageBuilder = messageBuilder
     this.#bus = bus
     this.#asker = asker
@@ -66,29 +57,6 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
       this.reader = new PartReader((parts, bytes) => window.raise(parts, bytes), cancel)
       this.#window = window
     }
-  }
-
-  get target(): string {
-    return this.message.attributes.routing?.target ?? ''
-  }
-  get instance(): string | undefined {
-    return this.message.attributes.routing?.instance
-  }
-  get deadline(): number | undefined {
-    return this.at === Number.POSITIVE_INFINITY ? undefined : this.at
-  }
-
-  get signal(): AbortSignal {
-    if (this.#abort === undefined) {
-      this.#abort = new AbortController()
-      if (this.finished) this.#abort.abort(this.#why)
-    }
-    return this.#abort.signal
-  }
-
-  /** Created lazily, because most calls succeed and never need it. */
-  get #why(): unknown {
-    return (this.#reason ??= new MeshError('ERR_ABORTED', 'The request has ended.'))
   }
 
   get data(): unknown {
@@ -112,7 +80,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   reply(attributes: AttributeSet, data: unknown): void {
     if (this.finished) return
     const message = this.#message(attributes, data)
-    this.#finish()
+    this.finish()
     this.#bus.post(() => this.#asker.replied(message))
   }
 
@@ -129,34 +97,24 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
 
   end(): void {
     if (this.finished) return
-    this.#finish()
+    this.finish()
     this.#bus.post(() => this.reader?.end())
   }
 
   /** A handler's error is reduced to its wire form, without a stack, as over a link. */
   fail(error: unknown, thrown = false): void {
     if (this.finished) return
-    this.#finish()
+    this.finish()
     // The node's own errors keep their details.
     const own = !thrown && error instanceof MeshError
     const reported = own ? error : fromAnswerShape({ ...toAnswerShape(error), thrown })
     this.#bus.post(() => this.#reject(reported))
   }
 
-  abort(reason: MeshError): void {
-    this.#reason = reason
-    this.fail(reason, true)
-    this.#abort?.abort(reason)
-    this.onCancel?.()
-  }
-
   /** Cancels the call. The handler sees `reason`, and the caller `reported`. */
-  cancel(reason: MeshError, reported: unknown = reason): void {
+  override cancel(reason: MeshError, reported: unknown = reason): void {
     if (this.finished) return
-    this.#reason = reason
-    this.#finish()
-    this.#abort?.abort(reason)
-    this.onCancel?.()
+    super.cancel(reason)
     this.#reject(reported)
   }
 
@@ -173,9 +131,9 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     return this.#messageBuilder.local(draft, data).answers(this.message)
   }
 
-  #finish(): void {
+  protected finish(): void {
     this.finished = true
-    this.#window?.close(this.#reason)
+    this.#window?.close(this.cause)
     this.onFinished?.()
     this.#settled(this)
   }

@@ -2,10 +2,9 @@ import { MAX_ID_BYTES } from '../../protocols/envelope/header-layout.ts'
 import { isLastTime } from '../../protocols/envelope/iso-time.ts'
 import { checkAttributes } from '../../protocols/envelope/validate.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { invalidOption, optionError } from '../base/core/option-errors.ts'
+import { invalidOption, optionError, unknownOption } from '../base/core/option-errors.ts'
 import type { ProtectionOptions } from '../base/core/protection.ts'
 import { MAX_RETRY_AFTER } from '../base/core/retry.ts'
-import { MESSAGE_OPTIONS } from './message-options.ts'
 import type { MessageOptions, RequestOptions, Target, WaitOptions } from './types.ts'
 
 /** Validates the options of public calls. Invalid ones throw `ERR_CONFIG` with the option's name in `details.key`. */
@@ -50,6 +49,25 @@ export function checkDelay(delay: unknown, key = 'delay'): void {
   if (delay !== undefined && !(isDuration(delay) && delay <= MAX_RETRY_AFTER))
     throw invalidOption(key, `a number of ms from 0 to ${MAX_RETRY_AFTER} (one day)`)
 }
+
+/** The option names common to sends, requests and publications, used to reject unknown options. */
+export const MESSAGE_OPTIONS: readonly string[] = [
+  'type',
+  'id',
+  'subject',
+  'time',
+  'datacontenttype',
+  'dataschema',
+  'extensions',
+  'trace',
+  'priority',
+  'consistency',
+  'latency',
+  'ordering',
+  'group',
+  'ttl',
+  'delegation'
+]
 
 const PROTECTION = ['sign', 'authenticate', 'encrypt'] as const
 
@@ -137,8 +155,4 @@ export function isDuration(value: unknown): value is number {
 
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-function unknownOption(call: string, key: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${call} has no option "${key}".`, { details: { key } })
 }

@@ -87,34 +87,20 @@ export class PointToPoint implements LinkHandler {
     return link.end(link.encoder.write(link.buffer, at, message), true)
   }
 
-  /** Sends with acknowledgement. Unless this throws, exactly one outcome callback of `entry` is called. */
-  track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked): boolean {
+  /**
+   * Sends with acknowledgement, and with a sequence number for duplicate detection if it has a `position`. Unless this
+   * throws, exactly one outcome callback of `entry` is called.
+   */
+  track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked, position?: ProducerSequence): boolean {
     const state = this.#stateOf(link)
     if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
-    const bound = link.encoder.measure(message) + MAX_VARINT
-    let at = link.begin(Kind.tracked | COUNTED, bound)
+    const bound = link.encoder.measure(message) + MAX_VARINT + (position === undefined ? 0 : MAX_PLACE_BYTES)
+    let at = link.begin((position === undefined ? Kind.tracked : Kind.numbered) | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
+    if (position !== undefined) at = writeProducerSequence(link.buffer, at, position)
     const writable = link.end(link.encoder.write(link.buffer, at, message), true)
     this.#follow(link, state, entry, bound)
     return writable
-  }
-
-  /** Like `track`, with a sequence number for duplicate detection. */
-  trackNumbered(
-    link: StreamLink,
-    message: Outgoing,
-    attempt: number,
-    position: ProducerSequence,
-    entry: Tracked
-  ): void {
-    const state = this.#stateOf(link)
-    if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
-    const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
-    let at = link.begin(Kind.numbered | COUNTED, bound)
-    at = writeVarint(link.buffer, at, attempt)
-    at = writeProducerSequence(link.buffer, at, position)
-    link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, state, entry, bound)
   }
 
   /** Tells the receiver, on this node or another, that `entry` is now `cancelled`. */

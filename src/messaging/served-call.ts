@@ -1,6 +1,8 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
-import type { MeshError } from '../../protocols/errors.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { Due } from '../base/core/deadline-heap.ts'
 import type { JobOutput } from './inbound.ts'
 
 /**
@@ -51,6 +53,70 @@ export interface ServedCall {
   abort(reason: MeshError): void
   /** Ends the call with `answer` because the node stops, if the client understands that. `reason` aborts the signal. */
   interrupt?(answer: MeshError, reason: MeshError): void
+}
+
+/** What the calls of all transports share: the deadline, and the signal that tells the handler of an early end. */
+export abstract class AbortableCall implements Due {
+  readonly message: WireMessage
+  /** The deadline in monotonic ms, or Infinity. */
+  at: number
+  slot = -1
+  finished = false
+  onCancel: (() => void) | undefined
+  /** Why the call ended early. */
+  protected cause: MeshError | undefined
+  #abort: AbortController | undefined
+
+  constructor(message: WireMessage, at: number) {
+    this.message = message
+    this.at = at
+  }
+
+  get target(): string {
+    return this.message.attributes.routing?.target ?? ''
+  }
+
+  get instance(): string | undefined {
+    return this.message.attributes.routing?.instance
+  }
+
+  get deadline(): number | undefined {
+    return this.at === Number.POSITIVE_INFINITY ? undefined : this.at
+  }
+
+  get signal(): AbortSignal {
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController()
+      if (this.finished) this.#abort.abort(this.reason)
+    }
+    return this.#abort.signal
+  }
+
+  /** Why the call ended. Created lazily, because most calls never need it. */
+  get reason(): MeshError {
+    return (this.cause ??= new MeshError('ERR_ABORTED', 'The request has ended.'))
+  }
+
+  abstract fail(error: unknown, thrown?: boolean): void
+
+  /** Sets `finished` and releases what the call holds. */
+  protected abstract finish(): void
+
+  abort(reason: MeshError): void {
+    this.cause = reason
+    this.fail(reason, true)
+    this.#abort?.abort(reason)
+    this.onCancel?.()
+  }
+
+  /** Ends the call without a reply, and aborts its handler. */
+  cancel(reason: MeshError): void {
+    if (this.finished) return
+    this.cause = reason
+    this.finish()
+    this.#abort?.abort(reason)
+    this.onCancel?.()
+  }
 }
 
 /** Accepts an incoming request. */

@@ -3,14 +3,13 @@ import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { supportsErrorDetails, toAnswerShape } from '../../protocols/error-details.ts'
-import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
+import { type MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { COUNTED } from '../../protocols/framing/constants.ts'
 import { supportsInterruptions } from '../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
 import { encodeFail } from '../../protocols/request-response/codec.ts'
 import { Kind, MOVE_ABOVE_BYTES } from '../../protocols/request-response/constants.ts'
-import type { Due } from '../base/core/deadline-heap.ts'
 import type { HasId } from '../base/core/id-table.ts'
 import type { DecodeReservation } from '../base/decode-budget.ts'
 import type { StreamLink } from '../links/link.ts'
@@ -18,10 +17,10 @@ import type { CallMove, CallMoves, MovingCall } from './call-moves.ts'
 import { Draft, type MessageBuilder } from './message-builder.ts'
 import type { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
-import type { ServedCall } from './served-call.ts'
+import { AbortableCall, type ServedCall } from './served-call.ts'
 
 /** The server's state for a request received over a link, until it is answered. */
-export class ServedRemoteCall implements ServedCall, MovingCall, Due, HasId {
+export class ServedRemoteCall extends AbortableCall implements ServedCall, MovingCall, HasId {
   /** Both change if the call moves to another link. */
   number: number
   link: StreamLink
@@ -29,21 +28,14 @@ export class ServedRemoteCall implements ServedCall, MovingCall, Due, HasId {
   moves: CallMoves | undefined
   /** Set while frames are held for a move. */
   move: CallMove | undefined
-  readonly message: WireMessage
   readonly stream: boolean
   readonly bytes: number
   /** Set for a streamed request body. */
   reader: PartReader | undefined
   /** Set if the request's data counts against the node's budget. */
   reservation: DecodeReservation | undefined
-  at: number
-  slot = -1
-  finished = false
-  onCancel: (() => void) | undefined
   readonly #messageBuilder: MessageBuilder
   readonly #settled: (call: ServedRemoteCall) => void
-  #abort: AbortController | undefined
-  #reason: unknown
   #window: PartWindow | undefined
   /** The data of the answer so far, counted while the call may move. */
   #answerBytes = 0
@@ -61,40 +53,17 @@ export class ServedRemoteCall implements ServedCall, MovingCall, Due, HasId {
     messageBuilder: MessageBuilder,
     settled: (call: ServedRemoteCall) => void
   ) {
+    super(message, at)
     this.link = link
     this.number = number
-    this.message = message
     this.stream = stream
-    this.at = at
     this.bytes = bytes
     this.#messageBuilder = messageBuilder
     this.#settled = settled
   }
 
-  get target(): string {
-    return this.message.attributes.routing?.target ?? ''
-  }
-  get instance(): string | undefined {
-    return this.message.attributes.routing?.instance
-  }
   get peer(): string {
     return this.link.peer
-  }
-  get deadline(): number | undefined {
-    return this.at === Number.POSITIVE_INFINITY ? undefined : this.at
-  }
-
-  get signal(): AbortSignal {
-    if (this.#abort === undefined) {
-      this.#abort = new AbortController()
-      if (this.finished) this.#abort.abort(this.reason)
-    }
-    return this.#abort.signal
-  }
-
-  /** Why the call ended. Created lazily, because most calls never need it. */
-  get reason(): unknown {
-    return (this.#reason ??= new MeshError('ERR_ABORTED', 'The request has ended.'))
   }
 
   get window(): PartWindow {
@@ -195,33 +164,17 @@ export class ServedRemoteCall implements ServedCall, MovingCall, Due, HasId {
     this.finish()
   }
 
-  abort(reason: MeshError): void {
-    this.#reason = reason
-    this.fail(reason, true)
-    this.#abort?.abort(reason)
-    this.onCancel?.()
-  }
-
   interrupt(answer: MeshError, reason: MeshError): void {
     if (this.finished || !supportsInterruptions(this.link.remote)) return
     this.#sendLast(Kind.fail, (call) => encodeFail(call, { ...toRemoteShape(answer), thrown: false }))
     this.cancel(reason)
   }
 
-  /** Ends the call without a reply, and aborts its handler. */
-  cancel(reason: MeshError): void {
-    if (this.finished) return
-    this.#reason = reason
-    this.finish()
-    this.#abort?.abort(reason)
-    this.onCancel?.()
-  }
-
   finish(): void {
     if (this.finished) return
     this.finished = true
     this.release()
-    this.#window?.close(this.#reason)
+    this.#window?.close(this.cause)
     this.reader?.fail(this.reason)
     this.#settled(this)
   }

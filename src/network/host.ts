@@ -49,8 +49,6 @@ export class Libp2pHost implements Host {
   readonly peer: string
   onConnect: (peer: string) => void = () => {}
   onDisconnect: (peer: string) => void = () => {}
-  /** Called when `addresses()` changes, for example after a relay reservation starts or ends. */
-  onAddresses: () => void = () => {}
   roundTrip: (peer: string) => number | undefined = () => undefined
   isMember: (peer: string) => boolean = () => false
   refusalBy: (peer: string) => string | undefined = () => undefined
@@ -58,7 +56,6 @@ export class Libp2pHost implements Host {
   onReachability: (reachability: Reachability) => void = () => {}
   reachability: Reachability | undefined
   detour?: (peer: string, options: WaitOptions) => Promise<Channel>
-  #announced = ''
   /** Cache for `addresses`, which membership polls. `at` is in monotonic ms. */
   #own: { at: number; addresses: string[] } | undefined
   readonly #libp2p: Libp2p
@@ -107,7 +104,6 @@ export class Libp2pHost implements Host {
       this.onDisconnect(peer)
     })
     for (const event of ADDRESS_EVENTS) libp2p.addEventListener(event, () => (this.#own = undefined))
-    libp2p.addEventListener('self:peer:update', () => this.#announceAddresses())
   }
 
   setReachability(reachability: Reachability): void {
@@ -287,13 +283,6 @@ export class Libp2pHost implements Host {
     const others = this.#libp2p.getConnections(remotePeer).filter((other) => other.id !== id && other.status === 'open')
     if (!direct || others.length === 0 || others.some((other) => other.direct)) return
     queueMicrotask(() => this.onDirect(remotePeer.toString()))
-  }
-
-  #announceAddresses(): void {
-    const now = this.addresses().join(' ')
-    if (now === this.#announced || now === '') return
-    this.#announced = now
-    this.onAddresses()
   }
 
   #channel(stream: Stream, { remotePeer, remoteAddr }: Connection): StreamChannel {

@@ -82,13 +82,13 @@ export class OverlayBroadcast implements Broadcast {
     return this.#listening && this.#backends.plumtree
   }
 
-  /** Calls `validateOnce` once per payload. */
-  #validateOnce(bytes: Uint8Array, validateOnce: () => Verdict | Promise<Verdict>): Verdict | Promise<Verdict> {
-    if (!this.#both) return validateOnce()
+  /** Calls `validate` once per payload. */
+  #validateOnce(bytes: Uint8Array, validate: () => Verdict | Promise<Verdict>): Verdict | Promise<Verdict> {
+    if (!this.#both) return validate()
     const id = idOf(bytes)
     const known = this.#heard.get(id)
     if (known !== undefined) return known
-    const verdict = validateOnce()
+    const verdict = validate()
     this.#heard.set(id, verdict, 1, this.#clock.monotonic())
     return verdict
   }

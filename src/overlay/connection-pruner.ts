@@ -2,7 +2,7 @@
 
 import type { Clock, Host } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import { overlayOf } from './member-overlay.ts'
 import type { NeighbourManager } from './neighbour-manager.ts'
 

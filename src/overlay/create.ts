@@ -3,7 +3,7 @@
 import type { Limits } from '../base/limits.ts'
 import type { Network } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { RelayConfig } from '../network/core/options.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import type { OverlayOptions } from './core/options.ts'

@@ -53,22 +53,20 @@ export class OverlayDriver {
   #timer: Timer | undefined
 
   constructor(components: OverlayComponents) {
-    const { host, links, membership, clock, broadcast, options, fullMesh } = components
+    const { membership, clock, broadcast, options, fullMesh } = components
     this.#components = components
     this.#options = options
     this.#choice = new OverlayChoice(fullMesh)
-    this.#plumtree = new PlumtreeBroadcast({ links, clock })
+    this.#plumtree = new PlumtreeBroadcast(components)
     this.broadcast = new OverlayBroadcast(broadcast, this.#plumtree, clock)
     this.#neighbours = new NeighbourManager({
-      host,
-      links,
-      clock,
+      ...components,
       addressesOf: (peer) => membership.member(peer)?.record.addresses,
       up: (peer) => this.#plumtree.neighbourUp(peer, this.#fanout),
       down: (peer) => this.#plumtree.neighbourDown(peer),
       parting: (peer, parting) => membership.parting(peer, parting)
     })
-    this.#pruner = new ConnectionPruner({ host, links, membership, clock, neighbours: this.#neighbours })
+    this.#pruner = new ConnectionPruner({ ...components, neighbours: this.#neighbours })
   }
 
   get type(): OverlayType {

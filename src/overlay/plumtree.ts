@@ -21,13 +21,11 @@ import type { Broadcast, Clock } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import type { Lane, Link, LinkHandler, Links } from '../links/types.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
-import type { PlumtreeOptions } from './core/plumtree/options.ts'
 import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from './core/plumtree/plumtree.ts'
 
 export interface PlumtreeComponents {
   links: Links
   clock: Clock
-  options?: Partial<PlumtreeOptions>
 }
 
 /**
@@ -50,10 +48,10 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   readonly #wakeup: Wakeup
   #stopped = false
 
-  constructor({ links, clock, options }: PlumtreeComponents) {
+  constructor({ links, clock }: PlumtreeComponents) {
     this.#links = links
     this.#clock = clock
-    this.#tree = new Plumtree(options)
+    this.#tree = new Plumtree()
     this.#announced = new PeerQuota(ANNOUNCED, clock.monotonic())
     this.#asked = new PeerQuota(ASKED, clock.monotonic())
     const wake = (): void => this.#handle({ kind: 'wake' })

@@ -2,7 +2,7 @@
 
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { OverlayOptions, OverlayType } from './core/options.ts'
 
 export type OverlayEvent =

@@ -2,7 +2,7 @@
 
 import type { Limits } from '../base/limits.ts'
 import type { Directory } from '../directory/types.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import type { CircuitEvent } from './core/circuit-breaker.ts'
 import type { EjectionEvent } from './core/outlier-detector.ts'

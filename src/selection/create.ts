@@ -2,7 +2,7 @@
 
 import { tierOf } from '../base/core/locality.ts'
 import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/types.ts'
+import type { MembershipDriver } from '../membership/driver.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import { type Distance, distanceOf } from './core/distance.ts'
 import { PathMonitor } from './path-monitor.ts'

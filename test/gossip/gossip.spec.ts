@@ -43,6 +43,11 @@ describe('the gossip of a node', () => {
         rng: place.rng,
         codec,
         store: () => store,
+        neighbours: () => [],
+        admits: () => true,
+        dropped: () => {},
+        options: { interval: 1_000 },
+        skew: 60_000,
         emit: (event) => void told.push(event)
       })
       const heard: unknown[] = []

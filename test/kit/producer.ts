@@ -96,17 +96,17 @@ export class TestProducer implements AsyncDisposable {
     this.#messageBuilder.encode(draft, data, 'messagepack')
     const { promise, resolve } = Promise.withResolvers<Answer>()
     const link = this.#links.to(this.#to, PROTOCOL, 'normal')
-    this.#pointToPoint.trackNumbered(
+    this.#pointToPoint.track(
       link,
       draft,
       attempt,
-      { epoch, number, floor },
       {
         timeout: 60_000,
         acknowledged: () => resolve('done'),
         recognised: () => resolve('again'),
         failed: (error) => resolve((error as MeshError).code)
-      }
+      },
+      { epoch, number, floor }
     )
     return promise
   }

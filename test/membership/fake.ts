@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, ConnectionTransport, Host, OpenConnection, RandomSource, Timer } from '../../src/base/ports.ts'
 import type { Link, LinkHandler, Links } from '../../src/links/types.ts'
-import { SwimDriver } from '../../src/membership/driver.ts'
-import type { MembershipDriver, MembershipDriverOptions } from '../../src/membership/types.ts'
+import { MembershipDriver } from '../../src/membership/driver.ts'
+import type { MembershipDriverOptions } from '../../src/membership/types.ts'
 import { seeded } from '../base/core/seeded.ts'
 
 /** A manually advanced clock that lets promises settle between steps. */
@@ -76,7 +76,7 @@ export class FakeNetwork {
     const host = new FakeHost(this, peer)
     this.hosts.set(peer, host)
     const self = { name: peer, region: 'eu', zone: 'eu-a' }
-    const membership = new SwimDriver({
+    const membership = new MembershipDriver({
       host,
       links: host,
       clock: this.clock,

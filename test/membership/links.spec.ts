@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { LinkTable } from '../../src/links/link-table.ts'
-import { SwimDriver } from '../../src/membership/driver.ts'
-import type { MembershipDriver, MembershipDriverOptions } from '../../src/membership/types.ts'
+import { MembershipDriver } from '../../src/membership/driver.ts'
+import type { MembershipDriverOptions } from '../../src/membership/types.ts'
 import { World, type WorldOptions } from '../../src/testing/world.ts'
 
 const LIMITS = {
@@ -36,7 +36,7 @@ async function settle(world: World, label: string, options: MembershipDriverOpti
     onHeard: (peer) => membership.heard(peer)
   })
   const self = { name: label, region: 'eu', zone: undefined }
-  const membership = new SwimDriver({ host, links, clock, rng, self, options })
+  const membership = new MembershipDriver({ host, links, clock, rng, self, options })
   host.onConnect = (peer) => membership.connected(peer)
   host.onDisconnect = (peer) => membership.disconnected(peer)
   await host.start()

@@ -8,7 +8,7 @@ import { KIND } from '../../protocols/overlay/constants.ts'
 import { signRecord } from '../../protocols/overlay/record.ts'
 import { bootstrapFile, parseAddresses } from '../../src/membership/bootstrap.ts'
 import type { MembershipEvent } from '../../src/membership/core/types.ts'
-import type { MembershipDriver } from '../../src/membership/types.ts'
+import type { MembershipDriver } from '../../src/membership/driver.ts'
 import { FakeNetwork } from './fake.ts'
 
 const bootstrap = ['/memory/a/p2p/a']

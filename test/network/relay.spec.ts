@@ -16,13 +16,8 @@ describe('a relay', () => {
   it('carries channels between two nodes that listen nowhere', async () => {
     const relay = await loopback.start()
     const [a, b] = [await loopback.start([]), await loopback.start([])]
-    let told: string[] = []
-    b.host.onAddresses = () => {
-      told = b.host.addresses()
-    }
     for (const node of [a, b]) await node.host.dial(relay.host.addresses()[0]!)
     await until(() => isRelayed(b, relay))
-    await until(() => told.join() === b.host.addresses().join())
     b.host.handle('/echo', (channel) => {
       channel.onBytes = (bytes) => void channel.write(bytes)
       channel.onClose = () => {}

@@ -120,8 +120,7 @@ export class AttemptSender<S extends PendingSend> {
     if (ordered) draft.stamp = order.stampUntilSettled(link, send.mark)
     attempt.run = 'sent'
     try {
-      if (position === undefined) pointToPoint.track(link, draft, send.attempts, attempt)
-      else pointToPoint.trackNumbered(link, draft, send.attempts, position, attempt)
+      pointToPoint.track(link, draft, send.attempts, attempt, position)
     } catch (error) {
       this.#notWritten(attempt, link, error)
       return

@@ -102,7 +102,7 @@ export class Collisions {
     }
     try {
       const position = { epoch, number: held.at, floor: 1 }
-      pointToPoint.trackNumbered(link, draft, 1, position, { timeout, acknowledged: known, recognised: known, failed })
+      pointToPoint.track(link, draft, 1, { timeout, acknowledged: known, recognised: known, failed }, position)
       return await promise
     } finally {
       allocator.settle(held)

@@ -7,6 +7,7 @@ import { MAX_PINNED } from '../../../protocols/overlay/constants.ts'
 import type { Claim, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import { tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
+import { pick } from '../../base/core/pick.ts'
 import { isLive } from './claim.ts'
 import { Contact } from './contact.ts'
 import type { MembershipEffect } from './effects.ts'
@@ -225,12 +226,7 @@ export class MembershipView {
 
   /** Picks up to `count` contacts that pass `accept`, uniformly at random. */
   pick(count: number, accept: (contact: Contact) => boolean): Contact[] {
-    const pool = [...this.contacts.values()].filter(accept)
-    const picked: Contact[] = []
-    while (picked.length < count && pool.length > 0) {
-      picked.push(pool.splice(Math.floor(this.random() * pool.length), 1)[0]!)
-    }
-    return picked
+    return pick([...this.contacts.values()].filter(accept), count, this.random)
   }
 
   #count(): void {

@@ -7,7 +7,7 @@ import { optionError } from '../../base/core/option-errors.ts'
 import { OVERFLOW_STRATEGIES } from '../../base/core/overflow.ts'
 import { queueLimitsOf } from '../../base/core/queue-options.ts'
 import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../../base/core/watermarks.ts'
-import { MESSAGE_OPTIONS } from '../../messaging/message-options.ts'
+import { MESSAGE_OPTIONS } from '../../messaging/options.ts'
 import type { LogOffset, SubscribeOptions } from './types.ts'
 
 const SUBSCRIBE_KEYS = new Set([
