@@ -37,7 +37,7 @@ interface Draft {
 }
 
 /**
- * Rumours added in one turn, or while a packet is being signed, share a packet. Packets are signed one at a time,
+ * Rumours added in one event-loop iteration, or while a packet is being signed, share a packet. Packets are signed one at a time,
  * because each names the oldest unexpired one.
  */
 export class RumourOutbox {

@@ -18,7 +18,7 @@ export interface SharedMapComponents {
   random: Random
   /** Defined for a durable map. */
   store: Store | undefined
-  /** Schedules a broadcast and a save for the end of the turn. */
+  /** Schedules a broadcast and a save for the end of the event-loop iteration. */
   changed(map: SharedMap): void
   closed(map: SharedMap): void
 }
@@ -160,7 +160,7 @@ export class SharedMap {
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    // Save now, in case the map is reopened in this turn.
+    // Save now, in case the map is reopened in this event-loop iteration.
     this.#store?.save(false).catch(() => {})
     for (const watch of this.#watches) watch.close()
     this.#c.closed(this)

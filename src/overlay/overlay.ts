@@ -150,7 +150,7 @@ export class OverlayDriver {
     return this.#present.type === 'client-server' && this.#present.server === true
   }
 
-  /** Reviews at the end of this turn. By the next tick, a new node would have dialled every member. */
+  /** Reviews at the end of this event-loop iteration. By the next tick, a new node would have dialled every member. */
   #reviewSoon(): void {
     if (this.#reviewing) return
     this.#reviewing = true

@@ -7,7 +7,6 @@ import { IncidentReporter } from './common/incident-reporter.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import { PublisherLinks } from './common/publisher-links.ts'
 import { emptyStats } from './common/stats.ts'
-import { ALLOW_ALL } from './common/topic-authorizer.ts'
 import type { PubSubComponents } from './common/types.ts'
 import { GapNotifier } from './interest/gap-notifier.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
@@ -28,7 +27,7 @@ export interface ContextPorts extends Pick<TopicRoutesComponents, 'senders' | 's
 }
 
 export function createContext(components: PubSubComponents, ports: ContextPorts): WayContext {
-  const { membership, links, host, clock, codec, order, emit, admission = ALLOW_ALL } = components
+  const { membership, links, host, clock, codec, order, emit, admission } = components
   const { stopped } = ports
   const self = host.peer
   const limits = { ...DEFAULT_LIMITS, ...components.limits }
@@ -52,7 +51,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const notifier = new GapNotifier(membership, outbound)
   return {
     ...components,
-    ...{ self, limits, admission, stats, coalescer, incidents, stopped, view, routes, publisher },
+    ...{ self, limits, stats, coalescer, incidents, stopped, view, routes, publisher },
     announcer: new InterestAnnouncer(membership, clock, stopped),
     rendezvous,
     outbound,

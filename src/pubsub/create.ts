@@ -1,14 +1,9 @@
 import { StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
 import { CONTROL_PLANE } from '../base/core/control-plane.ts'
 import type { Limits } from '../base/limits.ts'
-import type { Broadcast } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { OrderingGroups } from '../consensus/total-order/types.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
-import type { Directory } from '../directory/types.ts'
-import type { LinkTable } from '../links/link-table.ts'
-import type { MembershipDriver } from '../membership/driver.ts'
-import type { FirstJoin } from '../membership/types.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
 import type { PublishedMessage } from '../messaging/published-message.ts'
 import type { SentLog } from '../messaging/sent-log.ts'
@@ -24,8 +19,8 @@ import { provenMayPublish, topicAuthorizer } from './common/authorization.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import { numberPublication, publicationCodec } from './common/publishing.ts'
 import type { TopicAuthorizer } from './common/topic-authorizer.ts'
-import type { PubSub, PubSubEvent, Replication } from './common/types.ts'
-import { createPubSub } from './pubsub.ts'
+import type { PubSubComponents, PubSubEvent, Replication } from './common/types.ts'
+import { PubSub } from './pubsub.ts'
 import { subscriptionOverflow } from './subscription/subscription-overflow.ts'
 
 interface Config {
@@ -33,12 +28,9 @@ interface Config {
   limits: Limits
 }
 
-interface Components extends FeatureContext<PubSubEvent | StorageEvent> {
-  broadcast: Broadcast
-  links: LinkTable
-  membership: MembershipDriver
-  firstJoin: FirstJoin
-  directory: Directory
+interface Components
+  extends FeatureContext<PubSubEvent | StorageEvent>,
+    Pick<PubSubComponents, 'broadcast' | 'links' | 'membership' | 'firstJoin' | 'directory'> {
   order: CausalDriver
   router: Router
   messageBuilder: MessageBuilder
@@ -63,7 +55,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
   const admission = topicAuthorizer(components.authority, codec, host.peer)
   const { letters } = components.delivery
   const decoder = new StandaloneDecoder()
-  const pubsub = createPubSub({
+  const pubsub = new PubSub({
     membership,
     firstJoin: components.firstJoin,
     directory: components.directory,

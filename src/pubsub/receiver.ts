@@ -97,7 +97,7 @@ export class PubSubReceiver implements LinkHandler {
       return
     }
     this.#syncs.set(publisher, [token])
-    // By the end of the turn, idle loops have begun to open the messages that they were given.
+    // By the end of the event-loop iteration, idle loops have begun to open the messages that they were given.
     this.#c.clock.endOfTurn(() => void this.#answerSyncs(publisher))
   }
 

@@ -13,7 +13,6 @@ import type { IncidentReporter } from './common/incident-reporter.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { PubSubStats } from './common/stats.ts'
-import type { TopicAuthorizer } from './common/topic-authorizer.ts'
 import type { Memory, PubSubComponents } from './common/types.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
@@ -67,11 +66,10 @@ export interface Subscribed {
 }
 
 /** The components that all ways share. */
-export interface WayContext extends Omit<PubSubComponents, 'limits' | 'admission'> {
+export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   /** This node's peer ID. */
   readonly self: string
   readonly limits: PubSubLimits
-  readonly admission: TopicAuthorizer
   readonly stats: PubSubStats
   readonly coalescer: Coalescer
   readonly incidents: IncidentReporter

@@ -98,7 +98,7 @@ class OpenFile implements DiskFile {
     return this.#write(this.#fd, bytes, at)
   }
 
-  /** Writes and syncs in one thread-pool job instead of two, which matters for small groups. */
+  /** Writes and syncs in one thread-pool task instead of two, which matters for small groups. */
   async writeThrough(bytes: Uint8Array, at: number): Promise<void> {
     this.#through ??= reopenSynced(this.#fd)
     const through = await this.#through

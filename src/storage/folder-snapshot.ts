@@ -1,6 +1,6 @@
 import { closeSync, fstatSync, openSync, read, readdirSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../base/ports.ts'
@@ -48,7 +48,7 @@ export class FolderSnapshot implements Disposable {
         if (!pinned) snapshot[Symbol.dispose]()
       }
       if (pinned) return snapshot
-      await nextTurn()
+      await nextIteration()
     }
     throw changed(root)
   }

@@ -14,10 +14,6 @@ import type { StorageReport, WriteKind } from './types.ts'
 export interface LogOptions {
   /** The size at which a new segment begins. Default 64 MiB. */
   readonly segmentBytes?: number | undefined
-  /**
-   * Whether `sync` waits for the disk. Default true. If false, records survive a process crash but not a power loss.
-   */
-  readonly durable?: boolean | undefined
   readonly report?: StorageReport | undefined
   /** Decides on damage that is found at opening. By default, unrepaired damage is `ERR_CORRUPT`. */
   readonly onDamage?: DamageHandler | undefined
@@ -58,7 +54,6 @@ export class SegmentLog {
   readonly #options: LogOptions
   /** The size at which a new segment begins. */
   readonly segmentBytes: number
-  readonly #durable: boolean
   readonly #segments: Segments
   /** The active segment. Undefined after a failure, until a new one is created. */
   #current: Segment | undefined
@@ -82,7 +77,6 @@ export class SegmentLog {
     this.#disk = disk
     this.#options = options
     this.segmentBytes = options.segmentBytes ?? SEGMENT_BYTES
-    this.#durable = options.durable ?? true
     this.#segments = new Segments(disk, segments)
     this.#current = segments.at(-1)
     this.#last = last
@@ -248,7 +242,7 @@ export class SegmentLog {
    * the records of a failed write.
    */
   async #markEnd(): Promise<void> {
-    if (this.#durable && this.#current?.isEmpty !== true) await this.#begin(this.#written + 1).catch(ignore)
+    if (this.#current?.isEmpty !== true) await this.#begin(this.#written + 1).catch(ignore)
   }
 
   /** True if a caller waits for the open group or it is large enough to write. */
@@ -297,8 +291,7 @@ export class SegmentLog {
     }
     const segment = this.#current!
     const base = segment.end
-    if (this.#durable) await writeThrough(segment.file, group.bytes, base)
-    else await segment.file.write(group.bytes, base)
+    await writeThrough(segment.file, group.bytes, base)
     segment.end = base + group.size
     segment.mark(group.first, base)
     this.#options.onWritten?.(segment, base, group.last)

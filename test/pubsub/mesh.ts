@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { decode, encode } from '../../protocols/envelope/index.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
 import type { Entry, Member, MemberRecord, MembershipEvent } from '../../src/membership/core/types.ts'
 import type { Membership, Pinning } from '../../src/membership/types.ts'
 import type { PubSubLimits } from '../../src/pubsub/common/limits.ts'
-import type { MessageCodec, PubSub, PubSubEvent, Subscription } from '../../src/pubsub/common/types.ts'
-import { createPubSub } from '../../src/pubsub/pubsub.ts'
+import type { TopicAuthorizer } from '../../src/pubsub/common/topic-authorizer.ts'
+import type { MessageCodec, PubSubEvent, Subscription } from '../../src/pubsub/common/types.ts'
+import { PubSub } from '../../src/pubsub/pubsub.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 export const codec: MessageCodec = {
@@ -14,6 +16,20 @@ export const codec: MessageCodec = {
   decode: (bytes) => decode(bytes, 'messagepack'),
   header: (bytes) => decode(bytes, 'messagepack'),
   refusal: () => undefined
+}
+
+const ALLOW_ALL: TopicAuthorizer = {
+  mayDeliver: () => true,
+  mayDeliverCommitted: () => true,
+  awaitsRole: () => false,
+  reads: () => true,
+  mayRead: () => true,
+  allows: () => true,
+  hosts: () => true,
+  ownersOf: () => undefined,
+  owns: () => true,
+  notOwner: (_, what) => new MeshError('ERR_FORBIDDEN', what),
+  onChange: () => {}
 }
 
 /** A fake membership that delivers each member's changes in order, after random delays. */
@@ -188,14 +204,11 @@ export interface TestMeshOptions extends WorldOptions {
   /** The uniformly distributed announcement delay, in ms. */
   rumour?: readonly [number, number]
   window?: { frames: number; bytes: number }
-  /** Replaces `createPubSub` on the first node. */
-  createFirst?: typeof createPubSub
 }
 
 /** A full mesh of `count` nodes, with real drivers and links on a simulated network. */
 export async function createTestMesh(count: number, options: TestMeshOptions = {}): Promise<TestMesh> {
-  const { createFirst = createPubSub, ...rest } = options
-  const { limits = {}, rumour = [1, 200], window = { frames: 1_024, bytes: 2 ** 20 }, ...conditions } = rest
+  const { limits = {}, rumour = [1, 200], window = { frames: 1_024, bytes: 2 ** 20 }, ...conditions } = options
   const world = new World(conditions)
   const rng = (await world.place('rumours')).rng
   const rumours = new Rumours(world, () => rumour[0] + rng.random() * (rumour[1] - rumour[0]))
@@ -234,8 +247,8 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
       spilled: () => {}
     }
     const directory = { locate: async () => undefined }
-    const create = i === 0 ? createFirst : createPubSub
-    const pubsub = create({
+    const pubsub = new PubSub({
+      admission: ALLOW_ALL,
       membership,
       firstJoin: () => undefined,
       directory,

@@ -1,34 +1,26 @@
 import assert from 'node:assert/strict'
-import { PubSubAssembly } from '../../src/pubsub/assembly.ts'
 import { DEFAULT_LIMITS, type PubSubLimits } from '../../src/pubsub/common/limits.ts'
 import type { Publication, WayName } from '../../src/pubsub/common/publication.ts'
-import type { PubSub, SubscribeOptions } from '../../src/pubsub/common/types.ts'
-import type { TopicRoutes } from '../../src/pubsub/topic-routes.ts'
+import type { SubscribeOptions } from '../../src/pubsub/common/types.ts'
 import { collect, createTestMesh, message } from './mesh.ts'
 
 const RELIABLE = { delivery: 'at-least-once' } as const
 
 /** A mesh of two nodes. The first is the publisher, with its components exposed. */
 async function createPair(limits: Partial<PubSubLimits> = {}) {
-  let assembly!: PubSubAssembly
-  const mesh = await createTestMesh(2, {
-    limits,
-    createFirst: (components) => (assembly = new PubSubAssembly(components)) as unknown as PubSub
-  })
+  const mesh = await createTestMesh(2, { limits })
+  const { pubsub } = mesh.nodes[0]!
   const { time } = mesh.world
   const subscribe = async (where: 'here' | 'there', pattern: string, options: SubscribeOptions = {}) => {
-    const subscription =
-      where === 'here'
-        ? assembly.subscriptions.open(pattern, options, '', () => {})
-        : mesh.nodes[1]!.pubsub.subscribe(pattern, options)
+    const subscription = mesh.nodes[where === 'here' ? 0 : 1]!.pubsub.subscribe(pattern, options)
     await time.run(subscription.ready, 10_000)
     return subscription
   }
-  const { publisher, routes } = assembly.context
+  const { publisher, routes } = pubsub.context
   const submit = (data: string, fields: Partial<Publication> = {}) =>
     publisher.submit(Object.assign(publisher.encode(message('orders', data)), fields), undefined, { timeout: 0 })
-  const waysOf = (topic: string) => (routes as TopicRoutes).of(topic).legs.map(({ sender }) => sender.name)
-  return { time, assembly, subscribe, submit, waysOf, [Symbol.asyncDispose]: mesh.stop }
+  const waysOf = (topic: string) => routes.of(topic).legs.map(({ sender }) => sender.name)
+  return { time, pubsub, subscribe, submit, waysOf, [Symbol.asyncDispose]: mesh.stop }
 }
 
 describe('the route of a topic', () => {
@@ -54,7 +46,7 @@ describe('the route of a topic', () => {
 
   it('can be restricted to some ways and queue groups for one publication', async () => {
     await using pair = await createPair()
-    const { time, assembly, subscribe, submit } = pair
+    const { time, pubsub, subscribe, submit } = pair
     const seen = {
       local: collect(await subscribe('here', 'orders')),
       direct: collect(await subscribe('there', 'orders')),
@@ -69,7 +61,7 @@ describe('the route of a topic', () => {
     await time.advance(1_000)
     const { local, remote, groups, sequence } = restricted
     assert.deepEqual({ local, remote, groups, sequence }, { local: 1, remote: 1, groups: 1, sequence: 0 })
-    assert.equal(assembly.log.log.newest, 2)
+    assert.equal(pubsub.stats().retained, 2)
     assert.deepEqual(
       Object.fromEntries(Object.entries(seen).map(([name, messages]) => [name, messages.map(({ data }) => data)])),
       {

@@ -1,7 +1,7 @@
 import type { Disk } from '../../src/base/ports.ts'
 import { readMark, writeMark } from '../../src/consensus/replica/marks.ts'
 import { latestRestore, markRestored } from '../../src/consensus/replica/restore-marker.ts'
-import { readEpoch } from '../../src/pubsub/log/epoch.ts'
+import { readLogId } from '../../src/pubsub/log/log-id.ts'
 import { FolderFiles } from '../../src/storage/folder-files.ts'
 import type { Damage } from '../../src/storage/integrity.ts'
 import { type FolderComponents, type OpenFolder, openFolder, repairFolder } from '../../src/storage/open-folder.ts'
@@ -78,7 +78,7 @@ export class FolderFixture {
     await this.put('a', 'b', 'c', 'd', 'e')
     await this.joinGroup()
     await this.run(markRestored(marks, 'earlier'))
-    await this.run(readEpoch(disk.folder('publications'), 17))
+    await this.run(readLogId(disk.folder('publications'), 17))
     for (const folder of otherLogs(disk)) {
       const log = await this.run(openLog(folder, { segmentBytes: SEGMENT_BYTES }))
       for (const text of 'vwxyz') {
@@ -98,7 +98,7 @@ export class FolderFixture {
       await this.run(openLog(folder, { visit: ({ payload }) => (text += payload.toString().trim()) }))
       logs.push(text)
     }
-    const epoch = await this.run(readEpoch(disk.folder('publications'), 18))
+    const epoch = await this.run(readLogId(disk.folder('publications'), 18))
     const marker = await this.run(readMark(marks, MARKER))
     return { id: store.id, keys: await this.keys(), logs, epoch, marker, restoreId: await this.restoreId() }
   }

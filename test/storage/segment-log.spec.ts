@@ -70,15 +70,4 @@ describe('a segment log', () => {
     const second = await fixture.run(reading.next())
     assert.equal(second.value?.[0], 2)
   })
-
-  it('without durability survives a process crash and does not wait for a sync', async () => {
-    const fixture = new LogFixture()
-    const options = { durable: false }
-    await fixture.open(options)
-    const begun = fixture.time.now
-    for (const [, record] of numbered(1, 20)) await fixture.add(record)
-    assert.equal(fixture.time.now, begun)
-    await fixture.reopen(options)
-    assert.deepEqual(await fixture.records(), numbered(1, 20))
-  })
 })

@@ -54,7 +54,7 @@ export const gaps: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/pubsub/log/core/log-reader.ts',
-    find: 'if (turn !== this.#turn) return undefined',
+    find: 'if (turn !== this.#generation) return undefined',
     replace: ''
   }
 ]

@@ -12,7 +12,7 @@ const FORWARD_BURST = 6
 /** Exchange intervals between repairs while a large mesh keeps changing. */
 const CHURN_REPAIR_INTERVALS = 3
 
-/** Runs at the end of a turn. Sends local changes to every contact and forwards received updates to a few. */
+/** Runs at the end of an iteration. Sends local changes to every contact and forwards received updates to a few. */
 export function disseminate(view: MembershipView): void {
   view.flushed()
   pushOwn(view)

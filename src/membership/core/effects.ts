@@ -11,7 +11,7 @@ export type MembershipInput =
    * is waiting for peers or for their acknowledgements.
    */
   | { kind: 'tick'; lag: number; awaited?: boolean }
-  /** The end of an event-loop turn in which a flush was requested. */
+  /** The end of an event-loop iteration in which a flush was requested. */
   | { kind: 'flush' }
   /** The driver has already verified the records in a delta. */
   | { kind: 'receive'; from: string; message: OverlayMessage }
@@ -36,7 +36,7 @@ export type MembershipEffect =
   /** Lists all recipients, so that the message is encoded once. */
   | { kind: 'send'; to: readonly string[]; message: OverlayMessage }
   | { kind: 'emit'; event: MembershipEvent }
-  /** Requests a `flush` input at the end of this turn. Emitted at most once per turn. */
+  /** Requests a `flush` input at the end of this event-loop iteration. Emitted at most once per iteration. */
   | { kind: 'flush' }
   /** Requests a `record` input signed for this incarnation. */
   | { kind: 'sign'; incarnation: number }

@@ -20,7 +20,7 @@ import type { MembershipEvent } from './types.ts'
 /** A smaller full mesh is cheap enough to complete at once. */
 const MIN_SURGE_SIZE = 10
 
-/** An update to forward at the end of the turn. */
+/** An update to forward at the end of the event-loop iteration. */
 export interface PendingUpdate {
   /** The source of the update, which does not need it back. */
   from: string | undefined
@@ -140,7 +140,7 @@ export class MembershipView {
   }
 
   /**
-   * Queues an update and merges it with others from this turn. An update with several sources excludes none of them.
+   * Queues an update and merges it with others from this iteration. An update with several sources excludes none of them.
    */
   queueUpdate(peer: string, news: Partial<PendingUpdate>): void {
     const before = this.updates.get(peer)

@@ -1,6 +1,6 @@
 /** Caches the DHT's peer store lookups. */
 
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { PeerInfo, PeerStore } from '@libp2p/interface'
 import { GenerationalCache } from '../../base/core/generational-cache.ts'
 import { systemClock } from '../../system/clock.ts'
@@ -23,7 +23,7 @@ export function cachePeerInfo(store: PeerStore): PeerStore {
     return info
   }
   const get: PeerStore['get'] = async (peer, options) => {
-    await turn()
+    await nextIteration()
     return store.get(peer, options)
   }
   return new Proxy(store, {

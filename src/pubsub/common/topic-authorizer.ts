@@ -1,5 +1,5 @@
 import type { Head } from '../../../protocols/envelope/head.ts'
-import { MeshError } from '../../../protocols/errors.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 
 /** The access checks that pubsub applies to remote publishers and subscribers. */
 export interface TopicAuthorizer {
@@ -25,18 +25,4 @@ export interface TopicAuthorizer {
   notOwner(peer: string, what: string, sharing: string): MeshError
   /** Calls the listener when the rules change. */
   onChange(listener: () => void): void
-}
-
-export const ALLOW_ALL: TopicAuthorizer = {
-  mayDeliver: () => true,
-  mayDeliverCommitted: () => true,
-  awaitsRole: () => false,
-  reads: () => true,
-  mayRead: () => true,
-  allows: () => true,
-  hosts: () => true,
-  ownersOf: () => undefined,
-  owns: () => true,
-  notOwner: (_, what) => new MeshError('ERR_FORBIDDEN', what),
-  onChange: () => {}
 }

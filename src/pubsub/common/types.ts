@@ -3,7 +3,6 @@
 import type { Head, SplitMessage } from '../../../protocols/envelope/head.ts'
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { Scratch } from '../../../protocols/envelope/scratch.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { DeclareReply, PositionRecord } from '../../../protocols/replicated-topics/messages.ts'
 import type { OverflowStrategy } from '../../base/core/overflow.ts'
@@ -14,7 +13,7 @@ import type { CausalDriver } from '../../causality/driver.ts'
 import type { Companion, CompanionLocator } from '../../consensus/companion-types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { LetterReader } from '../../delivery/sender/dead-letter-record.ts'
-import type { DeadLetterQueue, ReplicatedLetters } from '../../delivery/sender/dead-letters.ts'
+import type { DeadLetterQueue } from '../../delivery/sender/dead-letters.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Links, WindowSizing } from '../../links/types.ts'
 import type { FirstJoin, Membership, Pinning } from '../../membership/types.ts'
@@ -23,12 +22,10 @@ import type { RefusalReason } from '../../security/sealed/core/refusal.ts'
 import type { Spill } from '../../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../../storage/spill-queue.ts'
 import type { StorageReport, Store } from '../../storage/types.ts'
-import type { RouteExplanation } from '../core/explain.ts'
-import type { QueueDropReason, QueueGroupStatus, QueueWaitReason } from '../core/queue-types.ts'
+import type { QueueDropReason, QueueWaitReason } from '../core/queue-types.ts'
 import type { PubSubLimits } from './limits.ts'
 import type { OrderedEvent, PublicationOrdering } from './ordered-types.ts'
 import type { QueuedPublication } from './queued-publication.ts'
-import type { PubSubStats } from './stats.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 
 /**
@@ -59,8 +56,7 @@ export interface PubSubComponents {
   codec: MessageCodec
   /** Omit to disable causal ordering. */
   order?: CausalDriver | undefined
-  /** Omit to allow all publishers and subscribers. */
-  admission?: TopicAuthorizer | undefined
+  admission: TopicAuthorizer
   /** Omit to disable total ordering. */
   ordering?: PublicationOrdering | undefined
   /** Omit to disable `durable: 'replicated'`. */
@@ -364,48 +360,4 @@ export interface Memory {
   store: Store
   /** The folder of the publication log. Undefined for an in-memory log. */
   disk: Disk | undefined
-}
-
-export interface PubSub {
-  /** Loads the stored state. Call it before publishing or subscribing. Rejects with `ERR_STORAGE`. */
-  open(memory: Memory): Promise<void>
-  publish(message: Message, options?: PublishOptions): Promise<PublishResult>
-  /** Calls `closed` when the subscription closes for any reason. */
-  subscribe(
-    pattern: string,
-    options?: SubscribeOptions,
-    owner?: string,
-    closed?: (subscription: Subscription) => void
-  ): Subscription
-  /**
-   * Explains the route of the topic's next message, ignoring total order. Has no side effects. Throws
-   * `ERR_INVALID_TOPIC`.
-   */
-  explain(topic: string): RouteExplanation
-  /** `retained` is the number of publications in the node's log. */
-  stats(): PubSubStats & { retained: number }
-  /** Sends all pending batches immediately. */
-  flush(): void
-
-  /**
-   * Begins a graceful stop: queue group members here take no more work from other nodes. May be called again.
-   * Resolves when connected subscribers have received what this node published and its queue group members are idle.
-   * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never
-   * rejects.
-   */
-  drained(): Promise<void>
-  /** Whether a member of a queue group is working on a message. */
-  readonly busy: boolean
-  lag(): SubscriptionLag[]
-  /** Publications of this node that wait for a member, by queue group. */
-  backlogs(): [queue: string, messages: number][]
-  /** Builds `node.positions`. */
-  positions(checkRunning: () => void): Positions
-  /** Empty unless this node leads the topics group. */
-  ledPositions(): PositionRecord[]
-  queueStatuses(): [queue: string, status: QueueGroupStatus][]
-  /** Gives a dead letter to its queue group or subscription. Resolves once that has processed it. */
-  replay(reader: LetterReader, message: WireMessage): Promise<void>
-  readonly replicatedLetters: ReplicatedLetters
-  stop(): Promise<void>
 }

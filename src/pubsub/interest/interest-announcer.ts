@@ -20,7 +20,7 @@ interface Announced {
   refusal: unknown
 }
 
-/** Keeps one entry for each pattern and delivery guarantee, and batches updates per event-loop turn. */
+/** Keeps one entry for each pattern and delivery guarantee, and batches updates per event-loop iteration. */
 export class InterestAnnouncer {
   readonly #membership: Membership
   readonly #clock: Clock

@@ -13,15 +13,11 @@ import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/
 import type { ListingId, SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
-import type { Clock, Host, RandomSource } from '../../base/ports.ts'
-import type { Link, Links } from '../../links/types.ts'
+import type { Link } from '../../links/types.ts'
+import type { PubSubComponents } from '../common/types.ts'
 import { ListingTable } from './core/listing-table.ts'
 
-export interface ListingExchangeComponents {
-  readonly host: Pick<Host, 'verify' | 'connected'>
-  readonly links: Links
-  readonly clock: Clock
-  readonly rng: RandomSource
+export interface ListingExchangeComponents extends PubSubComponents {
   /** Called for each new listing. A flood is confirmed only after the result has resolved. */
   listed(listing: SignedListing): Promise<void> | undefined
   /** A peer has answered a summary, or no connected peer can. */

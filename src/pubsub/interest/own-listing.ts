@@ -8,15 +8,11 @@ import {
 } from '../../../protocols/subscriber-listings/codec.ts'
 import type { SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
-import type { Clock, Host } from '../../base/ports.ts'
-import type { Membership } from '../../membership/types.ts'
+import type { PubSubComponents } from '../common/types.ts'
 import { listable } from './core/listing-table.ts'
 import { LISTING_LIFETIME_MS } from './listing-exchange.ts'
 
-export interface OwnListingComponents {
-  readonly host: Pick<Host, 'sign'>
-  readonly membership: Pick<Membership, 'self'>
-  readonly clock: Clock
+export interface OwnListingComponents extends PubSubComponents {
   patterns(): string[]
   flood(listing: SignedListing): Promise<void>
 }
@@ -25,7 +21,7 @@ const RENEWAL_MS = LISTING_LIFETIME_MS / 3
 /** How long a pattern stays listed after its last subscription, so that short-lived ones do not flood the mesh. */
 const LINGER_MS = 10_000
 
-/** New patterns are listed at the end of the turn. Withdrawals and renewals wait for `review`. */
+/** New patterns are listed at the end of the event-loop iteration. Withdrawals and renewals wait for `review`. */
 export class OwnListing {
   readonly #c: OwnListingComponents
   #listed: readonly string[] = []

@@ -2,18 +2,13 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
-import type { Clock, Host, Timer } from '../../base/ports.ts'
-import type { Directory } from '../../directory/types.ts'
-import type { Membership, Pinning } from '../../membership/types.ts'
+import type { Timer } from '../../base/ports.ts'
+import type { PubSubComponents } from '../common/types.ts'
 
 /** Why a publisher cannot serve this node: its view has no room, this node's has none, or it could not be dialled. */
 export type Obstacle = 'publisher-full' | 'subscriber-full' | 'unreachable'
 
-export interface PinnedPublishersComponents {
-  readonly host: Pick<Host, 'learn' | 'dial' | 'isConnected'>
-  readonly membership: Pick<Membership, 'member'> & Pinning
-  readonly directory: Pick<Directory, 'locate'>
-  readonly clock: Clock
+export interface PinnedPublishersComponents extends PubSubComponents {
   /** The peer was added or removed. */
   changed(peer: string): void
   /** A publisher of the pattern cannot serve this node. */

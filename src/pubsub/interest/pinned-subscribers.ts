@@ -2,13 +2,10 @@
 
 import type { Listing } from '../../../protocols/subscriber-listings/messages.ts'
 import { backoff } from '../../base/core/retry.ts'
-import type { Clock, Host, Timer } from '../../base/ports.ts'
-import type { Membership } from '../../membership/types.ts'
+import type { Timer } from '../../base/ports.ts'
+import type { PubSubComponents } from '../common/types.ts'
 
-export interface PinnedSubscribersComponents {
-  readonly host: Pick<Host, 'learn'>
-  readonly membership: Pick<Membership, 'member'>
-  readonly clock: Clock
+export interface PinnedSubscribersComponents extends PubSubComponents {
   /** The peer's listing, unless it has expired. */
   listing(peer: string): Listing | undefined
   /** A pattern of the listing on which this node has published. */

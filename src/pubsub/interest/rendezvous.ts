@@ -6,11 +6,10 @@ import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/
 import type { Listing } from '../../../protocols/subscriber-listings/messages.ts'
 import { PatternTrie } from '../../base/core/pattern-trie.ts'
 import { channelOfPattern, validatePattern } from '../../base/core/topic.ts'
-import type { Clock, Host, RandomSource, Timer } from '../../base/ports.ts'
+import type { Timer } from '../../base/ports.ts'
 import { whenNeeded } from '../../directory/activation.ts'
-import type { Directory } from '../../directory/types.ts'
-import type { Link, LinkHandler, Links } from '../../links/types.ts'
-import type { FirstJoin, Membership, Pinning } from '../../membership/types.ts'
+import type { Link, LinkHandler } from '../../links/types.ts'
+import type { PubSubComponents } from '../common/types.ts'
 import { TopicCache } from '../core/cache.ts'
 import type { InterestView } from './interest-view.ts'
 import { ListingExchange, reply } from './listing-exchange.ts'
@@ -18,14 +17,7 @@ import { OwnListing } from './own-listing.ts'
 import { PinnedPublishers, type PinnedPublishersComponents } from './pinned-publishers.ts'
 import { HOLD_MS, PinnedSubscribers } from './pinned-subscribers.ts'
 
-export interface RendezvousComponents extends Pick<PinnedPublishersComponents, 'unserved'> {
-  readonly host: Host
-  readonly links: Links
-  readonly membership: Membership & Pinning
-  readonly firstJoin: FirstJoin
-  readonly directory: Pick<Directory, 'locate'>
-  readonly clock: Clock
-  readonly rng: RandomSource
+export interface RendezvousComponents extends PubSubComponents, Pick<PinnedPublishersComponents, 'unserved'> {
   readonly view: Pick<InterestView, 'isMeshCrowded'>
   /** Whether this node has published on the pattern. */
   hasPublished(pattern: string): boolean
@@ -72,7 +64,7 @@ export class Rendezvous implements LinkHandler {
   #join: 'unasked' | 'awaited' | 'over' = 'unasked'
 
   constructor(components: RendezvousComponents) {
-    const { host, membership, clock, links } = components
+    const { membership, links } = components
     this.#c = components
     this.#cleared = new TopicCache(components.cachedTopics)
     const exchange = (this.#exchange = new ListingExchange({
@@ -81,7 +73,7 @@ export class Rendezvous implements LinkHandler {
       synced: () => this.#filled()
     }))
     const patterns = (): string[] => Array.from(this.#patterns.values(), ({ pattern }) => pattern).sort()
-    this.#own = new OwnListing({ host, membership, clock, patterns, flood: (listing) => exchange.flood(listing) })
+    this.#own = new OwnListing({ ...components, patterns, flood: (listing) => exchange.flood(listing) })
     const changed = (peer: string): void =>
       membership.pin(peer, this.#subscribers.has(peer) || this.#publishers.has(peer))
     this.#publishers = new PinnedPublishers({ ...components, changed })

@@ -60,7 +60,7 @@ export class FollowedLog {
   readonly #c: FollowedLogComponents
   /** The last sequence number of the chosen replica. */
   replicaEnd = 0
-  /** Where reading began in the current epoch. */
+  /** Where reading began in the current log. */
   origin: LogPosition | undefined
   /** Whether any entry has matched. */
   hasEntries = false
@@ -247,8 +247,8 @@ export class FollowedLog {
     this.#c.fetched(this, fetched)
   }
 
-  settled(epoch: number, sequence: number, capacity: FetchCapacity, run?: number): void {
-    this.reader.settle(epoch, sequence, capacity, run)
+  settled(logId: number, sequence: number, capacity: FetchCapacity, run?: number): void {
+    this.reader.settle(logId, sequence, capacity, run)
     if (this.#source === undefined || !this.reader.due(this.#c.capacity())) return
     this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.capacity())))
   }

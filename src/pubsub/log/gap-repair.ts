@@ -10,8 +10,7 @@ import { FollowedLog, type LogAccess } from './followed-log.ts'
 /** A range of a publisher's log that its stream did not deliver. */
 export interface LogGap {
   publisher: string
-  /** The log's epoch. */
-  epoch: number
+  logId: number
   /** The last sequence number before the gap. */
   after: number
   /** Undefined to fetch all that peers have of a departed publisher. */
@@ -65,7 +64,7 @@ export class GapRepair {
     this.at = gap.after
     const since = gap.after === 0 ? gap.since : undefined
     const begin = { beginning: since === undefined ? 'position' : 'time', value: since ?? gap.after } as const
-    const at = since === undefined ? { epoch: gap.epoch, sequence: gap.after } : undefined
+    const at = since === undefined ? { epoch: gap.logId, sequence: gap.after } : undefined
     this.log = register((id) => {
       const reader = new LogReader(id, gap.publisher, this.pattern, begin, at)
       return new FollowedLog(reader, {
@@ -126,7 +125,7 @@ export class GapRepair {
 
   #deliver({ after, entries, missing, restarted }: FetchResult): void {
     const { subscription, gap } = this.#c
-    const { publisher, epoch, known } = gap
+    const { publisher, logId, known } = gap
     const to = gap.to ?? Number.POSITIVE_INFINITY
     // An empty response does not count as progress.
     if (this.log.reader.received!.sequence > this.at) this.#idlePolls = 0
@@ -142,7 +141,7 @@ export class GapRepair {
     }
     if (missing > 0 && gap.peek === undefined) this.#missing(Math.min(after, to))
     for (const { sequence, time, topic, bytes } of entries) {
-      const offset = { publisher, epoch, sequence, time }
+      const offset = { publisher, epoch: logId, sequence, time }
       const isOwed = sequence <= to && (subscription.created <= known || time >= subscription.created)
       const wanted = isOwed && !gap.except?.some(({ pattern, above }) => sequence > above && matches(pattern, topic))
       if (!wanted || !subscription.offerLogged(publisher, topic, bytes, offset, this))
@@ -161,8 +160,8 @@ export class GapRepair {
   #missing(before: number): void {
     const messages = before - this.at
     if (messages <= 0) return
-    const { publisher, epoch } = this.#c.gap
-    this.#c.subscription.missed({ publisher, epoch, sequence: before, time: 0 }, messages, this)
+    const { publisher, logId } = this.#c.gap
+    this.#c.subscription.missed({ publisher, epoch: logId, sequence: before, time: 0 }, messages, this)
     this.#c.lost(messages)
     this.at = before
   }

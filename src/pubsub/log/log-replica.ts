@@ -10,7 +10,7 @@ import type { LogScan, ReadableLog } from './types.ts'
 export class LogReplica implements ReadableLog {
   readonly #limits: LogTailLimits
   #recent: LogTail
-  epoch = 0
+  logId = 0
   last = 0
   history: LogHistory | undefined
 
@@ -32,10 +32,10 @@ export class LogReplica implements ReadableLog {
   }
 
   /** Appends the matching entries in `(after, to]`. Starts afresh unless that range continues from `last`. */
-  extend(epoch: number, after: number, to: number, entries: readonly LogEntry[]): void {
-    if (epoch !== this.epoch || after !== this.last) this.#recent = new LogTail(this.#limits, after)
+  extend(logId: number, after: number, to: number, entries: readonly LogEntry[]): void {
+    if (logId !== this.logId || after !== this.last) this.#recent = new LogTail(this.#limits, after)
     for (const { sequence, time, topic, bytes } of entries) this.#recent.push(sequence, time, topic, bytes)
-    this.epoch = epoch
+    this.logId = logId
     this.last = to
   }
 

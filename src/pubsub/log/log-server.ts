@@ -11,7 +11,7 @@ import { UnloggedEntries } from './unlogged-entries.ts'
 export interface LogServerComponents {
   own: ReadableLog
   /** Returns a local replica that is complete for the pattern. */
-  replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
+  replica(publisher: string, pattern: string, logId: number): ReadableLog | undefined
   /** Whether the peer may receive matching entries. The log's length is never restricted. */
   reads(peer: string, pattern: string): boolean
   /** Returns false if the link is full. `pump` is called when it drains. */
@@ -290,11 +290,11 @@ export class LogServer {
   }
 
   #finish(
-    { fetch: { reader, turn }, log: { epoch, first, last } }: Reader,
+    { fetch: { reader, turn }, log: { logId, first, last } }: Reader,
     writer: EntriesWriter,
     to: number
   ): Uint8Array {
-    return writer.finish({ reader, turn, epoch, first, last, to })
+    return writer.finish({ reader, turn, epoch: logId, first, last, to })
   }
 
   #flush(reader: Reader): boolean {
@@ -371,7 +371,7 @@ function check({ sequence, left, reached }: Watch, reader: Reader): void {
 
 /** The sequence number up to which the log is the one that a resuming reader saw, if both sides have a history. */
 function agreedPrefix({ beginning, epoch }: Fetch, log: ReadableLog, seen: LogHistory): number | undefined {
-  if (beginning !== 'position' || epoch !== log.epoch || seen.length === 0 || log.history === undefined)
+  if (beginning !== 'position' || epoch !== log.logId || seen.length === 0 || log.history === undefined)
     return undefined
   // Entries that are no longer retained cannot be compared.
   return log.history.length === 0 ? log.last : Math.max(log.first - 1, commonPrefix(log.history, seen))
@@ -379,7 +379,7 @@ function agreedPrefix({ beginning, epoch }: Fetch, log: ReadableLog, seen: LogHi
 
 /** Returns where the first frame starts. It covers the deleted entries before `at` if none of them matched. */
 function coveredFrom({ beginning, epoch, value, pattern }: Fetch, log: ReadableLog, at: number): number {
-  const position = epoch === log.epoch ? value : 0
+  const position = epoch === log.logId ? value : 0
   return beginning === 'position' && position < at && log.topics?.excludes(pattern, position, at) ? position : at
 }
 
@@ -389,7 +389,7 @@ function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, diver
   if (beginning === 'now' || beginning === 'digest') return log.last
   if (beginning === 'time') return Math.max(start, log.before(value))
   if (beginning === 'sequence') return Math.max(start, value - 1)
-  if (beginning === 'start' || epoch !== log.epoch) return start
+  if (beginning === 'start' || epoch !== log.logId) return start
   if (divergedAt !== undefined) return Math.max(start, Math.min(value, divergedAt))
   // Without a history, a position beyond the end is the only sign of a restore.
   if (value > (log.newest ?? log.last)) return Math.max(start, log.began ?? log.last)

@@ -25,8 +25,8 @@ import { PublicationLog } from './publication-log.ts'
 import type { ReadableLog } from './types.ts'
 
 export interface LogWayComponents extends WayContext {
-  /** Returns a stream replica of that epoch that is complete for the pattern. */
-  streamed(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
+  /** Returns a stream replica of that log that is complete for the pattern. */
+  streamed(publisher: string, pattern: string, logId: number): ReadableLog | undefined
   /** Called when a reader opens. */
   read(): void
 }
@@ -55,7 +55,7 @@ export class LogWay implements Way, WaySender<PublicationLog> {
       limits,
       report,
       open: () => components.publisher.pump(),
-      epoch: membership.self.incarnation,
+      logId: membership.self.incarnation,
       newRun: () => randomId(components.rng),
       grown: () => this.server.pump(),
       failed: (messages, topics) => {
@@ -74,8 +74,8 @@ export class LogWay implements Way, WaySender<PublicationLog> {
     })
     this.server = new LogServer({
       own: this.log,
-      replica: (publisher, pattern, epoch) =>
-        components.streamed(publisher, pattern, epoch) ?? this.client.replica(publisher, pattern),
+      replica: (publisher, pattern, logId) =>
+        components.streamed(publisher, pattern, logId) ?? this.client.replica(publisher, pattern),
       send: (peer, kind, body) => (peer === self ? this.#here(kind, body) : outbound.offer(peer, kind, body)),
       unreadable: (peer, error) =>
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
@@ -84,7 +84,7 @@ export class LogWay implements Way, WaySender<PublicationLog> {
         if (peer === self) this.missed(peer, notice)
         else components.sendMissed(peer, notice)
       },
-      mayBeForgotten: (created) => Math.max(created, this.log.epoch) < clock.now() - 2 * limits.retention.age,
+      mayBeForgotten: (created) => Math.max(created, this.log.logId) < clock.now() - 2 * limits.retention.age,
       readers: limits.readers,
       reads: (peer, pattern) => peer === self || components.admission.reads(peer, pattern),
       read: (anyReader) => {

@@ -12,7 +12,7 @@ import type { LogLimits } from '../common/limits.ts'
 import { LogTail } from './core/log-tail.ts'
 import { PublishedTopics } from './core/published-topics.ts'
 import { Retention } from './core/retention.ts'
-import { readEpoch } from './epoch.ts'
+import { readLogId } from './log-id.ts'
 import { RecordWriter } from './records.ts'
 import { DiskScan, TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
@@ -23,8 +23,8 @@ const RECORD_OVERHEAD_BYTES = 64
 export interface PublicationLogComponents {
   clock: Clock
   limits: LogLimits
-  /** The epoch of a new log: this node's incarnation. */
-  epoch: number
+  /** The ID of a new log: this node's incarnation. */
+  logId: number
   /** Returns a random id for this process run. Called at the first publication. */
   newRun(): number
   report: StorageReport
@@ -52,7 +52,7 @@ export class PublicationLog implements ReadableLog {
   readonly topics = new PublishedTopics()
   #disk: SegmentLog | undefined
   #records: RecordWriter | undefined
-  epoch: number
+  logId: number
   /** The last sequence number assigned. */
   #newest = 0
   last = 0
@@ -74,7 +74,7 @@ export class PublicationLog implements ReadableLog {
 
   constructor(components: PublicationLogComponents) {
     this.#c = components
-    this.epoch = components.epoch
+    this.logId = components.logId
     this.#recent = new LogTail(components.limits.recent)
     this.#retention = new Retention(components.limits.retention)
   }
@@ -102,8 +102,8 @@ export class PublicationLog implements ReadableLog {
 
   /** Opens or creates the log on disk. Rejects with `ERR_STORAGE`. */
   async open(disk: Disk): Promise<void> {
-    const { limits, report, epoch } = this.#c
-    this.epoch = await readEpoch(disk, epoch)
+    const { limits, report, logId } = this.#c
+    this.logId = await readLogId(disk, logId)
     const log = await openLog(disk, {
       // Trimming drops whole segments, so small ones keep disk use close to the limit.
       segmentBytes: Math.ceil(limits.retention.bytes / 16),
@@ -156,7 +156,7 @@ export class PublicationLog implements ReadableLog {
     return sequence
   }
 
-  /** Batches the writes and reader notifications of one turn. */
+  /** Batches the writes and reader notifications of one event-loop iteration. */
   #schedule(): void {
     if (this.#due) return
     this.#due = true

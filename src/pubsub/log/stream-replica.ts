@@ -14,10 +14,10 @@ interface ReplicaBatch {
 }
 
 /**
- * Derives an epoch that no real log uses. Streamed sequence numbers are valid for one incarnation only, because a crash
+ * Derives a log ID that no real log uses. Streamed sequence numbers are valid for one incarnation only, because a crash
  * may lose the latest entries.
  */
-export function epochOfIncarnation(incarnation: number): number {
+export function logIdOfIncarnation(incarnation: number): number {
   return 2 * incarnation + 1
 }
 
@@ -27,7 +27,7 @@ export function epochOfIncarnation(incarnation: number): number {
  * Invariant: it holds every message in `(base, last]` that this node subscribed to.
  */
 export class StreamReplica {
-  readonly epoch: number
+  readonly logId: number
   readonly #replicas: LogReplicas
   readonly #limits: LogTailLimits
   readonly #batches: ReplicaBatch[] = []
@@ -41,7 +41,7 @@ export class StreamReplica {
   constructor(replicas: LogReplicas, limits: LogTailLimits, incarnation: number, base: number) {
     this.#replicas = replicas
     this.#limits = limits
-    this.epoch = epochOfIncarnation(incarnation)
+    this.logId = logIdOfIncarnation(incarnation)
     this.base = this.last = base
   }
 
@@ -83,7 +83,7 @@ export class StreamReplica {
     if (known === undefined) return undefined
     const replica = this
     return {
-      epoch: this.epoch,
+      logId: this.logId,
       get first() {
         return Math.max(replica.base, known.base) + 1
       },

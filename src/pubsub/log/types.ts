@@ -18,7 +18,7 @@ export interface LogScan {
 }
 
 export interface ReadableLog {
-  readonly epoch: number
+  readonly logId: number
   /** The oldest sequence number, or `last + 1` if the log is empty. */
   readonly first: number
   /** The newest readable sequence number. */

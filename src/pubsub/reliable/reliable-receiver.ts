@@ -12,34 +12,21 @@ import type { NumberedBatch } from '../../../protocols/publish-subscribe/message
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
-import type { Clock } from '../../base/ports.ts'
 import type { Link } from '../../links/types.ts'
-import type { PubSubStats } from '../common/stats.ts'
-import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'
-import type { InterestView } from '../interest/interest-view.ts'
 import type { LogGap } from '../log/gap-repair.ts'
 import type { StreamReplica } from '../log/stream-replica.ts'
 import type { ReadableLog } from '../log/types.ts'
-import type { Backpressure } from '../subscription/backpressure.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
-import type { PublicationDispatcher } from '../subscription/publication-dispatcher.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import type { WayContext } from '../way.ts'
 import { BroadcastFallback } from './broadcast-fallback.ts'
 import { lastSequences } from './last-sequences.ts'
 import type { ReliableInbound } from './reliable-inbound.ts'
 import { ReliableRepair } from './reliable-repair.ts'
 
-export interface ReliableReceiverComponents {
-  clock: Clock
+export interface ReliableReceiverComponents extends Omit<WayContext, 'local'> {
   local: LocalSubscriptions<ReliableSubscription>
-  pressure: Backpressure
-  stats: PubSubStats
-  arrivals: PublicationDispatcher
-  admission: Pick<TopicAuthorizer, 'mayDeliver'>
-  view: Pick<InterestView, 'incarnationOf' | 'learnsLate' | 'isKnownTo'>
-  /** The maximum number of tracked publishers. */
-  publishers: number
   lost(publisher: string, batches: number | undefined): void
   /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
   repair(subscription: ReliableSubscription, gap: LogGap): Promise<number>
@@ -53,7 +40,7 @@ const NO_BYTES = new Uint8Array(0)
 
 /**
  * Delivers each publisher's batches in order, without duplicates while the stream is tracked. Acknowledges once per
- * turn: `received` immediately, and `taken` when no subscription applies backpressure.
+ * event-loop iteration: `received` immediately, and `taken` when no subscription applies backpressure.
  */
 export class ReliableReceiver {
   readonly #c: ReliableReceiverComponents
@@ -67,15 +54,12 @@ export class ReliableReceiver {
 
   constructor(components: ReliableReceiverComponents) {
     this.#c = components
-    const { clock, local, lost, repair, view, admission } = components
+    const { view } = components
     // A stream resumes after a loss of contact, unless the publisher's view has no room.
     const hasStream = (publisher: string): boolean => view.isKnownTo(publisher) ?? this.#inbound.has(publisher)
-    this.fallback = new BroadcastFallback({ clock, local, admission, hasStream })
+    this.fallback = new BroadcastFallback({ ...components, hasStream })
     this.repair = new ReliableRepair({
-      clock,
-      local,
-      lost,
-      repair,
+      ...components,
       learnsLate: (publisher, created) => view.learnsLate(publisher, created),
       inbound: (publisher) => this.#inbound.get(publisher),
       repaired: (publisher) => this.#resume(publisher)
@@ -169,7 +153,7 @@ export class ReliableReceiver {
     known.link = link
     if (!this.#inbound.delete(peer)) this.#dormant.delete(peer)
     this.#inbound.set(peer, known)
-    if (this.#inbound.size > this.#c.publishers) this.#evict(...this.#inbound.entries().next().value!)
+    if (this.#inbound.size > this.#c.limits.publishers) this.#evict(...this.#inbound.entries().next().value!)
     return known
   }
 
@@ -219,10 +203,10 @@ export class ReliableReceiver {
     inbound.replica = replica
   }
 
-  /** Returns the replica of that epoch if it is complete for the pattern. */
-  replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined {
+  /** Returns the replica of that log if it is complete for the pattern. */
+  replica(publisher: string, pattern: string, logId: number): ReadableLog | undefined {
     const replica = this.#inbound.get(publisher)?.replica
-    if (replica?.epoch !== epoch) return undefined
+    if (replica?.logId !== logId) return undefined
     const interests = this.#c.local.all().filter((one) => one.interest > 0 && covers(one.pattern, pattern))
     return interests.length === 0 ? undefined : replica.read(Math.min(...interests.map((one) => one.interest)))
   }

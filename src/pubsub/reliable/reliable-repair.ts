@@ -7,7 +7,7 @@ import type { Departure } from '../../membership/core/types.ts'
 import { mayHaveReceived } from '../core/may-have-received.ts'
 import type { PeerListener } from '../interest/interest-view.ts'
 import type { LogGap } from '../log/gap-repair.ts'
-import { epochOfIncarnation } from '../log/stream-replica.ts'
+import { logIdOfIncarnation } from '../log/stream-replica.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import type { Reached, ReliableInbound } from './reliable-inbound.ts'
@@ -94,7 +94,7 @@ export class ReliableRepair implements PeerListener {
     void this.#work(publisher, async () => {
       const fetches = lacking.map((one) => {
         const since = Math.max(one.created, broadcastUntil)
-        return this.#fetch(one, inbound, { publisher, epoch: log, after: after(one), to, known: 0, since, except })
+        return this.#fetch(one, inbound, { publisher, logId: log, after: after(one), to, known: 0, since, except })
       })
       if ((await Promise.all(fetches)).some((end) => end < to)) return
       confirm()
@@ -145,7 +145,7 @@ export class ReliableRepair implements PeerListener {
       // Only replicas still have entries of the previous log.
       if (other) await Promise.all(lacking.map((one) => this.#readReplicas(one, publisher, reached, has(one))))
       const ends = await Promise.all(
-        lacking.map((one) => this.#fetch(one, inbound, { publisher, epoch: log, after: after(one), to, known }))
+        lacking.map((one) => this.#fetch(one, inbound, { publisher, logId: log, after: after(one), to, known }))
       )
       if (ends.every((end) => end >= to)) {
         done()
@@ -180,7 +180,7 @@ export class ReliableRepair implements PeerListener {
     after: number,
     options?: Pick<LogGap, 'heldAbove' | 'peek'>
   ): Promise<number> {
-    const gap = { publisher, epoch: epochOfIncarnation(epoch), after, to: undefined, known: time }
+    const gap = { publisher, logId: logIdOfIncarnation(epoch), after, to: undefined, known: time }
     return this.#c.repair(one, { ...gap, ...options })
   }
 

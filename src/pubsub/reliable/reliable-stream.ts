@@ -15,7 +15,7 @@ export interface ReliableStreamComponents extends WayContext {
   /** This node's incarnation. */
   epoch: number
   /** This node's publication log. */
-  log: Pick<PublicationLog, 'epoch' | 'began' | 'newest'>
+  log: Pick<PublicationLog, 'logId' | 'began' | 'newest'>
 }
 
 /** Retries back off from `limits.tail`, up to 4 s by default. */
@@ -100,9 +100,9 @@ export class ReliableStream {
 
   #frame(numbered: Numbered): Uint8Array {
     const { epoch, log } = this.#components
-    const { epoch: own, began } = log
+    const { logId, began } = log
     this.#statedInterest = Math.max(this.#statedInterest, numbered.interest)
-    return encodeNumbered({ epoch, stream: this.#serial, log: own, began, ...numbered })
+    return encodeNumbered({ epoch, stream: this.#serial, log: logId, began, ...numbered })
   }
 
   #scheduleRetry(): void {

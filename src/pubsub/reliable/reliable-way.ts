@@ -27,7 +27,6 @@ export function createReliableWay(context: WayContext, logs: LogWay, channels: C
     ...context,
     local,
     pressure,
-    publishers: limits.publishers,
     createReplica: (incarnation, base) =>
       new StreamReplica(logs.client.replicas, limits.log.replica, incarnation, base),
     lost: (publisher, packets) => emit({ kind: 'lost', publisher, channel: undefined, packets }),

@@ -27,7 +27,7 @@ class Bench {
     const log = new PublicationLog({
       clock,
       limits: { ...DEFAULT_LIMITS.log, ...limits },
-      epoch: ++this.#lives,
+      logId: ++this.#lives,
       newRun: () => this.#lives,
       report: (event) => this.told.push(event.kind),
       grown: () => {},
@@ -147,7 +147,7 @@ describe('the publication log', () => {
     assert.equal(bench.open.size, bench.names().length)
   })
 
-  it('resumes with the same epoch after a crash', async () => {
+  it('resumes with the same log ID after a crash', async () => {
     const bench = new Bench()
     const log = await bench.log()
     await bench.publish(log, 30)
@@ -155,7 +155,7 @@ describe('the publication log', () => {
     assert.equal(log.last, 30)
     bench.disk.crash()
     const next = await bench.log()
-    assert.deepEqual([next.epoch, next.first, next.last], [1, 1, 30])
+    assert.deepEqual([next.logId, next.first, next.last], [1, 1, 30])
     await bench.publish(next, 5)
     assert.deepEqual(await bench.read(next, 0), range(1, 36))
   })

@@ -14,7 +14,7 @@ describe('the at-least-once receiver', () => {
     const receiver = new ReliableReceiver({
       clock: time.clock(),
       local: new LocalSubscriptions<ReliableSubscription>(1),
-      publishers: 10,
+      limits: { publishers: 10 },
       view: { incarnationOf: () => 1 },
       createReplica: () => undefined,
       pressure: { on: () => false },

@@ -12,7 +12,7 @@ import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { LogCursor } from './log-cursor.ts'
 import { extendHistory, runOf } from './log-history.ts'
 
-/** A position in a publisher's log. The epoch identifies the log; sequence numbers are comparable only within it. */
+/** A position in a publisher's log. `epoch` is the log ID, named as on the wire and in `LogOffset`. */
 export interface LogPosition {
   readonly epoch: number
   readonly sequence: number
@@ -61,7 +61,7 @@ export interface FetchResult {
 const CREDIT_THRESHOLD = 1 / 4
 
 /**
- * Builds fetch requests and interprets their responses. Each reopening starts a new `turn`.
+ * Builds fetch requests and interprets their responses. Each reopening starts a new generation, which the wire calls `turn`.
  *
  * Invariants: received entries are contiguous except for gaps that `take` reports. Unsettled entries exceed the granted
  * credit by at most one message.
@@ -71,7 +71,7 @@ export class LogReader {
   readonly publisher: string
   readonly #pattern: string
   #begin: { beginning: StartPosition; value: number }
-  #turn = 0
+  #generation = 0
   history: LogHistory
   #hole: LogRange | undefined
   /** Entries after a hole that were already processed, and are left out while the hole is filled. */
@@ -172,7 +172,7 @@ export class LogReader {
 
   /** Opens or reopens the reader. Responses still in flight will be ignored. */
   open(capacity: FetchCapacity): Fetch {
-    this.#turn++
+    this.#generation++
     this.#taken = { messages: 0, bytes: 0 }
     this.#granted = { messages: 0, bytes: 0 }
     this.#granted = this.#grant(capacity)
@@ -195,9 +195,9 @@ export class LogReader {
     )
   }
 
-  /** Asks which range a peer holds. The turn is at least 1, because turn 0 means close. */
+  /** Asks which range a peer holds. The generation is at least 1, because 0 means close. */
   digest(): Fetch {
-    return { ...this.#fetch('digest'), turn: Math.max(1, this.#turn) }
+    return { ...this.#fetch('digest'), turn: Math.max(1, this.#generation) }
   }
 
   /** Builds the request that closes the remote reader. */
@@ -220,7 +220,7 @@ export class LogReader {
     return {
       reader,
       publisher,
-      turn: this.#turn,
+      turn: this.#generation,
       pattern: this.#pattern,
       beginning,
       epoch,
@@ -229,10 +229,10 @@ export class LogReader {
     }
   }
 
-  /** Returns undefined for a frame from an earlier turn. */
+  /** Returns undefined for a frame from an earlier generation. */
   take(frame: Entries): FetchResult | undefined {
     const { turn, epoch, after, to, entries } = frame
-    if (turn !== this.#turn) return undefined
+    if (turn !== this.#generation) return undefined
     const before = this.#received
     const asked = this.#begin.beginning === 'sequence' ? this.#begin.value - 1 : after
     let restarted = frame.diverged === true
@@ -276,9 +276,9 @@ export class LogReader {
   }
 
   /** Settles a message or a gap notice. A gap notice uses no capacity. */
-  settle(epoch: number, sequence: number, capacity: FetchCapacity, run?: number): void {
+  settle(logId: number, sequence: number, capacity: FetchCapacity, run?: number): void {
     this.#held.messages -= capacity.messages
     this.#held.bytes -= capacity.bytes
-    if (epoch === this.#received?.epoch) this.#cursor.settled(sequence, run)
+    if (logId === this.#received?.epoch) this.#cursor.settled(sequence, run)
   }
 }

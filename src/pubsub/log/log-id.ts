@@ -6,15 +6,15 @@ const NAME = 'epoch'
 const BYTES = 8
 
 /**
- * Returns the epoch of the log in this folder, storing `fresh` if there is none. A new epoch for an existing log is
+ * Returns the ID of the log in this folder, storing `fresh` if there is none. A new ID for an existing log is
  * safe: its readers start again from the oldest entry. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`.
  */
-export async function readEpoch(disk: Disk, fresh: number): Promise<number> {
+export async function readLogId(disk: Disk, fresh: number): Promise<number> {
   try {
     const stored = await readCheckedFile(disk, NAME)
     if (stored !== undefined) {
-      const epoch = stored.length === BYTES ? stored.readDoubleBE() : Number.NaN
-      if (Number.isSafeInteger(epoch) && epoch > 0) return epoch
+      const logId = stored.length === BYTES ? stored.readDoubleBE() : Number.NaN
+      if (Number.isSafeInteger(logId) && logId > 0) return logId
       throw corruptError(pathOf(disk, NAME), 0)
     }
     const bytes = Buffer.alloc(BYTES)
