@@ -74,10 +74,6 @@ export function checkReceived(attributes: Record<string, unknown>): void {
   }
 }
 
-export function packMap(map: Record<string, unknown>): Uint8Array {
-  return pack(map)
-}
-
 /** Decodes a MessagePack map into a plain object. Throws `ERR_MALFORMED` for any other value. */
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> {
   const value = unpackCopy(bytes)

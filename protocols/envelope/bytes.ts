@@ -9,6 +9,14 @@ function malformed(expected: string): MeshError {
   return new MeshError('ERR_MALFORMED', `${expected} expected`)
 }
 
+/** Unlike `Buffer.concat`, it returns a plain array with a buffer of its own. */
+export function concat(first: Uint8Array, second: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(first.length + second.length)
+  bytes.set(first)
+  bytes.set(second, first.length)
+  return bytes
+}
+
 /** Growable binary writer. Integers are written as LEB128, up to 2⁵³ − 1. */
 export class ByteWriter {
   #bytes: Buffer

@@ -2,9 +2,10 @@
 
 import { BlockEncoder } from '../causality/block-encoder.ts'
 import { MeshError } from '../errors.ts'
-import { type AttributeSet, encodeAttributes, MAX_INTERNED_BYTES, MAX_SLOTS, packMap } from './attributes.ts'
+import { type AttributeSet, encodeAttributes, MAX_INTERNED_BYTES, MAX_SLOTS } from './attributes.ts'
 import * as layout from './header-layout.ts'
 import { isoTime, msOf } from './iso-time.ts'
+import { pack } from './messagepack.ts'
 import type { Extra, Outgoing } from './outgoing.ts'
 import { packTraceparent } from './trace.ts'
 import { MAX_VARINT, writeSigned, writeText, writeVarint } from './varint.ts'
@@ -219,7 +220,7 @@ function packExtra(extra: Extra): Uint8Array | undefined {
     isEmpty = false
   }
   if (isEmpty) return undefined
-  const bytes = packMap(defined)
+  const bytes = pack(defined)
   if (bytes.length <= MAX_EXTRA_BYTES) return bytes
   throw new MeshError(
     'ERR_MESSAGE_TOO_LARGE',

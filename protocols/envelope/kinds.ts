@@ -36,7 +36,7 @@ export const MAX_WIRE_DEPTH = 3 * MAX_DEPTH + 2
 
 /** The names of the tagged forms in `tags.ts`. */
 export const TAG_NAMES = ['undefined', 'bigint', 'date', 'bytes', 'map', 'set', 'number', 'object'] as const
-const TAG_LIKE = new RegExp(`^\\$+(${TAG_NAMES.join('|')})$`)
+export const TAG_LIKE = new RegExp(`^\\$+(${TAG_NAMES.join('|')})$`)
 
 /** Returns the kinds found in `value`. If `Kind.refused` is set, `refuse` reports the cause. Never throws. */
 export function survey(value: unknown): number {

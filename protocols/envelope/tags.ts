@@ -1,5 +1,5 @@
 import { MeshError } from '../errors.ts'
-import { isBytes, Kind, MAX_WIRE_DEPTH, TAG_NAMES } from './kinds.ts'
+import { isBytes, Kind, MAX_WIRE_DEPTH, TAG_LIKE, type TAG_NAMES } from './kinds.ts'
 import { isTypedArray, readTypedArray, TYPED_ARRAY_KEY, tagTypedArray } from './typed-arrays.ts'
 
 /**
@@ -13,7 +13,6 @@ import { isTypedArray, readTypedArray, TYPED_ARRAY_KEY, tagTypedArray } from './
  */
 
 type Tag = (typeof TAG_NAMES)[number]
-const ESCAPED = new RegExp(`^\\$+(${TAG_NAMES.join('|')})$`)
 
 /** Returns a copy of `value` with the given `kinds` in tagged form. `value` must have passed `survey`. */
 export function lift(value: unknown, kinds: number): unknown {
@@ -47,7 +46,7 @@ function liftMembers(value: Record<string, unknown>, kinds: number): unknown {
   if (kinds & Kind.protoKey && keys.includes('__proto__')) {
     return { $object: keys.map((key) => [key, lift(value[key], kinds)]) }
   }
-  if (keys.length === 1 && ESCAPED.test(keys[0]!)) return { [`$${keys[0]}`]: lift(value[keys[0]!], kinds) }
+  if (keys.length === 1 && TAG_LIKE.test(keys[0]!)) return { [`$${keys[0]}`]: lift(value[keys[0]!], kinds) }
   const copy: Record<string, unknown> = {}
   for (const key of keys) {
     const member = lift(value[key], kinds)
@@ -85,7 +84,7 @@ function lowerMembers(value: Record<string, unknown>, depth: number): unknown {
   const only = keys[0]
   if (keys.length !== 1 || only!.charCodeAt(0) !== 0x24) return value
   if (only === TYPED_ARRAY_KEY) return readTypedArray(value[only]) ?? value
-  if (!ESCAPED.test(only!)) return value
+  if (!TAG_LIKE.test(only!)) return value
   if (only!.charCodeAt(1) === 0x24) return { [only!.slice(1)]: value[only!] }
   return READERS[only!.slice(1) as Tag](value[only!])
 }

@@ -23,6 +23,7 @@ import { DataCode, type Extra, type Outgoing } from './outgoing.ts'
 import { PLAIN_FORM } from './plain-form.ts'
 import { checkPayload, formatOf, isCompressed, needsCheck, readData, readDataCopy } from './read-data.ts'
 import { isSampled, TraceFlag } from './trace.ts'
+import { attributesOf } from './validate.ts'
 
 /** The fields of a request that its reply refers to. */
 export interface Answered {
@@ -370,12 +371,7 @@ export class WireMessage implements Message {
 
   /** Returns a plain object with all defined attributes, suitable for spreading, cloning or printing. */
   toJSON(): Message {
-    const message: Record<string, unknown> = {}
-    for (const name of ATTRIBUTES) {
-      const value = this[name]
-      if (value !== undefined || name === 'data') message[name] = value
-    }
-    return message as unknown as Message
+    return attributesOf(this) as unknown as Message
   }
 
   [PLAIN_FORM](): Message {
@@ -391,22 +387,3 @@ function fillsBuffer(body: Uint8Array): boolean {
   const { byteOffset, length } = body
   return length > MAX_POOLED_BYTES && byteOffset <= MAX_FRAMING_BYTES && byteOffset + length === body.buffer.byteLength
 }
-
-const ATTRIBUTES = [
-  'specversion',
-  'id',
-  'source',
-  'type',
-  'subject',
-  'time',
-  'datacontenttype',
-  'dataschema',
-  'data',
-  'trace',
-  'causality',
-  'guarantee',
-  'routing',
-  'security',
-  'qos',
-  'extensions'
-] as const

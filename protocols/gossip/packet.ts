@@ -1,6 +1,6 @@
 /** Encodes and decodes signed, optionally compressed packets of rumours. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
 import { compress, inflate, inflatedLength } from '../envelope/compression.ts'
 import { MeshError } from '../errors.ts'
 import { isCompact } from '../publish-subscribe/batch.ts'
@@ -38,10 +38,7 @@ export function packetToSign(packet: Packet, batch: Uint8Array): Uint8Array {
 }
 
 export function signatureInput(signed: Uint8Array): Uint8Array {
-  const input = new Uint8Array(domain.length + signed.length)
-  input.set(domain)
-  input.set(signed, domain.length)
-  return input
+  return concat(domain, signed)
 }
 
 /** Views into `bytes`. */

@@ -1,5 +1,6 @@
 /** Encodes, signs and verifies member records. */
 
+import { concat } from '../envelope/bytes.ts'
 import { codecOf } from '../envelope/field-codecs.ts'
 import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
@@ -59,10 +60,7 @@ export const { encode: encodeRecord, decode: decodeRecord } = codecOf('member re
 
 /** The signature input: the domain, followed by the record's bytes. */
 export function signingInput(recordBytes: Uint8Array): Uint8Array {
-  const input = new Uint8Array(DOMAIN.length + recordBytes.length)
-  input.set(DOMAIN)
-  input.set(recordBytes, DOMAIN.length)
-  return input
+  return concat(DOMAIN, recordBytes)
 }
 
 /** Encodes `[record bytes, signature]`, the form used in deltas and in the directory. */

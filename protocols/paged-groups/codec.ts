@@ -1,6 +1,5 @@
 /** Encodes and decodes calls, replies and the frames that carry them. */
 
-import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import * as f from '../envelope/fields.ts'
 import { pack, unpackControl } from '../envelope/messagepack.ts'
@@ -37,7 +36,7 @@ export function decodePiece(body: Uint8Array): Piece {
 }
 
 export function encodeCall<Call extends AnyCall>(call: Call, body: Uint8Array = EMPTY): Uint8Array {
-  const header = packMap({ ...(call as AnyCall) })
+  const header = pack({ ...call })
   return new ByteWriter(header.length + body.length + 8).bytes(header).raw(body).view()
 }
 

@@ -1,6 +1,6 @@
 /** Encodes and decodes batches of publications, in the plain and the compact form. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
 import { Head, headLength, join, MAX_HEAD_BYTES } from '../envelope/head.ts'
 import { MeshError } from '../errors.ts'
 import { HEAD_SLOTS, MAX_BATCH_EXPANSION, MAX_STAMP_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
@@ -83,11 +83,7 @@ export class BatchWriter {
   /** Returns a copy of the batch, which needs nothing else to be read. */
   finish(): Uint8Array {
     if (this.#slots === undefined || this.count === 0) return this.#writer.finish()
-    const [start, messages] = [this.startFor([]), this.messages()]
-    const batch = new Uint8Array(start.length + messages.length)
-    batch.set(start)
-    batch.set(messages, start.length)
-    return batch
+    return concat(this.startFor([]), this.messages())
   }
 
   /** Ends the batch and starts the next one in the same buffer. The result is valid until the next `add`. */

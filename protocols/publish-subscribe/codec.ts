@@ -1,7 +1,7 @@
 /** Encodes and decodes signed packets, and acknowledgement and repair frames. */
 
 import * as b from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { CHANNELS, MAX_ASKED, MAX_PEER_BYTES, MAX_REPAIR, MAX_SIGNATURE_BYTES, SIGNATURE_DOMAIN } from './constants.ts'
 import type { NumberedBatch, Packet, Repair, SignedPacket, Skip } from './messages.ts'
@@ -25,17 +25,11 @@ export function packetToSign(packet: Packet): Uint8Array {
 
 /** Prepends the signature domain. */
 export function signatureInput(signed: Uint8Array): Uint8Array {
-  const input = new Uint8Array(domain.length + signed.length)
-  input.set(domain)
-  input.set(signed, domain.length)
-  return input
+  return concat(domain, signed)
 }
 
 export function sealPacket(signed: Uint8Array, signature: Uint8Array): Uint8Array {
-  const sealed = new Uint8Array(signed.length + signature.length)
-  sealed.set(signed)
-  sealed.set(signature, signed.length)
-  return sealed
+  return concat(signed, signature)
 }
 
 /** Views into `bytes`. `ERR_MALFORMED`. */

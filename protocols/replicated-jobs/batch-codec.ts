@@ -1,10 +1,11 @@
 /** Encodes and decodes the batches of jobs that clients submit. */
 
 import { AttributeCache } from '../envelope/attribute-cache.ts'
-import { type AttributeSet, checkReceived, MAX_SET_BYTES, packMap } from '../envelope/attributes.ts'
+import { type AttributeSet, checkReceived, MAX_SET_BYTES } from '../envelope/attributes.ts'
 import { ByteReader, type ByteWriter } from '../envelope/bytes.ts'
 import { definitionOf } from '../envelope/header-encoder.ts'
 import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
+import { pack } from '../envelope/messagepack.ts'
 import type { Extra } from '../envelope/outgoing.ts'
 import { malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS } from './constants.ts'
@@ -31,7 +32,7 @@ export function writeBatch(out: ByteWriter, attributes: AttributeSet, jobs: read
     if (at > 0) out.number(at)
     if (ttl !== undefined) out.number(ttl)
     if (key !== undefined) out.text(key)
-    if (extra !== undefined) out.bytes(packMap(extra))
+    if (extra !== undefined) out.bytes(pack(extra))
     if (note !== undefined) out.bytes(note)
     if (parent !== undefined) out.text(parent.agent).text(parent.id).number(parent.sequence).number(parent.attempt)
     writeValue(out, job)

@@ -1,7 +1,7 @@
 /** Encodes and decodes the commands of the jobs group. */
 
-import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { pack } from '../envelope/messagepack.ts'
 import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
@@ -51,7 +51,7 @@ function writeUpdate(out: ByteWriter, update: Update): void {
   const { kind, id, sequence, attempt, amount, setbacks } = update
   out.number((update.isAlias ? UpdateTag.byAlias : UpdateTag.byId) + UPDATE_KINDS.indexOf(kind)).text(id)
   out.number(sequence).number(attempt).number(amount)
-  out.bytes(setbacks === undefined ? EMPTY : packMap({ ...setbacks }))
+  out.bytes(setbacks === undefined ? EMPTY : pack({ ...setbacks }))
   writeValue(out, update)
 }
 

@@ -1,9 +1,9 @@
 /** Encodes and decodes the runs in a worker's report. */
 
-import { packMap } from '../envelope/attributes.ts'
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { parse } from '../envelope/fields.ts'
 import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
+import { pack } from '../envelope/messagepack.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
@@ -35,7 +35,7 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
 function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
   const { ok, error, trace } = outcome
   const flags = ok ? {} : { ...(outcome.isHome && { isHome: true }), ...(outcome.isFinal && { isFinal: true }) }
-  out.number(Number(ok)).bytes(error === undefined ? EMPTY : packMap({ ...error, ...(trace && { trace }), ...flags }))
+  out.number(Number(ok)).bytes(error === undefined ? EMPTY : pack({ ...error, ...(trace && { trace }), ...flags }))
   if (outcome.ok) writeValue(out, outcome.result)
   else out.number(outcome.delay === undefined ? 0 : Math.ceil(outcome.delay) + 1)
 }

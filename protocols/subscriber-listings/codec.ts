@@ -1,7 +1,7 @@
 /** Encodes and decodes the frames of the subscriber listings protocol. */
 
 import * as b from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
 import { MAX_SIGNATURE_BYTES } from '../publish-subscribe/constants.ts'
 import { LISTING_BUCKETS, LISTING_SIGNATURE_DOMAIN } from './constants.ts'
 import { LISTING, LISTING_ID, PATTERN, type SignedListing } from './messages.ts'
@@ -17,7 +17,7 @@ export const { encode: encodeMeet, decode: decodeMeet } = b.codecOf(PATTERN, 'ig
 export const encodeListing = b.codecOf(LISTING).encode
 
 export function listingSignatureInput(signed: Uint8Array): Uint8Array {
-  return new ByteWriter(DOMAIN.length + signed.length).raw(DOMAIN).raw(signed).finish()
+  return concat(DOMAIN, signed)
 }
 
 export function sealListing(signed: Uint8Array, signature: Uint8Array): Uint8Array {

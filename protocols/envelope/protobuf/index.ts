@@ -14,23 +14,19 @@ let idle: BackwardWriter | undefined = new BackwardWriter()
 
 /** Encodes a `Value` of value.proto into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE`. */
 export function encodeValue(value: unknown): Uint8Array {
-  const out = idle ?? new BackwardWriter()
-  idle = undefined
-  try {
-    writeValue(out, value)
-    return out.take()
-  } finally {
-    out.clear()
-    idle = out
-  }
+  return encodeWith(writeValue, value)
 }
 
 /** Encodes a message as a CloudEvent of cloudevents.proto. Throws `ERR_UNREPRESENTABLE` or `ERR_INVALID_MESSAGE`. */
 export function encodeEvent(message: Message): Uint8Array {
+  return encodeWith(writeEvent, message)
+}
+
+function encodeWith<T>(write: (out: BackwardWriter, value: T) => void, value: T): Uint8Array {
   const out = idle ?? new BackwardWriter()
   idle = undefined
   try {
-    writeEvent(out, message)
+    write(out, value)
     return out.take()
   } finally {
     out.clear()
