@@ -87,7 +87,9 @@ export function array<T>(item: BinaryField<T>, max = UNLIMITED): BinaryField<T[]
 }
 
 /** An `array` whose type is read-only. */
-export const list: <T>(item: BinaryField<T>, max?: number) => BinaryField<readonly T[]> = array
+export function list<T>(item: BinaryField<T>, max?: number): BinaryField<readonly T[]> {
+  return array(item, max)
+}
 
 /** Items without a count, up to the end of the message. Those beyond `max` are neither written nor read. */
 export function repeated<T>(item: BinaryField<T>, max = UNLIMITED): BinaryField<readonly T[]> {

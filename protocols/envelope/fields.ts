@@ -167,7 +167,9 @@ export function array<T>(item: Field<T>, max = UNLIMITED, min = 0): Field<T[]> {
 }
 
 /** An `array` whose type is read-only. */
-export const list: <T>(item: Field<T>, max?: number, min?: number) => Field<readonly T[]> = array
+export function list<T>(item: Field<T>, max?: number, min?: number): Field<readonly T[]> {
+  return array(item, max, min)
+}
 
 /** An array of exactly these fields. */
 export function tuple<Fields extends Field<unknown>[]>(...fields: Fields): Field<Readonly<Shape<Fields>>> {

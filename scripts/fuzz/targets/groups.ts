@@ -2,6 +2,7 @@
 
 import * as causality from '../../../protocols/causality/codec.ts'
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
+import { parseAnnouncement } from '../../../protocols/consensus/announcement.ts'
 import * as consensus from '../../../protocols/consensus/codec.ts'
 import { decodeAnnouncement } from '../../../protocols/consensus/inquiry.ts'
 import type { Call } from '../../../protocols/consensus/messages.ts'
@@ -174,6 +175,12 @@ export const groups: readonly Target[] = [
       { ...candidate, proposal: { id: '0123456789abcdef', founders: ['a', 'b', 'c'], confirmed: false } },
       { ...candidate, id: '', companions: { jobs: { voters: ['a'], member: true, complete: true, applied: 7 } } }
     ]
+  }),
+  target({
+    name: 'control plane entry',
+    read: (input) => parseAnnouncement(unpack(input)),
+    write: (announcement) => pack(announcement),
+    values: [{ ...candidate, reports: true, disk: { free: 1, capacity: 2, limit: 3 }, version: 2 }]
   }),
   target({
     name: 'voter report',
