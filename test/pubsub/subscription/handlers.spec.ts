@@ -250,6 +250,35 @@ describe('a subscription with a handler', () => {
     assert.ok(most <= 21 && handled >= 79, `${most} queued, ${handled} handled`)
   })
 
+  it('leaves the backlog to its group while it postpones everything, and obeys the delay of `nak`', async () => {
+    await using kit = await topicsMesh({ others: 2 })
+    const limited = await handle(kit, 4, { queue: 'workers' }, (_, ctx) => ctx.postpone(600_000))
+    await send(kit, range(0, 2_000), {})
+    await kit.mesh.advance(5_000)
+    assert.ok(limited.runs.length <= 512, `${limited.runs.length} runs`)
+    await limited.subscription.close()
+    const other = await handle(kit, 5, { queue: 'workers' }, ({ data }, ctx) => data === 1_999 && ctx.nak(30_000))
+    await kit.mesh.advance(20_000)
+    assert.deepEqual(sorted(other.done), range(0, 2_000))
+    await kit.mesh.advance(20_000)
+    assert.deepEqual(other.attempts(1_999), [1, 2])
+  })
+
+  it('commits state, and closes gracefully when its signal aborts', async () => {
+    await using kit = await topicsMesh()
+    const abort = new AbortController()
+    const reader = await handle(kit, 4, { ...NAMED, signal: abort.signal }, async ({ data }, ctx) => {
+      if (data === 2) abort.abort()
+      await kit.mesh.sleep(1_000)
+      await ctx.commit([{ type: 'put', key: 'last', value: data }])
+    })
+    await kit.publish([1, 2, 3])
+    await kit.mesh.advance(5_000)
+    const next = await handle(kit, 4, NAMED)
+    await kit.mesh.advance(1_000)
+    assert.deepEqual([reader.done, next.done, await reader.agent.state.get('last')], [[1, 2], [3], 2])
+  })
+
   it('does not retry at most once, and reports what a live subscription drops', async () => {
     await using kit = await topicsMesh({ others: 2 })
     const once = await handle(kit, 4, { overflow: 'drop-oldest' }, fail)
