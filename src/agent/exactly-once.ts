@@ -4,7 +4,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../base/core/machine.ts'
 import { backoff } from '../base/core/retry.ts'
-import { handled } from '../base/deadline.ts'
+import { handled, sleep } from '../base/deadline.ts'
 import type { Coordinator } from '../base/ports.ts'
 import type { StepContext } from '../messaging/step.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
@@ -77,7 +77,7 @@ async function repeat(
         `The commit conflicted with other commits in all ${runs} runs of the handler.`
       )
     const delay = backoff(FIRST_DELAY_MS, runs - 1, MAX_DELAY_MS) * host.random()
-    if (runs > 1) await new Promise<void>((resolve) => void host.clock.after(delay, resolve))
+    if (runs > 1) await sleep(host.clock, delay)
     if (!context.settled) await locks.lock(transaction.lastReads)
     if (context.settled) return
   }

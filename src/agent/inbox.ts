@@ -5,6 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { type HandlerKind, operationId } from '../../protocols/jobs/operations.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
+import { sleep } from '../base/deadline.ts'
 import type { CompiledContract } from '../contracts/define.ts'
 import type { AgentDescription, OperationDescription } from '../contracts/types.ts'
 import type { Inbound } from '../messaging/inbound.ts'
@@ -323,7 +324,7 @@ export class Inbox {
   /** Resolves when no handler is running for a sender that still waits, or the node has stopped. */
   async finished(): Promise<void> {
     const { clock } = this.#host
-    while (this.finishing) await new Promise<void>((resolve) => clock.after(FINISH_POLL_MS, resolve))
+    while (this.finishing) await sleep(clock, FINISH_POLL_MS)
   }
 
   /** Another instance of the agent has joined. */

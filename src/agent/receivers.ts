@@ -7,6 +7,7 @@ import { BATCH_BYTES } from '../../protocols/framing/constants.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { RETRY_MAX } from '../base/core/retry.ts'
 import { UrgencyQueue } from '../base/core/urgency-queue.ts'
+import { sleep } from '../base/deadline.ts'
 import type { MailboxLimits } from '../base/limits.ts'
 import type { TimerQueue } from '../base/timer-queue.ts'
 import { isRejection, validating } from '../contracts/validate.ts'
@@ -236,7 +237,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.#exclusive = inbound
     this.#preparing = true
     while (alone && (this.running > this.abandoned || handling.runsSuspect)) {
-      await new Promise<void>((resolve) => clock.after(SUSPECT_POLL_MS, resolve))
+      await sleep(clock, SUSPECT_POLL_MS)
       if (this.#exclusive !== inbound) return
     }
     if (alone) handling.runsSuspect = true

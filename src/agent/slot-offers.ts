@@ -29,8 +29,6 @@ export interface OfferingQueue {
   /** How many more items it would take now. */
   readonly capacity: number
   readonly length: number
-  /** How many of the queued items are low. Any other item starts before them. */
-  readonly low?: number
   replyAttributes(type: string): AttributeSet
   /** Takes an item that answers an offer. A `kept` item is not returned while the agent is open. */
   pushOffered(item: WorkItem, kept: boolean): void
@@ -151,7 +149,7 @@ export class SlotOffers {
   /** Offers the queue's capacity. Call it whenever that may have grown. */
   offer(queue: OfferingQueue): void {
     for (let next = queue.reservations[0]; next !== undefined; next = queue.reservations[0]) {
-      const capacity = queue.capacity + overtakenBy(next.urgency, queue)
+      const { capacity } = queue
       // Items that cannot move may keep the queue filled for good. They must not starve the items that wait elsewhere.
       const overdue = queue.length > 0 && queue.offered === 0 && next.overtakes <= 0
       if (capacity <= 0 && !overdue) return
@@ -180,8 +178,7 @@ export class SlotOffers {
       }
       const { jobs, age } = parseReservation(call.message.data)
       const urgency = ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(call.message)) - 1
-      const low = overtakenBy(urgency, queues[0]!)
-      const overtakes = urgency > 0 ? 1 : queues[0]!.length + (low > 0 ? -low : MAX_OVERTAKES)
+      const overtakes = urgency > 0 ? 1 : queues[0]!.length + MAX_OVERTAKES
       return { call, jobs, urgency, since: this.#clock.monotonic() - age, queues, overtakes }
     } catch (error) {
       call.fail(error)
@@ -223,12 +220,8 @@ export class SlotOffers {
 export function flowOf({ peer, target, message }: WorkItem): string {
   const pattern = message.guarantee?.job === undefined ? message.routing?.pattern : 'job'
   const urgency = urgencyOf(message)
-  // A leader of an earlier release answers one offer with both low and normal items.
+  // A leader of an earlier release answers one offer with both low and normal jobs.
   return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
-}
-
-function overtakenBy(urgency: number, { low = 0 }: OfferingQueue): number {
-  return urgency < 0 ? 0 : low
 }
 
 function precedes(a: OpenReservation, b: OpenReservation): boolean {

@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { Change } from '../base/core/change.ts'
+import { sleep } from '../base/deadline.ts'
 import type { Clock, Coordinator, DeliveryLock, SharedValue } from '../base/ports.ts'
 import type { CommitRetry, Inbound } from '../messaging/inbound.ts'
 import type { Store } from '../storage/types.ts'
@@ -13,27 +14,18 @@ const COMMIT_RETRY_MS = 30_000
 /** What a commit acknowledges. */
 export type Committed = Pick<Inbound, 'commit' | 'done'>
 
+/**
+ * `store` applies the changes if every key in `reads` still has its version. The same atomic write marks `inbound` as
+ * handled, and it is then acknowledged. It fails with `ERR_CONFLICT` (synchronously if `ordered`), `ERR_STORAGE` or, if
+ * replicated, `ERR_COORDINATION_TIMEOUT`.
+ */
 export type StateBackend = LocalStateBackend | ReplicatedStateBackend
 
 /** The FIFO queue of each locked key of a node's local state. The first entry holds the lock. */
 export type LockTable = Map<string, (() => void)[]>
 
-interface Backend {
-  get(key: string): Promise<Uint8Array | undefined>
-  /** Resolves once everything readable so far is on disk. Resolves with false if one of those writes failed. */
-  settled(): Promise<boolean>
-  /**
-   * Stores the changes if every key in `reads` still has its version. The same atomic write marks `inbound` as handled,
-   * and it is then acknowledged.
-   *
-   * Fails with `ERR_CONFLICT` (synchronously if `ordered`), `ERR_STORAGE` or, if replicated,
-   * `ERR_COORDINATION_TIMEOUT`.
-   */
-  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Committed | undefined): Promise<void>
-}
-
 /** Keeps state in the node's store, alongside the delivery records. One instance serves all agents of a node. */
-export class LocalStateBackend implements Backend {
+export class LocalStateBackend {
   /** Writes are visible immediately and reach the disk in order. If one fails, so do all that follow it. */
   readonly ordered = true
   readonly coordinator = undefined
@@ -85,7 +77,7 @@ export class LocalStateBackend implements Backend {
         return await this.#last
       } catch (error) {
         if (!isRetryableWrite(error) || waited >= COMMIT_RETRY_MS) throw error
-        await new Promise<void>((resolve) => void this.#clock.after(WRITE_RETRY_MS, resolve))
+        await sleep(this.#clock, WRITE_RETRY_MS)
         // An empty value is the marker of added or removed keys, which unrelated commits share.
         const isCurrent = (): boolean =>
           changes.every(({ key, value }, i) => value?.length === 0 || store.version(key) === before[i]) &&
@@ -97,6 +89,7 @@ export class LocalStateBackend implements Backend {
     }
   }
 
+  /** Resolves once everything readable so far is on disk. Resolves with false if one of those writes failed. */
   async settled(): Promise<boolean> {
     const last = this.#last
     try {
@@ -110,7 +103,7 @@ export class LocalStateBackend implements Backend {
 }
 
 /** Keeps state in a consensus group. With `delivery` and `lock`, a commit also records that delivery. */
-export class ReplicatedStateBackend implements Backend {
+export class ReplicatedStateBackend {
   readonly ordered = false
   readonly coordinator: Coordinator
   readonly #delivery: string | undefined

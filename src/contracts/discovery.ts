@@ -9,6 +9,7 @@ import { GenerationalCache } from '../base/core/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import { Interner } from '../base/interner.ts'
+import { Limiter } from '../base/limiter.ts'
 import type { Clock, Host, Timer } from '../base/ports.ts'
 import { visitHosts } from '../directory/visit-hosts.ts'
 import type { Links } from '../links/types.ts'
@@ -184,17 +185,14 @@ export class Discovery {
   }
 
   /** The answer of each peer, without the agents that it may not host. */
-  async #answersOf(peers: readonly string[], query: Query): Promise<AgentDescription[][]> {
-    const { authority } = this.#components
-    const answers: AgentDescription[][] = []
-    const remaining = peers.entries()
-    const work = async (): Promise<void> => {
-      for (const [i, peer] of remaining) {
-        answers[i] = (await this.#answerOf(peer, query)).filter(({ name }) => authority.mayHost(name, peer))
-      }
-    }
-    await Promise.all(peers.slice(0, CONCURRENCY).map(work))
-    return answers
+  #answersOf(peers: readonly string[], query: Query): Promise<AgentDescription[][]> {
+    const limiter = new Limiter(CONCURRENCY)
+    return Promise.all(
+      peers.map(async (peer) => {
+        const agents = await limiter.run(() => this.#answerOf(peer, query))
+        return agents.filter(({ name }) => this.#components.authority.mayHost(name, peer))
+      })
+    )
   }
 
   /** Fills the empty entries of `found` that the peer offers. The others stay summaries. */

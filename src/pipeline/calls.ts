@@ -19,7 +19,7 @@ export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
-  router: Pick<Router, 'has' | 'group' | 'jobSucceeded' | 'jobFailed'>
+  router: Pick<Router, 'has' | 'group' | 'itemSucceeded' | 'itemFailed'>
   stalls: { readonly held: HeldItems }
   clock: Clock
   agents: Pick<AgentManager, 'register'>
@@ -75,8 +75,8 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
     },
     judge: (pipeline, { agent, name: type }, member, began, failedItem) => {
       const template = templatesOf(pipeline).for(agent, { type })
-      if (failedItem === undefined) router.jobSucceeded(member, template, began)
-      else router.jobFailed(member, template, failedItem, began, clock.monotonic())
+      if (failedItem === undefined) router.itemSucceeded(member, template, began)
+      else router.itemFailed(member, template, failedItem, began, clock.monotonic())
     },
     acquit: (agent, charges) => acquitSurvivors(charges, router.group(agent), clock.monotonic(), limits.failureTimeout),
     wasGone: (member, ms) => wasAlreadyGone(member, ms, limits.failureTimeout),

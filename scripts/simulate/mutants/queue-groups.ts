@@ -94,8 +94,8 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: 'judge.jobSucceeded(worker, item.assignedAt)',
-    replace: 'judge.jobEnded(item.assignedAt, now)'
+    find: 'judge.itemSucceeded(worker, item.assignedAt)',
+    replace: 'judge.itemEnded(item.assignedAt, now)'
   },
   {
     name: 'a queue job that survived an outage runs again',

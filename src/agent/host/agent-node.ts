@@ -84,7 +84,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         : delivery.scheduler.schedule(template, data, overrides, when),
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
     jobResult: (agent, type, id, options) => jobs.result(agent, type, id, options),
-    nextSequence: (template, id, key, timeout) => delivery.nextSequence(template, id, key, timeout),
+    nextSequence: (template, id, key, timeout) => delivery.totalOrder.forAll(template, id, key, timeout),
     resolver,
     counted: (work) => caller.counted(work),
     request: (template, data, options) => caller.request(template, data, options),

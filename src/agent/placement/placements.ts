@@ -3,6 +3,7 @@
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import type { ConsensusGroups } from '../../consensus/groups.ts'
@@ -79,7 +80,7 @@ export class Placements implements Placement {
     while (mayHave(agent, peer) && !isRouted()) {
       const { timeout, signal } = left()
       if (timeout === 0 || signal?.aborted) return
-      await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
+      await sleep(clock, POLL_MS)
     }
   }
 

@@ -1,4 +1,4 @@
-import { Cursor, MAX_VARINT, writeText, writeVarint } from '../../../protocols/envelope/varint.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 
 /** The part of a stored message that changes between attempts. It overrides the same fields of the outbox record. */
@@ -21,27 +21,22 @@ const VERSION = 1
 /** Layout: version byte; varints attempts, uncounted, crashes, number, sequence; length-prefixed peer and group. */
 export function encodeAttemptState(state: AttemptState): Uint8Array {
   const { attempts, uncounted, crashes, number, sequence, peer = '', coordinated } = state
-  const bytes = Buffer.allocUnsafe(1 + 7 * MAX_VARINT + 3 * (peer.length + coordinated.length))
-  bytes[0] = VERSION
-  let at = 1
-  for (const value of [attempts, uncounted, crashes, number, sequence]) at = writeVarint(bytes, at, value)
-  at = writeText(bytes, at, peer)
-  return bytes.subarray(0, writeText(bytes, at, coordinated))
+  const writer = new ByteWriter()
+  for (const value of [VERSION, attempts, uncounted, crashes, number, sequence]) writer.number(value)
+  return writer.text(peer).text(coordinated).finish()
 }
 
 /** Throws `ERR_CORRUPT` or `ERR_MALFORMED`. */
 export function decodeAttemptState(bytes: Uint8Array): AttemptState {
   if (bytes[0] !== VERSION) throw new MeshError('ERR_CORRUPT', `Unknown attempt record version ${bytes[0]}.`)
-  const cursor = new Cursor().open(bytes)
-  cursor.position = 1
-  const text = (): string => Buffer.from(cursor.take(cursor.varint())).toString('utf8')
+  const from = new ByteReader(bytes.subarray(1))
   return {
-    attempts: cursor.varint(),
-    uncounted: cursor.varint(),
-    crashes: cursor.varint(),
-    number: cursor.varint(),
-    sequence: cursor.varint(),
-    peer: text() || undefined,
-    coordinated: text()
+    attempts: from.number(),
+    uncounted: from.number(),
+    crashes: from.number(),
+    number: from.number(),
+    sequence: from.number(),
+    peer: from.text(bytes.length) || undefined,
+    coordinated: from.text(bytes.length)
   }
 }

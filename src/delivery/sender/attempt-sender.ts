@@ -79,8 +79,8 @@ export class AttemptSender<S extends PendingSend> {
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
     if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)
     if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = false
-    if (judged && error === undefined) router.jobSucceeded(member, template, began)
-    else if (judged && send.mayBeHeld) router.jobFailed(member, template, send.id, began, now)
+    if (judged && error === undefined) router.itemSucceeded(member, template, began)
+    else if (judged && send.mayBeHeld) router.itemFailed(member, template, send.id, began, now)
     if (error === undefined || takenBack) return
     tracer?.failed(send.draft?.trace, attempt.peer, error)
     resolver.failed(member, error)

@@ -8,6 +8,7 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { type MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GuaranteeDefaults } from '../../messaging/guarantee.ts'
 import { Draft } from '../../messaging/message-builder.ts'
@@ -172,7 +173,7 @@ export class DeadLetterQueue implements DeadLetters {
           this.#unkept(letter, cause)
           return !closed
         }
-        await this.#pause(Math.min(RETRY_MAX, RETRY_BASE * tries))
+        await sleep(this.#components.clock, Math.min(RETRY_MAX, RETRY_BASE * tries))
       }
     }
   }
@@ -193,10 +194,6 @@ export class DeadLetterQueue implements DeadLetters {
     await this.#add(head, draft, claim, others)
   }
 
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#components.clock.after(ms, resolve))
-  }
-
   /** Stores the failed item of a stage with `onError: 'dead-letter'`. Never rejects. */
   async addItem(item: LostItem): Promise<void> {
     const { agent, pipeline, stage, sequence, error, attempts } = item
@@ -204,13 +201,8 @@ export class DeadLetterQueue implements DeadLetters {
     const letter = { agent, code, reason: reasonOf(error), attempts }
     try {
       const draft = this.#components.itemDraft(item)
-      const id = `${pipeline}/${draft.idText}`
-      await this.#add(
-        { ...letter, id, peer: '', number: 0, pipeline: [pipeline, stage, sequence] },
-        draft,
-        undefined,
-        []
-      )
+      const head = { ...letter, id: `${pipeline}/${draft.idText}`, peer: '', number: 0 }
+      await this.#add({ ...head, pipeline: [pipeline, stage, sequence] }, draft, undefined, [])
     } catch (cause) {
       this.#unkept(letter, cause)
     }
@@ -253,9 +245,8 @@ export class DeadLetterQueue implements DeadLetters {
     if (isSampled(trace)) return
     const { type } = draft.attributes
     const attributes = { 'messaging.message.id': id, 'cloudevents.event_type': type, 'phoenix.attempt': attempts }
-    this.#components.tracer?.failedUnsampled({ name: 'send', type: 'send', destination, attributes }, trace, {
-      code
-    })
+    const operation = { name: 'send', type: 'send', destination, attributes } as const
+    this.#components.tracer?.failedUnsampled(operation, trace, { code })
   }
 
   /** Reports a dead letter that could not be stored. Any outbox record remains. */
@@ -295,12 +286,11 @@ export class DeadLetterQueue implements DeadLetters {
   /** Reads the dead letters of a message. The id of a pipeline item's dead letter ends with its message id. */
   ofMessage(messageId: string): AsyncGenerator<DeadLetter> {
     const suffix = `/${messageId}`
-    const entries = this.#components.letterStore.list(undefined)
+    const entries = this.#components.letterStore
+      .list(undefined)
+      .filter(({ id }) => id === messageId || id.endsWith(suffix))
     const led = this.led().filter(({ head }) => head.id === messageId)
-    return this.#read(
-      entries.filter(({ id }) => id === messageId || id.endsWith(suffix)),
-      led
-    )
+    return this.#read(entries, led)
   }
 
   async *#read(entries: readonly StoredDeadLetter[], led: readonly LetterRecord[] = []): AsyncGenerator<DeadLetter> {

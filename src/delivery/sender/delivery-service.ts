@@ -48,6 +48,7 @@ export class DeliveryService {
   readonly letters: DeadLetterQueue
   readonly scheduler: Scheduler
   readonly actions: IdempotentActions
+  readonly totalOrder: SequencerClient
   readonly #components: DeliveryServiceComponents
   readonly #atMostOnce: AtMostOnce
   readonly #atLeastOnce: AtLeastOnce
@@ -58,7 +59,6 @@ export class DeliveryService {
   readonly #deadLetterStore: DeadLetterStore
   readonly #ids: SentIds
   readonly #idempotent: IdempotentSends
-  readonly #sequencer: SequencerClient
 
   constructor(components: DeliveryServiceComponents) {
     const { store, limits } = components
@@ -86,8 +86,8 @@ export class DeliveryService {
       letterStore: this.#deadLetterStore,
       sendReliably: (send) => this.#dispatcher.sendReliably(send)
     })
-    this.#sequencer = new SequencerClient(components.groups, components.nonce)
-    const tracking = { ...components, ids: this.#idempotent, totalOrder: this.#sequencer }
+    this.totalOrder = new SequencerClient(components.groups, components.nonce)
+    const tracking = { ...components, ids: this.#idempotent, totalOrder: this.totalOrder }
     this.#dispatcher = new Dispatcher({
       ...tracking,
       numbers: this.#numbers,
@@ -147,11 +147,6 @@ export class DeliveryService {
     if (this.#dispatcher.shares.fits(limits.outboxMessages, budgetOwnerOf(attributes))) return
     const summary = `The outbox is full with ${outbox.size} unsettled messages.`
     throw new MeshError('ERR_QUEUE_FULL', `${summary} Raise limits.outboxMessages.`)
-  }
-
-  /** Obtains the total-order number of a `to: 'all'` send, in call order. */
-  nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
-    return this.#sequencer.forAll(template, id, key, timeout)
   }
 
   /** Another node has been running on a copy of this node's data folder. */
@@ -224,8 +219,6 @@ export class DeliveryService {
 /** The error for a send that timed out before it had a total-order number. */
 function unplaced({ extra, attributes }: Draft): MeshError | undefined {
   if (extra?.sequence !== undefined) return undefined
-  return new MeshError(
-    'ERR_NO_QUORUM',
-    `Timed out waiting for a sequence number from the consensus group "${attributes.guarantee?.group}".`
-  )
+  const message = `Timed out waiting for a sequence number from the consensus group "${attributes.guarantee?.group}".`
+  return new MeshError('ERR_NO_QUORUM', message)
 }

@@ -301,20 +301,16 @@ export class StalledItems {
     const { reason, cause } = stall
     const { template, boundTo, wanted } = item
     const waited = `for ${this.#patienceOf(stall, item) / 1_000} s`
-    if (reason === 'no-handler') {
+    if (reason === 'no-handler')
       return {
         code: 'ERR_NO_HANDLER',
         reason: `no instance handled type "${template.operation.type}" ${waited}`,
         cause
       }
-    }
     if (boundTo === undefined) return { code: 'ERR_MAX_RETRIES', reason: `no worker could take it ${waited}`, cause }
     const remedy = 'A replay goes only to that node. If the message had no effect, send its data as a new message'
-    return {
-      code: 'ERR_WORKER_LOST',
-      reason: `${wanted?.peer} may have handled it and was gone ${waited}. ${remedy}`,
-      cause
-    }
+    const lost = `${wanted?.peer} may have handled it and was gone ${waited}`
+    return { code: 'ERR_WORKER_LOST', reason: `${lost}. ${remedy}`, cause }
   }
 }
 

@@ -121,14 +121,14 @@ export class OutlierDetector<Worker> {
   }
 
   /** Counts a success for the pool. A run that `began` before the pool failed says nothing about its recovery. */
-  jobSucceeded(worker: Worker, began: number): void {
+  itemSucceeded(worker: Worker, began: number): void {
     this.#proven.add(worker)
     this.#trustsLongProbe = true
     if (this.#streak !== undefined && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
   }
 
   /** Counts a failure against the pool, after any call of `failed`. `item` is the same value in each of its attempts. */
-  jobFailed(worker: Worker, item: unknown, began: number, now: number, pool: () => Iterable<Worker>): void {
+  itemFailed(worker: Worker, item: unknown, began: number, now: number, pool: () => Iterable<Worker>): void {
     if (this.#streak === undefined || now - this.#streak.activeAt >= STREAK_MEMORY_MS)
       this.#streak = new FailureStreak()
     const streak = this.#streak
@@ -149,12 +149,12 @@ export class OutlierDetector<Worker> {
   }
 
   /** A run has ended with neither a success nor a failure: it was postponed, cancelled or lost. */
-  jobEnded(began: number, now: number): void {
+  itemEnded(began: number, now: number): void {
     if (this.#streak?.probeEnded(began, now) === true) this.#streak = undefined
   }
 
   /** A worker has given back an item without running it. If that was the probe, the next one need not wait. */
-  jobReturned(began: number): void {
+  itemReturned(began: number): void {
     this.#streak?.probeReturned(began)
   }
 

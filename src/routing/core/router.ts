@@ -290,16 +290,16 @@ export class Router {
   }
 
   /** Counts a success for the member's pool. `began` is the start of the attempt. */
-  jobSucceeded({ target }: Member, { operation }: Route, began: number): void {
-    if (target.members.length > 0) target.group.flows.of(operation.type).outliers.jobSucceeded(target, began)
+  itemSucceeded({ target }: Member, { operation }: Route, began: number): void {
+    if (target.members.length > 0) target.group.flows.of(operation.type).outliers.itemSucceeded(target, began)
   }
 
   /** Counts a failure against the member's pool. Leave out the items that cannot wait while it is failing. */
-  jobFailed({ target }: Member, { operation }: Route, item: unknown, began: number, now: number): void {
+  itemFailed({ target }: Member, { operation }: Route, item: unknown, began: number, now: number): void {
     const { group, members } = target
     if (members.length === 0) return
     const { outliers } = group.flows.of(operation.type)
-    outliers.jobFailed(target, item, began, now, () => poolOf(group, operation, now))
+    outliers.itemFailed(target, item, began, now, () => poolOf(group, operation, now))
   }
 
   /** The judge of the pool for this type. Undefined if the name has no instance. */
@@ -309,7 +309,7 @@ export class Router {
 
   /** A probe has ended with neither a success nor a failure. */
   probeEnded({ target }: Member, { operation }: Route, began: number, now: number): void {
-    target.group.flows.of(operation.type).outliers.jobEnded(began, now)
+    target.group.flows.of(operation.type).outliers.itemEnded(began, now)
   }
 
   isFailing(route: Route, now: number): boolean {

@@ -87,11 +87,11 @@ describe('OutlierDetector as the judge of a pool', () => {
   /** The workers in `proven` have finished a job. */
   function poolOf(pool: string, proven = pool) {
     const detector = new OutlierDetector<string>()
-    for (const worker of proven) detector.jobSucceeded(worker, 0)
+    for (const worker of proven) detector.itemSucceeded(worker, 0)
     const fail = (worker: string, jobs: string, now = 0, began = now): void => {
       for (const id of jobs) {
         detector.failed(worker, now, () => pool)
-        detector.jobFailed(worker, id, began, now, () => pool)
+        detector.itemFailed(worker, id, began, now, () => pool)
       }
     }
     const probe = (now: number, jobs = [job('x')], workers = pool) =>
@@ -123,14 +123,14 @@ describe('OutlierDetector as the judge of a pool', () => {
     assert.deepEqual([detector.isFailing(0), detector.isEjected('a', 0)], [false, true])
     fail('b', '9')
     assert.equal(detector.isFailing(0), true)
-    detector.jobSucceeded('b', 0)
+    detector.itemSucceeded('b', 0)
     assert.deepEqual([detector.isFailing(0), detector.isEjected('a', 0)], [false, false])
   })
 
   it('takes no success of an earlier run for a recovery, and forgets an idle pool', () => {
     const { detector, fail } = poolOf('a')
     fail('a', '12345', 1_000)
-    detector.jobSucceeded('a', 999)
+    detector.itemSucceeded('a', 999)
     assert.deepEqual([detector.isFailing(300_999), detector.isFailing(301_000)], [true, false])
   })
 
@@ -164,12 +164,12 @@ describe('OutlierDetector as the judge of a pool', () => {
     const jobs = [job('poller', 3, { freeRuns: 9 }), job('a1'), job('b', 3, { origin: 'b' }), job('a2')]
     const picks = [0, 1_000, 2_000].map((now) => {
       const id = probe(now, jobs)
-      detector.jobEnded(now, now)
+      detector.itemEnded(now, now)
       return id
     })
     assert.deepEqual(picks, ['a1', 'b', 'a1'])
     assert.equal(probe(30_000, jobs), 'b')
-    detector.jobEnded(30_000, 30_000)
+    detector.itemEnded(30_000, 30_000)
     assert.equal(detector.isFailing(30_000), false)
   })
 

@@ -380,7 +380,7 @@ export class QueueGroup {
       member.inFlight.delete(tag)
       if (outcome === 'declined') item.declined = [...(item.declined ?? []), member.key]
       if (outcome === 'failed') this.#failed(member, item, now)
-      else if (outcome !== 'done') member.judge.jobReturned(item.assignedAt)
+      else if (outcome !== 'done') member.judge.itemReturned(item.assignedAt)
       if ((outcome === 'failed' || outcome === 'interrupted') && !this.#judge(item, outcome, member, now)) continue
       if (outcome !== 'done') returned.push(item)
       else this.#done(member, item, now)
@@ -392,7 +392,7 @@ export class QueueGroup {
   #done({ judge, worker }: MemberState, item: WorkItem, now: number): void {
     this.#progressAt = now
     if (!judge.isProven(worker)) this.#reviewAt = now
-    judge.jobSucceeded(worker, item.assignedAt)
+    judge.itemSucceeded(worker, item.assignedAt)
     judge.succeeded(worker, now)
     item.settled?.()
   }
@@ -404,7 +404,7 @@ export class QueueGroup {
     item.failedAt = now
     // A work item that has failed before says little about the member.
     const duration = item.charges?.retries ? undefined : judge.failed(worker, now, pool)
-    judge.jobFailed(worker, item.serial, item.assignedAt, now, pool)
+    judge.itemFailed(worker, item.serial, item.assignedAt, now, pool)
     if (duration !== undefined || judge.isFailing(now) !== wasFailing) this.#reviewAt = now
     if (duration !== undefined && !judge.isFailing(now)) this.#ports.ejected(peer, duration)
   }

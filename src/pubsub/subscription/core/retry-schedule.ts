@@ -119,13 +119,13 @@ export class RetrySchedule<T> {
     entry.began = undefined
     entry.isExempt = false
     if (outcome === 'done') {
-      this.#judge.jobSucceeded(HANDLER, began)
+      this.#judge.itemSucceeded(HANDLER, began)
       return false
     }
     if (outcome === 'failed') {
       entry.failedAt = now
-      this.#judge.jobFailed(HANDLER, lease.serial, began, now, pool)
-    } else this.#judge.jobEnded(began, now)
+      this.#judge.itemFailed(HANDLER, lease.serial, began, now, pool)
+    } else this.#judge.itemEnded(began, now)
     const limits = { maxRetries: this.#maxRetries, maxCrashes: Infinity, durable: true, repeatable: true }
     const verdict = outcome === 'failed' && isExempt ? 'wait' : charges.judge(outcome, undefined, now, limits)
     if (verdict !== 'wait' && verdict !== 'retry') return false
@@ -139,7 +139,7 @@ export class RetrySchedule<T> {
   finished(lease: Lease<T>): void {
     const { key, began } = this.#entries.get(lease)!
     this.#entries.delete(lease)
-    if (began !== undefined) this.#judge.jobReturned(began)
+    if (began !== undefined) this.#judge.itemReturned(began)
     const next = key === undefined ? undefined : this.#byKey.next(key)
     if (next !== undefined) this.#wait(next)
   }
