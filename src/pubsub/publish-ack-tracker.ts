@@ -47,11 +47,11 @@ export class PublishAckTracker {
     const { topic } = publication
     const wanted = target === 'known' ? 0 : target
     const reach = new PendingPublish(message.id, topic, wanted, clock, limits.grace)
-    const expire = () =>
-      reach.fail(
-        reach.late,
-        `The publication to "${topic}" did not reach ${reach.wanted} subscriptions within ${timeout} ms.`
-      )
+    const expire = (): void => {
+      const cause = this.#c.rendezvous.awaitsJoin ? ' The node has not joined the mesh yet.' : ''
+      const missed = reach.wanted > 0 ? `did not reach ${reach.wanted} subscriptions` : 'was not dispatched'
+      reach.fail(reach.late, `The publication to "${topic}" ${missed} within ${timeout} ms.${cause}`)
+    }
     const timer = clock.after(timeout, expire)
     this.#open.add(reach)
     const abort = () => reach.fail('ERR_ABORTED', 'The publication was aborted.', signal?.reason)

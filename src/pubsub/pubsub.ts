@@ -63,6 +63,8 @@ export class PubSub {
    */
   readonly #ways: readonly Way[]
   readonly #stopped = new AbortController()
+  /** Mirrors `#stopped`, because the getters of a signal are too slow for each publication. */
+  #isStopped = false
 
   constructor(components: PubSubComponents) {
     const context: WayContext = (this.context = createContext(components, {
@@ -220,7 +222,7 @@ export class PubSub {
   }
 
   #check(): void {
-    if (this.context.stopped.aborted) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
+    if (this.#isStopped) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
   }
 
   /**
@@ -320,6 +322,7 @@ export class PubSub {
     const error = new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
     publisher.stop(error)
     this.#ackTracker.stop()
+    this.#isStopped = true
     this.#stopped.abort(error)
     await this.#subscriptions.close()
     await rendezvous.stop()

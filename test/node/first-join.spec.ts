@@ -51,6 +51,7 @@ describe('calls before the first join', () => {
     abort.abort()
     await assert.rejects(aborted, { code: 'ERR_ABORTED' })
     await assert.rejects(agent.publish('orders', 'late', { timeout: 1 }), /waiting 1 ms for the node to join/)
+    await assert.rejects(agent.publish('orders', 'late', { ...AT_LEAST_ONCE, timeout: 1 }), /not joined the mesh/)
     await assert.rejects(agent.publish('orders', 'hasty', { timeout: 0 }), { code: 'ERR_BACKPRESSURE' })
 
     await using _seed = await early.openSeed(reader)

@@ -2,7 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { Head } from '../../../protocols/envelope/head.ts'
-import type { TraceContext } from '../../../protocols/envelope/message.ts'
+import type { Message, TraceContext } from '../../../protocols/envelope/message.ts'
 import { encodeSplit, encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { characteristicsOf } from '../../../protocols/envelope/taxonomy.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
@@ -12,10 +12,9 @@ import { validateTopic } from '../../base/core/topic.ts'
 import { WorkingSetCache } from '../../base/core/working-set-cache.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
-import { Draft, type MessageBuilder, type MessageOverrides } from '../../messaging/message-builder.ts'
+import { Draft, localEnvelope, type MessageBuilder, type MessageOverrides } from '../../messaging/message-builder.ts'
 import { copyOptions, NO_OPTIONS, sameOptions } from '../../messaging/options-cache.ts'
 import { type GroupFor, orderingOf } from '../../messaging/ordering.ts'
-import { PublishedMessage } from '../../messaging/published-message.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import { checkAttributes, qosOf } from '../../messaging/templates.ts'
 import type { MessageOptions, SendOptions } from '../../messaging/types.ts'
@@ -169,4 +168,48 @@ function overridesOf(
   const deadline = ttl === undefined ? undefined : clock.now() + ttl
   const plain = deadline === undefined && key === undefined && extensions === undefined
   return { id, time, parent, extra: plain ? undefined : { deadline, key, extensions } }
+}
+
+/**
+ * A draft seen as a message. The publish path reads only the id and the shared attributes, so the other fields are
+ * derived on demand.
+ */
+export class PublishedMessage implements Message {
+  readonly draft: Draft
+
+  constructor(draft: Draft) {
+    this.draft = draft
+  }
+
+  get #whole(): WireMessage {
+    return localEnvelope(this.draft, this.draft.data, this.draft.code)
+  }
+
+  get specversion(): '1.0' {
+    return '1.0'
+  }
+  get id(): string {
+    return this.draft.idText
+  }
+  get source(): string {
+    return this.draft.attributes.source
+  }
+  get type(): string {
+    return this.draft.attributes.type
+  }
+  get guarantee(): Message['guarantee'] {
+    return this.draft.attributes.guarantee
+  }
+  get routing(): Message['routing'] {
+    return this.draft.extra?.key === undefined ? this.draft.attributes.routing : this.#whole.routing
+  }
+  get time(): string {
+    return this.#whole.time
+  }
+  get qos(): Message['qos'] {
+    return this.#whole.qos
+  }
+  get data(): unknown {
+    return this.#whole.data
+  }
 }
