@@ -189,8 +189,6 @@ export interface Broadcast {
   subscribers(channel: string): string[]
   /** Signals that a message arrived by another path, and that peers will still deliver it through this medium. */
   expect?(): void
-  /** On standby, the broadcast opens no streams until it joins a channel or a peer opens one. */
-  standBy?(standby: boolean): void
   /** `hops` is the number of connections traversed, at least 1. */
   onMessage: (channel: string, bytes: Uint8Array, hops: number) => Verdict | Promise<Verdict>
 }

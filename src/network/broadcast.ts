@@ -8,7 +8,6 @@ import type { Broadcast, Verdict } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
 import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
-import { GossipStandby } from './patches/gossip-standby.ts'
 import { scores } from './scores.ts'
 
 /**
@@ -41,7 +40,6 @@ export class GossipBroadcast implements Broadcast {
   readonly #libp2p: Libp2p
   readonly #gossip: GossipSub
   readonly #limits: HostLimits
-  readonly #standby: GossipStandby
   readonly #joined = new Set<string>()
   readonly #refused: (peer: string) => void
   readonly expect: () => void
@@ -61,7 +59,6 @@ export class GossipBroadcast implements Broadcast {
     this.#limits = limits
     this.#refused = refused
     this.expect = expect
-    this.#standby = new GossipStandby(libp2p, gossip)
     // Gossipsub accepts subscriptions only while running, so earlier joins are applied on start.
     libp2p.addEventListener('start', () => {
       for (const channel of this.#joined) gossip.subscribe(channel)
@@ -72,11 +69,6 @@ export class GossipBroadcast implements Broadcast {
     this.#joined.add(channel)
     this.#gossip.topicValidators.set(channel, this.#validate)
     if (this.#libp2p.status === 'started') this.#gossip.subscribe(channel)
-    this.#standby.review()
-  }
-
-  standBy(standby: boolean): void {
-    this.#standby.set(standby)
   }
 
   leave(channel: string): void {

@@ -237,7 +237,6 @@ export class OverlayDriver {
     const since = now - Math.max(this.#changedAt, this.#mixedAt)
     if (!sparse && since >= SETTLE_MS && this.#neighbours.active) this.#neighbours.use(undefined)
     const gossipsub = !sparse || since < SETTLE_MS
-    this.#components.broadcast.standBy?.(sparse)
     this.broadcast.use({ gossipsub, plumtree: this.#neighbours.active }, !sparse || since < 3 * SETTLE_MS)
   }
 

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
 import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import { tcp } from '@libp2p/tcp'
@@ -8,7 +7,6 @@ import { yamux } from '@libp2p/yamux'
 import { createLibp2p } from 'libp2p'
 import { GossipBroadcast, gossip } from '../../src/network/broadcast.ts'
 import { defaultHostLimits } from '../../src/network/limits.ts'
-import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { LOOPBACK, Loopback, until } from './loopback.ts'
 
 /** A host that does not dial on its own. */
@@ -56,25 +54,6 @@ describe('broadcast over gossipsub', () => {
     await first!.broadcast.publish('news', randomBytes(64))
     await until(() => got[2]!.length === sent.length + 1)
     assert.equal(got[3]!.length, sent.length)
-  })
-
-  it('opens no stream on standby until it joins a channel or the standby ends', async () => {
-    const streamsOf = ({ libp2p }: Libp2pNetwork): number =>
-      libp2p.getConnections().flatMap(({ streams }) => streams.filter(({ protocol }) => protocol.includes('meshsub')))
-        .length
-    for (const wake of ['join', 'end'] as const) {
-      const [a, b] = [await loopback.start(), await loopback.start()]
-      for (const { broadcast } of [a, b]) broadcast.standBy?.(true)
-      const identified = [a, b].map(({ libp2p }) => once(libp2p, 'peer:identify'))
-      await a.host.dial(b.host.addresses()[0]!)
-      await Promise.all(identified)
-      await b.libp2p.getConnections()[0]!.newStream('/ipfs/id/1.0.0')
-      assert.deepEqual([a, b].map(streamsOf), [0, 0])
-      if (wake === 'join') a.broadcast.join('news')
-      else a.broadcast.standBy?.(false)
-      await until(() => streamsOf(a) === 2)
-      if (wake === 'join') await until(() => b.broadcast.subscribers('news').length === 1)
-    }
   })
 
   it('counts hops', async () => {
