@@ -366,6 +366,10 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
     return (job.slot = new Slot(this, run))
   }
 
+  get runsJob(): boolean {
+    return Iterator.from(this.#host.handling.all()).some((run) => run.owner === this && jobOf(run) !== undefined)
+  }
+
   /** Refuses the reservations, and lets the running replicated jobs move before their next step. */
   #handOver(): void {
     for (const run of this.#host.handling.all()) if (run.owner === this) jobOf(run)?.leave()

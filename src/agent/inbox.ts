@@ -351,11 +351,10 @@ export class Inbox {
     for (const queue of this.#receiverQueues()) queue.resume()
   }
 
-  /** Messages being handled. */
-  get receiving(): number {
-    let running = 0
-    for (const queue of this.#receiverQueues()) running += queue.running
-    return running
+  /** Whether a message or a job is being handled. */
+  get isReceiving(): boolean {
+    for (const queue of this.#receiverQueues()) if (queue.running > 0) return true
+    return this.#responders.values().some((queue) => queue.runsJob)
   }
 
   close(): void {

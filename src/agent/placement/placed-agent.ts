@@ -12,7 +12,7 @@ export interface PlacedAgentComponents {
   readonly self: string
   readonly client: GroupClient
   readonly clock: Clock
-  readonly inbox: Pick<Inbox, 'hold' | 'resume' | 'receiving' | 'handBack'>
+  readonly inbox: Pick<Inbox, 'hold' | 'resume' | 'isReceiving' | 'leave' | 'handBack'>
   /** Activates the agent and resolves once it is announced. Throws `ERR_LIMIT`. */
   up(): Promise<void>
   /** Withdraws the agent. */
@@ -47,8 +47,8 @@ const LEAVE_TIMEOUT_MS = 2_000
  * Exactly-once effects rely on delivery locks and state versions, not on this hand-over. Even while both nodes consider
  * themselves active, only one can commit a given message.
  *
- * Invariant: until `leave` or `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads `#record` before
- * each step.
+ * Invariant: until `leave` or `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads
+ * `#record` before each step.
  */
 export class PlacedAgent {
   readonly #components: PlacedAgentComponents
@@ -76,7 +76,8 @@ export class PlacedAgent {
 
   /**
    * The node is draining, so the agent stops following its placement. If it is active here, it moves to the peer that
-   * `nextStandby` returns. Without a standby or a majority it stays, and the failover reassigns it later.
+   * `nextStandby` returns, once its running handlers have ended. The timeout of the stop bounds that wait. Without a
+   * standby or a majority it stays, and the failover reassigns it later.
    */
   async leave(nextStandby: () => string | undefined): Promise<void> {
     const { name, self, client, inbox, mayHave, isUp } = this.#components
@@ -86,6 +87,8 @@ export class PlacedAgent {
     this.#ending.abort()
     this.#wake?.()
     if (!this.#active) return
+    // Running jobs then start no further step.
+    inbox.leave()
     let from = self
     let to = requested !== undefined && mayHave(requested) ? requested : nextStandby()
     try {
@@ -94,7 +97,7 @@ export class PlacedAgent {
         const standby = to
         await propose({ moving: name, from, to })
         inbox.hold()
-        await this.#waitWhile(() => inbox.receiving > 0 && mayHave(standby), DRAIN_TIMEOUT_MS)
+        await this.#waitWhile(() => inbox.isReceiving && mayHave(standby), Number.POSITIVE_INFINITY)
         if (!mayHave(to)) continue
         await propose({ move: name, from, to })
         from = to
@@ -208,7 +211,7 @@ export class PlacedAgent {
       return
     }
     inbox.hold()
-    await this.#waitWhile(() => inbox.receiving > 0 && this.#record === record && !this.#closed, DRAIN_TIMEOUT_MS)
+    await this.#waitWhile(() => inbox.isReceiving && this.#record === record && !this.#closed, DRAIN_TIMEOUT_MS)
     if (this.#record !== record || this.#closed) return
     await client.propose(MEMBERS, { move: name, from, to }, { timeout: GROUP_TIMEOUT_MS })
     await this.#waitWhile(() => !isUp(to) && !this.#closed, HANDOVER_TIMEOUT_MS)

@@ -333,6 +333,71 @@ describe('a graceful stop of the host of a placed agent', () => {
     assert.deepEqual(log, ['0 starts on 3', '0 ends', '1 starts on 4', '1 ends'])
   })
 
+  it('starts nothing on the standby while a slow handler runs, and charges the waiting messages nothing', async () => {
+    const log: string[] = []
+    const { mesh, sender } = await fixture(
+      (host, mesh) =>
+        async ({ data }) => {
+          log.push(`${data} starts on ${host}`)
+          if (data === 0) await mesh.sleep(20_000)
+          log.push(`${data} ends`)
+        },
+      { disks: true }
+    )
+    await using _ = mesh
+    const first = sender.send('ledger', 0)
+    while (log.length === 0) await mesh.advance(1)
+    const stopped = mesh.nodes[3]!.stop()
+    await mesh.advance(500)
+    const waiting = [{}, EXACTLY_ONCE, { durable: true }, { durable: 'replicated' }].map(async (options) => {
+      await (await sender.send('ledger', 1, { ...options, maxRetries: 0 })).settled
+    })
+    await Promise.all([first, ...waiting, stopped])
+    assert.deepEqual(log, ['0 starts on 3', '0 ends', ...waiting.flatMap(() => ['1 starts on 4', '1 ends'])])
+  })
+
+  for (const kind of ['receive', 'handle']) {
+    it(`moves a job of a ${kind} handler after its running step`, async () => {
+      await using mesh = await createMesh({ nodes: 3, disks: true, controlPlane: { voters: [0] } })
+      const log: string[] = []
+      for (const host of [1, 2]) {
+        const work = async (_, ctx) => {
+          for (const step of ['a', 'b']) {
+            await ctx.step(step, async () => {
+              log.push(`${step} starts on ${host}`)
+              await mesh.sleep(15_000)
+              log.push(
+                `${step} ends, placed on ${await mesh.nodes[0]!.placement.of('writer').then(({ peer }) => peer)}`
+              )
+            })
+          }
+        }
+        await mesh.nodes[host]!.agent('writer', { placed: true, [kind]: kind === 'handle' ? { work } : work })
+      }
+      await mesh.nodes[0]!.placement.place('writer', peer(mesh, 1))
+      const sender = await mesh.nodes[0]!.agent('sender')
+      const { settled } = await sender.send('writer', 0, { type: 'work', durable: 'replicated', maxRetries: 0 })
+      while (log.length === 0) await mesh.advance(10)
+      await Promise.all([mesh.nodes[1]!.stop(), settled])
+      const ends = (step: string, host: number) => `${step} ends, placed on ${peer(mesh, host)}`
+      assert.deepEqual(log, ['a starts on 1', ends('a', 1), 'b starts on 2', ends('b', 2)])
+    })
+  }
+
+  it('aborts a handler that outlasts the stop before the standby repeats its message', async () => {
+    const log: string[] = []
+    const { mesh, sender } = await fixture((host, mesh) => async (_, { signal }) => {
+      log.push(`starts on ${host}`)
+      signal.addEventListener('abort', () => log.push(`aborted on ${host}`))
+      if (host === 3) await mesh.sleep(60_000)
+    })
+    await using _ = mesh
+    const sent = sender.send('ledger', 0)
+    while (log.length === 0) await mesh.advance(1)
+    await Promise.all([mesh.nodes[3]!.stop({ timeout: 12_000 }), sent])
+    assert.deepEqual(log, ['starts on 3', 'aborted on 3', 'starts on 4'])
+  })
+
   it('does not wait if there is no standby', async () => {
     const { mesh, ledgers, placement } = await fixture()
     await using _ = mesh
