@@ -32,6 +32,7 @@ const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 const MALFORMED = { code: 'ERR_MALFORMED' }
 const NO_REPORT = { session: 0, seenGap: 0, reports: [], held: [], done: [] }
 const JOIN = { op: 'pull', durable: true, acknowledges: true, session: 0, serial: 0 } as const
+const LETTER = { op: 'letter', after: 0, run: 0, code: 'ERR_HANDLER', reason: 'failed', attempts: 1 } as const
 /** The leader then has 4 MiB for queue groups, and half of that for one. */
 const limits = { topicBytes: 16 * 2 ** 20, messageBytes: 2 ** 18 }
 const LARGE_BYTES = 2 ** 17
@@ -133,6 +134,7 @@ describe('attack: raw calls to the leader of the replicated topics', function ()
       await assert.rejects(call({ op: 'fetch', pattern, after: 0, run: 0, messages: 9, bytes: 999 }), FORBIDDEN)
       await assert.rejects(call({ op: 'hold', ...named }), FORBIDDEN)
       await assert.rejects(call({ op: 'save', ...named }, encodeEntries([])), FORBIDDEN)
+      await assert.rejects(call({ ...LETTER, ...named }), FORBIDDEN)
       await assert.rejects(call({ ...JOIN, ...queued }), FORBIDDEN)
       await assert.rejects(call({ op: 'report', ...queued }, encodeMemberReport(NO_REPORT)), FORBIDDEN)
       await assert.rejects(call({ op: 'release', ...queued, forget: true }), FORBIDDEN)
@@ -167,6 +169,7 @@ describe('attack: raw calls to the leader of the replicated topics', function ()
     const victim = memberOf('public.a', { agent: 'shop', name: 'audit' })
     await assert.rejects(call({ op: 'hold', ...victim }), FORBIDDEN)
     await assert.rejects(call({ op: 'save', ...victim }, encodeEntries([])), FORBIDDEN)
+    await assert.rejects(call({ ...LETTER, ...victim }), FORBIDDEN)
     await assert.rejects(call({ op: 'release', ...victim, forget: true }), FORBIDDEN)
   })
 

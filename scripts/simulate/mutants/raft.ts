@@ -139,7 +139,7 @@ export const raft: readonly Mutant[] = [
     seed: 8,
     file: 'src/consensus/core/raft/read-index.ts',
     find: 'reads.wait(context, state.commit)',
-    replace: 'reads.confirm(context, state.commit)'
+    replace: 'reads.confirmed.push({ context, index: state.commit })'
   },
   {
     name: 'a new leader serves reads before it knows the commit index',
@@ -149,15 +149,6 @@ export const raft: readonly Mutant[] = [
     file: 'src/consensus/core/raft/read-index.ts',
     find: 'if (!knowsCommit(state)) {',
     replace: 'if (state.commit < 0) {'
-  },
-  {
-    name: 'a read lease outlives a leadership transfer',
-    guarantee,
-    scenario,
-    seed: 8,
-    file: 'src/consensus/core/raft/transfer.ts',
-    find: 'state.forced = true',
-    replace: ''
   },
   {
     name: 'a leader does not step down for a later term',

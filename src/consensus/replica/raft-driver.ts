@@ -193,7 +193,7 @@ export class RaftDriver {
   input(input: RaftInput, sink = IGNORE): void {
     if (this.ended !== undefined) return
     try {
-      this.#raft.handle(input, this.#components.clock.monotonic(), sink)
+      this.#raft.handle(input, sink)
     } catch (error) {
       // A Raft invariant was violated, so the state cannot be trusted.
       this.fail(error)

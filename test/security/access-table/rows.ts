@@ -33,6 +33,7 @@ export const BETWEEN_NODES: Partial<Record<Operation, string>> = {
   'jobs takeover': 'test/attacks/job-calls.spec.ts',
   'jobs pages': 'test/attacks/job-calls.spec.ts',
   'jobs resync': 'test/attacks/job-calls.spec.ts',
+  'topics letter': 'test/attacks/topic-calls.spec.ts',
   'topics pages': 'test/attacks/topic-calls.spec.ts',
   'topics replay': 'test/attacks/topic-calls.spec.ts'
 }

@@ -38,7 +38,6 @@ export class Cluster {
     const voters = ids.slice(0, this.setting.voters)
     const configuration = { voters, outgoing: [], learners: [] }
     const around = {
-      now: () => this.#schedule.now,
       after: this.after.bind(this),
       chance,
       auditor: this.auditor,

@@ -1,6 +1,5 @@
 import type { RaftOptions } from '../../../../src/consensus/core/raft/options.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
-import { TICK } from './host.ts'
 
 /** The faults of a run: random ones, or one repeated script from `scripted-faults.ts`. */
 export type FaultProfile = 'mixed' | 'disputed entry' | 'handed on' | 'forgotten vote'
@@ -11,7 +10,7 @@ export interface Setting {
   /** Number of initial voters, taken from the start of the host list. */
   readonly voters: number
   readonly keys: readonly string[]
-  /** Each host's clock rate relative to true time. It affects ticks and leases. */
+  /** Each host's clock rate relative to true time. It affects ticks. */
   readonly speeds: readonly number[]
   readonly options: Partial<RaftOptions>
 }
@@ -27,19 +26,16 @@ export function draw(chance: SeededRandom): Setting {
   const voters = profile === 'mixed' ? 1 + chance.below(Math.min(5, hosts)) : hosts
   const speeds = chance.happens(0.7) ? [1] : [0.8, 1, 1.25]
   const keys = ['x', 'y', 'z'].slice(0, 1 + chance.below(3))
-  return { profile, hosts, voters, keys, speeds, options: optionsOf(profile, speeds, chance) }
+  return { profile, hosts, voters, keys, speeds, options: optionsOf(profile, chance) }
 }
 
 /** Uses small limits, so that runs reach all of them. */
-function optionsOf(profile: FaultProfile, speeds: readonly number[], chance: SeededRandom): Partial<RaftOptions> {
-  // Nine of an election's ten ticks on the fastest clock, measured on the slowest, minus a margin.
-  const lease = Math.floor((9 * TICK * Math.min(...speeds)) / Math.max(...speeds)) - 5
+function optionsOf(profile: FaultProfile, chance: SeededRandom): Partial<RaftOptions> {
   const oneByOne = profile === 'disputed entry'
   return {
     maxAppendBytes: oneByOne ? 1 : chance.pick([1, 1, 100, 10_000]),
     maxInflight: oneByOne ? 1 : chance.pick([1, 3, 100]),
     maxInflightBytes: chance.pick([60, 10_000]),
-    chunkBytes: chance.pick([7, 25, 100]),
-    lease: profile === 'handed on' || chance.happens(0.5) ? lease : undefined
+    chunkBytes: chance.pick([7, 25, 100])
   }
 }

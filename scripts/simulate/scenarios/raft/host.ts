@@ -20,8 +20,6 @@ export interface HostEnvironment {
   readonly options: Partial<RaftOptions>
   /** Returns undefined if the node is down. */
   registerOf(node: string): Register | undefined
-  /** The true time. */
-  now(): number
   after(ms: number, run: () => void): void
   send(message: Message): void
   note(text: string): void
@@ -83,7 +81,7 @@ export class Host {
 
   handle(input: RaftInput): RaftEffect[] {
     const effects: RaftEffect[] = []
-    this.raft?.handle(input, this.#around.now() * this.#speed, effects)
+    this.raft?.handle(input, effects)
     this.#carryOut()
     return effects
   }

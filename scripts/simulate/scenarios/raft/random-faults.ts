@@ -123,10 +123,9 @@ export class RandomFaults {
   #ask(host: Host): void {
     const { chance, hosts } = this.#cluster
     const other = chance.pick(hosts).id
-    const kind = chance.below(5)
+    const kind = chance.below(4)
     if (kind === 0) host.handle({ kind: 'campaign' })
     else if (kind === 1) host.handle({ kind: 'unreachable', peer: other })
-    else if (kind === 2) host.handle({ kind: 'snapshot-status', peer: other, ok: chance.happens(0.5) })
     else for (const leader of this.#cluster.leaders()) this.#transfer(leader, other)
   }
 

@@ -39,11 +39,9 @@ export function hasLiveLeader(state: RaftState, { term, force }: MessageOf<'vote
 
 /**
  * Extension to Raft: shortens the election timeout when the link to the leader breaks, as it does when its process
- * exits. A live leader is heard again before the timeout, and its other followers refuse the pre-vote. Disabled with
- * leases, which rely on the full timeout.
+ * exits. A live leader is heard again before the timeout, and its other followers refuse the pre-vote.
  */
 export function suspectLeader(state: RaftState): void {
-  if (state.options.lease !== undefined) return
   state.sinceLeader = Math.max(state.sinceLeader, state.options.electionTicks)
   state.shortenTimer()
 }

@@ -6,7 +6,7 @@ import type { MessageOf } from './types.ts'
 /** Starts a heartbeat round, which also confirms leadership for reads. */
 export function sendHeartbeats(state: RaftState): void {
   state.sinceHeartbeat = 0
-  state.reads.begin(state.now)
+  state.reads.begin()
   for (const [to, progress] of state.progress) {
     // The follower's log may differ above its match index (thesis, figure 3.1).
     const commit = Math.min(progress.match, state.commit)

@@ -13,12 +13,6 @@ export interface RaftOptions {
   maxInflightBytes: number
   /** The size of a snapshot chunk. Default 256 KiB. */
   chunkBytes: number
-  /**
-   * Read lease in ms, counted from the sending of a heartbeat that a quorum answered (thesis 6.4.1). It must be set on
-   * all nodes, and be shorter than `electionTicks` − 1 ticks on the fastest clock. By default every read is confirmed
-   * and no clock is trusted.
-   */
-  lease: number | undefined
 }
 
 const DEFAULTS: RaftOptions = {
@@ -27,8 +21,7 @@ const DEFAULTS: RaftOptions = {
   maxAppendBytes: 256 * 1024,
   maxInflight: 256,
   maxInflightBytes: 4 * 1024 * 1024,
-  chunkBytes: 256 * 1024,
-  lease: undefined
+  chunkBytes: 256 * 1024
 }
 
 export function withDefaults(options: Partial<RaftOptions>): RaftOptions {

@@ -3,7 +3,7 @@
  * Practice" (2014).
  */
 
-import type { Machine, Random, Sink } from '../../../base/core/machine.ts'
+import type { Random, Sink } from '../../../base/core/machine.ts'
 import { advanceCommit } from './commit.ts'
 import { enterJoint, isJoint, type TargetConfiguration } from './configuration.ts'
 import {
@@ -22,13 +22,13 @@ import type { RaftOptions } from './options.ts'
 import { knowsCommit, readIndex } from './read-index.ts'
 import { type Ready, ReadyBuilder } from './ready.ts'
 import { append, broadcast, onAppend } from './replication.ts'
-import { install, onSnapshot, onSnapshotReply, onSnapshotStatus } from './snapshot.ts'
+import { install, onSnapshot, onSnapshotReply } from './snapshot.ts'
 import { RaftState, type Start } from './state.ts'
 import { transferTo } from './transfer.ts'
 import type { EntryContent, HardState, Message, Role, Snapshot, SnapshotMeta } from './types.ts'
 
 export type RaftInput =
-  /** One tick has elapsed. Ticks must never run fast, because leases and leader stickiness count them. */
+  /** One tick has elapsed. Ticks must never run fast, because leader stickiness counts them. */
   | { kind: 'tick' }
   | { kind: 'receive'; message: Message }
   | { kind: 'propose'; data: readonly Uint8Array[] }
@@ -37,7 +37,6 @@ export type RaftInput =
   | { kind: 'transfer'; to: string }
   /** A message to the peer is known to be lost. */
   | { kind: 'unreachable'; peer: string }
-  | { kind: 'snapshot-status'; peer: string; ok: boolean }
   /** The snapshot is on disk. Discards entries up to `index`, which must not exceed the snapshot's index. */
   | { kind: 'compact'; index: number; snapshot: Snapshot }
   /** This write and all earlier ones are on disk. */
@@ -82,10 +81,10 @@ export type RaftEffect =
  *
  * @example
  * const raft = new Raft({ id, hardState, snapshot, entries }, {}, random)
- * raft.handle({ kind: 'propose', data: [bytes] }, now, effects)
+ * raft.handle({ kind: 'propose', data: [bytes] }, effects)
  * for (let ready = raft.take(); ready !== undefined; ready = raft.take()) carryOut(ready)
  */
-export class Raft implements Machine<RaftInput, RaftEffect> {
+export class Raft {
   readonly #state: RaftState
   readonly #readyBuilder: ReadyBuilder
 
@@ -94,9 +93,8 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
     this.#readyBuilder = new ReadyBuilder(this.#state)
   }
 
-  handle(input: RaftInput, now: number, sink: Sink<RaftEffect>): void {
+  handle(input: RaftInput, sink: Sink<RaftEffect>): void {
     const state = this.#state
-    state.now = now
     switch (input.kind) {
       case 'tick':
         state.sinceLeader++
@@ -125,9 +123,6 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
         break
       case 'unreachable':
         this.#unreachable(input.peer)
-        break
-      case 'snapshot-status':
-        onSnapshotStatus(state, input.peer, input.ok)
         break
       case 'compact':
         this.#compact(input.index, input.snapshot)

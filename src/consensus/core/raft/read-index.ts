@@ -4,13 +4,9 @@ import type { RaftState } from './state.ts'
 
 /** ReadIndex: serves a linearizable read at the current commit index once a quorum confirms the leader (thesis 6.4). */
 export function readIndex(state: RaftState, context: number): void {
-  const { reads, options } = state
+  const { reads } = state
   if (!knowsCommit(state)) {
     reads.tooEarly(context)
-    return
-  }
-  if (options.lease !== undefined && !state.forced && reads.holdsLease(state.now, options.lease)) {
-    reads.confirm(context, state.commit)
     return
   }
   if (reads.needsRound) sendHeartbeats(state)

@@ -17,11 +17,6 @@ export class ReadIndexQueue {
   round = 0
   /** The current round has been sent. A new read needs another, since replies to this one may predate it. */
   #roundSent = true
-  /** The send times of the unconfirmed rounds, starting with `#firstRound`. */
-  readonly #sentAt: number[] = []
-  #firstRound = 1
-  /** The send time of the latest confirmed round, in monotonic ms. */
-  #answered = Number.NEGATIVE_INFINITY
   readonly #waiting: Waiting[] = []
   /** Reads that arrived before the first commit of the term. */
   #early: number[] = []
@@ -33,9 +28,8 @@ export class ReadIndexQueue {
     return this.#roundSent
   }
 
-  begin(now: number): void {
+  begin(): void {
     this.round++
-    this.#sentAt.push(now)
     this.#roundSent = false
   }
 
@@ -58,25 +52,12 @@ export class ReadIndexQueue {
     this.#waiting.push({ context, index, round: this.round })
   }
 
-  confirm(context: number, index: number): void {
-    this.confirmed.push({ context, index })
-  }
-
   /** Records that a quorum has answered `round`. */
   answered(round: number): void {
-    while (this.#firstRound <= round && this.#sentAt.length > 0) {
-      this.#answered = this.#sentAt.shift()!
-      this.#firstRound++
-    }
     while (this.#waiting.length > 0 && this.#waiting[0]!.round <= round) {
       const { context, index } = this.#waiting.shift()!
-      this.confirm(context, index)
+      this.confirmed.push({ context, index })
     }
-  }
-
-  /** Whether the read lease is still valid (thesis 6.4.1). */
-  holdsLease(now: number, lease: number): boolean {
-    return now < this.#answered + lease
   }
 
   /** Abandons all pending reads after a role change. */
@@ -85,9 +66,6 @@ export class ReadIndexQueue {
     this.abandoned.push(...this.#early)
     this.#waiting.length = 0
     this.#early = []
-    this.#sentAt.length = 0
-    this.#firstRound = this.round + 1
-    this.#answered = Number.NEGATIVE_INFINITY
     this.#roundSent = true
   }
 }

@@ -41,14 +41,6 @@ export function resumeSnapshot(state: RaftState, to: string, progress: Progress)
     sendPart(state, to, progress, progress.snapshot)
 }
 
-/** Handles the transport's report on a transfer and resumes probing. */
-export function onSnapshotStatus(state: RaftState, peer: string, ok: boolean): void {
-  const progress = state.progress.get(peer)
-  if (progress?.snapshot === undefined) return
-  progress.toProbe(ok ? progress.snapshot.index + 1 : undefined)
-  progress.paused = true
-}
-
 /** Accepts chunks in order and replies with the offset of the next one. */
 export function onSnapshot(state: RaftState, message: MessageOf<'snapshot'>): void {
   const { from, term, meta, offset, total, data } = message

@@ -16,8 +16,6 @@ export interface Start {
   readonly snapshot: Snapshot
   /** Contiguous entries. Those covered by the snapshot are skipped. */
   readonly entries: readonly Entry[]
-  /** The index that the state machine has persisted; later entries are applied again. Defaults to the snapshot's. */
-  readonly applied?: number
 }
 
 /** A partly received snapshot from one leader and term. */
@@ -49,8 +47,6 @@ export class RaftState {
   applied: number
   /** The last index given to the driver to apply. Never above `commit`. */
   applying: number
-  /** The time of the current input, in ms. */
-  now = 0
   /** Ticks since the election timer was reset or, on a leader, since the last quorum check. */
   elapsed = 0
   /** Ticks since the leader was heard. Vote requests are ignored below `electionTicks` (thesis 6.2). */
@@ -65,8 +61,6 @@ export class RaftState {
   transfer: { to: string; ticks: number } | undefined
   /** On a leader, a committed index that its own disk has yet to reach, and the ticks spent waiting. */
   awaited = { index: 0, ticks: 0 }
-  /** A forced election may be running, so leases are invalid for this term. */
-  forced = false
   /** The replica is restored or fenced, and must not campaign. */
   abstains = false
   incoming: Incoming | undefined
@@ -81,17 +75,16 @@ export class RaftState {
   readonly matched = (id: string): number =>
     id === this.id ? this.log.writes.stable : (this.progress.get(id)?.match ?? 0)
 
-  constructor({ id, hardState, snapshot, entries, applied = 0 }: Start, options: Partial<RaftOptions>, random: Random) {
+  constructor({ id, hardState, snapshot, entries }: Start, options: Partial<RaftOptions>, random: Random) {
     this.id = id
     this.options = withDefaults(options)
     this.#random = random
     this.term = hardState.term
     this.vote = hardState.vote
     this.log = new RaftLog(snapshot, entries, hardState.term)
-    this.applied = this.applying = Math.max(snapshot.index, applied)
+    this.applied = this.applying = snapshot.index
     this.commit = Math.max(this.applied, Math.min(hardState.commit, this.log.last))
-    // A restarted node may have granted a lease just before it stopped.
-    this.sinceLeader = this.options.lease === undefined ? this.options.electionTicks : 0
+    this.sinceLeader = this.options.electionTicks
     this.restartTimer()
   }
 
@@ -190,7 +183,6 @@ export class RaftState {
     this.progress.clear()
     this.transfer = undefined
     this.awaited = { index: 0, ticks: 0 }
-    this.forced = false
     this.reads.abandon()
   }
 }

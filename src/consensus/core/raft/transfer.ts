@@ -37,6 +37,4 @@ export function handOver(state: RaftState): void {
   const { transfer } = state
   if (transfer === undefined || state.progress.get(transfer.to)?.match !== state.log.last) return
   state.sendAtOnce(transfer.to, { kind: 'timeout-now' })
-  // Even a delayed timeout-now overrides leases, so none is valid in this term (thesis 6.4.1).
-  state.forced = true
 }

@@ -59,18 +59,16 @@ describe('an election', () => {
     assert.equal(node.status.role, 'follower')
   })
 
-  it("grants pre-votes after the leader's link breaks, unless leases are enabled", () => {
-    for (const lease of [undefined, 50]) {
-      const node = new LoneNode({ options: { electionTicks: 10, lease } })
-      node.receive('b', 1, heartbeat)
-      const asks = { kind: 'vote', pre: true, force: false, lastIndex: 9, lastTerm: 9 } as const
-      node.receive('c', 2, asks)
-      assert.deepEqual(node.sent('vote-reply'), [])
-      node.handle({ kind: 'unreachable', peer: 'b' })
-      node.receive('c', 2, asks)
-      const granted = node.sent('vote-reply').map((reply) => reply.granted)
-      assert.deepEqual(granted, lease === undefined ? [true] : [])
-    }
+  it("grants pre-votes after the leader's link breaks", () => {
+    const node = new LoneNode({ options: { electionTicks: 10 } })
+    node.receive('b', 1, heartbeat)
+    const asks = { kind: 'vote', pre: true, force: false, lastIndex: 9, lastTerm: 9 } as const
+    node.receive('c', 2, asks)
+    assert.deepEqual(node.sent('vote-reply'), [])
+    node.handle({ kind: 'unreachable', peer: 'b' })
+    node.receive('c', 2, asks)
+    const granted = node.sent('vote-reply').map((reply) => reply.granted)
+    assert.deepEqual(granted, [true])
   })
 
   it("counts the candidate's own vote once it is on disk (thesis, figure 3.1)", () => {

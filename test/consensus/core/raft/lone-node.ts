@@ -37,7 +37,6 @@ interface Setting {
 /** A single node, `a`, whose disk the test controls. */
 export class LoneNode {
   readonly raft: Raft
-  now = 0
   /** Output that the test has not inspected yet. */
   readonly readies: Ready[] = []
 
@@ -57,7 +56,7 @@ export class LoneNode {
 
   handle(input: RaftInput): RaftEffect[] {
     const effects: RaftEffect[] = []
-    this.raft.handle(input, this.now, effects)
+    this.raft.handle(input, effects)
     return effects
   }
 

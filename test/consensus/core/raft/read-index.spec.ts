@@ -60,41 +60,4 @@ describe('a read (thesis 6.4)', () => {
     assert.deepEqual(reads(node), { confirmed: [], abandoned: [1] })
     assert.deepEqual(read(node, 2), [{ kind: 'refused', reason: 'not-leader', leader: 'b' }])
   })
-
-  it('is served immediately under a lease, timed from the sending of the heartbeat (6.4.1)', () => {
-    const node = new LoneNode({ options: { lease: 80 } })
-    const term = node.lead()
-    node.now = 1_000
-    node.ticks(1)
-    const { round } = node.sent('heartbeat')[0]!
-    node.now = 1_050
-    node.receive('b', term, { kind: 'heartbeat-reply', round })
-    node.now = 1_079
-    read(node, 1)
-    assert.deepEqual(reads(node).confirmed, ['1 at 1'])
-    node.now = 1_080
-    read(node, 2)
-    assert.deepEqual(reads(node).confirmed, [])
-  })
-
-  it('ignores the lease after a leadership transfer starts', () => {
-    const node = new LoneNode({ options: { lease: 80 } })
-    const term = node.lead()
-    node.ticks(1)
-    node.receive('b', term, { kind: 'heartbeat-reply', round: node.sent('heartbeat')[0]!.round })
-    node.handle({ kind: 'transfer', to: 'b' })
-    assert.equal(node.sent('timeout-now').length, 1)
-    read(node, 1)
-    assert.deepEqual(reads(node).confirmed, [])
-  })
-
-  it('lease is protected by a restarted node refusing to vote', () => {
-    const vote = { kind: 'vote', pre: false, force: false, lastIndex: 9, lastTerm: 9 } as const
-    const node = new LoneNode({ options: { lease: 80, electionTicks: 10 } })
-    node.receive('b', 9, vote)
-    assert.deepEqual(node.flush(), [])
-    node.ticks(10)
-    node.receive('b', 9, vote)
-    assert.equal(node.sent('vote-reply')[0]!.granted, true)
-  })
 })

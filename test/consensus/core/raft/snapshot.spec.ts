@@ -53,22 +53,6 @@ describe('a snapshot (thesis 5)', () => {
     assert.equal(node.status.followers.find(({ peer }) => peer === 'c')!.state, 'replicate')
   })
 
-  it("transfer ends on the transport's status report", () => {
-    for (const [ok, prevIndex] of [
-      [true, 3],
-      [false, undefined]
-    ] as const) {
-      const { node } = compacted()
-      node.receive('c', 1, { kind: 'append-reply', index: 3, rejected: { index: 0, term: 0 } })
-      node.flush()
-      node.handle({ kind: 'snapshot-status', peer: 'c', ok })
-      assert.deepEqual(node.flush(), [])
-      node.receive('c', 1, { kind: 'heartbeat-reply', round: 1 })
-      const [next] = node.flush()
-      assert.equal(next!.kind === 'append' ? next!.prevIndex : undefined, prevIndex)
-    }
-  })
-
   it('replaces a mismatching log once it is complete and on disk', () => {
     const node = new LoneNode({ log: logOf(1, 1, 1) })
     node.receive('b', 3, { kind: 'snapshot', meta, offset: 0, total: 6, data: bytes('abc') })

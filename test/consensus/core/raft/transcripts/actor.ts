@@ -46,7 +46,7 @@ export class Actor {
 
   handle(input: RaftInput): void {
     const effects: RaftEffect[] = []
-    this.raft?.handle(input, 0, effects)
+    this.raft?.handle(input, effects)
     for (const effect of effects) {
       if (effect.kind !== 'refused') continue
       const { reason, leader } = effect
