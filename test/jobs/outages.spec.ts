@@ -174,3 +174,27 @@ describe('a backlog of jobs', () => {
     assert.equal(model.calls, 60 + 4 * 60)
   })
 })
+
+describe('a job that every worker has failed', () => {
+  for (const seed of [1, 2, 3]) {
+    it(`is retried on the worker that has finished jobs, not on the broken one: seed ${seed}`, async () => {
+      await using mesh = await createMesh({ nodes: 3, seed, disks: true, controlPlane: { voters: [0] } })
+      const failures = new Map<string, string[]>()
+      const fail = (id: string, worker: string) => {
+        failures.set(id, [...(failures.get(id) ?? []), worker])
+        throw new Error(worker)
+      }
+      // The model fails each job twice, so a second visit to the broken worker would use up the retries.
+      const healthy = ({ id, data }) =>
+        data === 'flaky' &&
+        (failures.get(id) ?? []).filter((one) => one === 'healthy').length < 2 &&
+        fail(id, 'healthy')
+      await mesh.nodes[1]!.agent('worker', { receive: { work: healthy } })
+      await mesh.nodes[2]!.agent('worker', { receive: { work: ({ id }) => fail(id, 'broken') } })
+      const front = await mesh.nodes[0]!.agent('front')
+      for (const data of ['good', 'flaky', 'flaky', 'flaky'])
+        await (await front.send('worker', data, REPLICATED)).settled
+      for (const workers of failures.values()) assert.equal(workers.filter((one) => one === 'broken').length, 1)
+    })
+  }
+})

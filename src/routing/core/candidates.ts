@@ -33,7 +33,7 @@ function supportOf(member: Member, operation: Operation, now: number): number {
  *
  * 1. Instances that handle the type. If none does, any instance gets the item and gives the authoritative answer.
  * 2. Workers that are not ejected.
- * 3. Workers that have not failed this item.
+ * 3. Workers that have not failed this item. If all have, those that have finished other items.
  *
  * The last two never move a key.
  */
@@ -63,7 +63,8 @@ export class Candidates {
   allowing(failedOn: readonly string[] = []): (member: Member) => boolean {
     if (failedOn.length === 0) return this.#isHealthy
     const isFresh = (member: Member): boolean => this.#isHealthy(member) && isUntried(member, failedOn)
-    return this.#someReachable(isFresh) ? isFresh : this.#isHealthy
+    const isProven = (member: Member): boolean => this.handles(member) && this.#flow.outliers.isProven(member.target)
+    return [isFresh, isProven].find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
   }
 
   readonly #isHealthy = (member: Member): boolean => {
