@@ -129,13 +129,17 @@ export function messageOf(event: NodeEvent): string {
         `publications-skipped: the new position of "${event.owner}" on "${event.pattern}" starts after ${event.messages} ` +
         "retained publications. To read them, delete the position and create it with from: 'start'."
       )
-    case 'subscription-failing':
+    case 'subscription-failing': {
+      const handler = `subscription-failing: the handler of agent "${event.owner}" for "${event.pattern}"`
+      if (event.released) return `${handler} is no longer ${event.reason}.`
+      if (event.reason === 'failing')
+        return `${handler} fails every message, so it gets one a second until it succeeds.`
+      const cause = event.key === undefined ? 'that await another run' : `with the key ${JSON.stringify(event.key)}`
       return (
-        `subscription-failing: the handler of agent "${event.owner}" for "${event.pattern}" ` +
-        (event.released
-          ? 'runs at full speed again.'
-          : 'fails every message, so it gets one a second until it succeeds.')
+        `${handler} gets no new messages, because messages ${cause} fill its queue. ` +
+        'Postpone them for less time, end them with ctx.term(), or raise maxQueue and highWatermark.'
       )
+    }
     case 'subscription-standby':
       return (
         `subscription-standby: the subscription "${event.name}" of agent "${event.owner}" to "${event.pattern}" ` +

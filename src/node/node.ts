@@ -53,7 +53,7 @@ export interface Peer {
 export interface StopOptions {
   /** Withdraws the agents, returns unstarted jobs, and waits for running handlers and open sends. Default true. */
   drain?: boolean | undefined
-  /** Bounds the whole stop, in ms. Default 25,000 if this node runs or awaits a job, otherwise 5,000. */
+  /** Bounds the whole stop, in ms. Default 25,000 if this node runs a handler or awaits a job, otherwise 5,000. */
   timeout?: number | undefined
 }
 

@@ -83,8 +83,8 @@ const readers: readonly Mutant[] = [
     ...TOPICS,
     name: 'a stored position runs ahead of the application',
     file: 'src/pubsub/replicated/client/group-feed.ts',
-    find: '[[REPLICATED_LOG, this.#progress.position, mark]]',
-    replace: '[[REPLICATED_LOG, this.#cursor.after, mark]]'
+    find: '[[REPLICATED_LOG, this.#progress.position, mark,',
+    replace: '[[REPLICATED_LOG, this.#cursor.after, mark,'
   },
   {
     ...TOPICS,

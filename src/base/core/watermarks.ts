@@ -52,6 +52,11 @@ export class Watermarks {
     if (this.pressed && this.messages <= this.#limits.lowWatermark && this.bytes <= this.#lowBytes) this.pressed = false
   }
 
+  /** Resumes the source anywhere below the high watermark, for a queue that cannot reach the low one. */
+  relax(): void {
+    this.pressed &&= this.messages >= this.#limits.highWatermark || this.bytes >= this.#highBytes
+  }
+
   clear(): void {
     this.messages = this.bytes = 0
     this.pressed = false

@@ -323,8 +323,19 @@ export type PubSubEvent =
   /** `messages` expired in the queue since the previous event. Emitted at most once a second per subscription. */
   | { kind: 'expired'; owner: string; pattern: string; messages: number }
   | Extract<DeliveryEvent, { kind: 'dropped' | 'dead-letter' | 'dead-letter-dropped' }>
-  /** A subscription's handler fails every message and gets only probes, until an event with `released`. */
-  | { kind: 'subscription-failing'; owner: string; pattern: string; released: boolean }
+  /**
+   * A subscription's handler is held up, until an event with the same `reason` and `released`. If it is `failing`, it
+   * fails every message and gets only probes. If it is `blocked`, messages that are postponed, await a retry or wait
+   * behind a key fill its queue. `key` is then the key with the most of them.
+   */
+  | {
+      kind: 'subscription-failing'
+      owner: string
+      pattern: string
+      reason: 'failing' | 'blocked'
+      key?: string | undefined
+      released: boolean
+    }
   | { kind: 'filter-error'; owner: string; pattern: string; errors: number; error: unknown }
   | { kind: 'undelivered'; peer: string; reason: string; frames: number }
   | { kind: 'refused'; peer: string; reason: RefusalReason; count: number }

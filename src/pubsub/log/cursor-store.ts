@@ -5,6 +5,7 @@ import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subs
 import { readHistory, writeHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
+import type { Finished } from '../subscription/core/finished-entries.ts'
 import type { LogCheckpoint } from './core/log-reader.ts'
 import type { LogStart } from './log-start.ts'
 
@@ -61,7 +62,9 @@ export class CursorStore {
       const range = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
       const hole = range !== undefined && range.after < range.to ? range : undefined
       const stake = position.left > 0 ? STAKES[position.number(STAKES.length - 1)] : undefined
-      positions.set(key.slice(below.length), { ...at, aliveAt, history, hole, stake })
+      const head = position.left > 0 ? position.number() : undefined
+      const finished = readFinished(position)
+      positions.set(key.slice(below.length), { ...at, aliveAt, history, hole, stake, head, finished })
     }
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
   }
@@ -73,12 +76,13 @@ export class CursorStore {
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }
   }
 
-  at(publisher: string, { epoch, sequence, history, hole, stake }: LogCheckpoint, aliveAt: number): Change {
+  at(publisher: string, checkpoint: LogCheckpoint, aliveAt: number): Change {
+    const { epoch, sequence, history, hole, stake, head = 0, finished } = checkpoint
     const writer = new ByteWriter(64).number(epoch).number(sequence).number(aliveAt)
     writeHistory(writer, history ?? [])
     // An empty hole at the position has no effect, also on a release that reads no further.
     writer.number(hole?.after ?? sequence).number(hole?.to ?? sequence)
-    if (stake !== undefined) writer.number(STAKES.indexOf(stake))
+    if (stake !== undefined) writeFinished(writer.number(STAKES.indexOf(stake)).number(head), finished)
     return { key: `${this.#key}/${publisher}`, value: writer.finish() }
   }
 
@@ -97,4 +101,20 @@ export class CursorStore {
     for await (const [key] of this.#store.entries(`${this.#key}/`)) changes.push({ key, value: undefined })
     await this.#store.write(changes)
   }
+}
+
+/** Ends a cursor's record: `to`, and the distance of each open entry from the previous one. Release 0.2.0 ignores it. */
+export function writeFinished(writer: ByteWriter, finished: Finished | undefined): void {
+  if (finished === undefined) return
+  const { to, open } = finished
+  writer.number(to)
+  for (const [i, sequence] of open.entries()) writer.number(sequence - (open[i - 1] ?? 0))
+}
+
+export function readFinished(reader: ByteReader): Finished | undefined {
+  if (reader.done) return undefined
+  const to = reader.number()
+  const open: number[] = []
+  while (!reader.done) open.push((open.at(-1) ?? 0) + reader.number())
+  return { to, open }
 }

@@ -133,6 +133,7 @@ export class LogClient {
       settled: (offset, bytes) => feed.settled(offset, bytes),
       offsets: () => [...feed.logs].flatMap(progressOf),
       unfetched: () => feed.unfetched(),
+      lacksCredit: () => [...feed.logs].some(({ isLive, reader }) => isLive && reader.lacksCredit),
       close,
       forget
     }

@@ -241,7 +241,10 @@ export class LogFeed {
   }
 
   #forgetDeparted(): void {
-    const isSilent = (publisher: string): boolean => (this.#logs.get(publisher)?.reader.received?.sequence ?? 0) === 0
+    const isSilent = (publisher: string): boolean => {
+      const { received, head } = this.#logs.get(publisher)?.reader ?? {}
+      return !received?.sequence && !head
+    }
     for (const publisher of this.#departed.expired(this.#c.clock.now(), isSilent)) {
       const log = this.#logs.get(publisher)!
       const { position, received } = log.reader
@@ -300,8 +303,13 @@ export class LogFeed {
     emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
     if (hasLater || reader.stake !== 'matched') return
     const { resets } = reader
-    const isStillMissing = (): boolean => reader.resets > resets || (!log.isLive && reader.unfetched > 0)
-    subscription.gap(publisher, 'publisher-gone', to - from + 1, isStillMissing)
+    subscription.gap(publisher, 'publisher-gone', to - from + 1, () => {
+      if (reader.resets > resets) return true
+      if (log.isLive || reader.unfetched === 0) return false
+      reader.reportedTo = to
+      this.#cursorWriter?.changed(publisher)
+      return true
+    })
   }
 
   /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */

@@ -1,6 +1,14 @@
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import type { SequenceMark } from '../../consensus/total-order/sequence-reader.ts'
-import type { CursorStorage } from '../log/cursor-store.ts'
+import { type CursorStorage, readFinished, writeFinished } from '../log/cursor-store.ts'
+import type { Finished } from '../subscription/core/finished-entries.ts'
+
+interface GroupCursor {
+  readonly position: number
+  readonly mark: SequenceMark | undefined
+  /** Stored only with a mark, which shows whether the log is still the same. */
+  readonly finished?: Finished | undefined
+}
 
 /**
  * Persists a durable subscription's cursors in consensus groups. `ordered/<agent>/<name>/<group>` holds the log index up to
@@ -16,7 +24,7 @@ export class OrderedCursors {
   }
 
   /** Rejects with `ERR_STORAGE` or `ERR_MALFORMED`. */
-  async load(group: string): Promise<{ position: number; mark: SequenceMark | undefined } | undefined> {
+  async load(group: string): Promise<GroupCursor | undefined> {
     const value = await this.#store.get(this.#key(group))
     if (value === undefined) return undefined
     const reader = new ByteReader(value)
@@ -24,13 +32,11 @@ export class OrderedCursors {
     const mark = reader.done
       ? undefined
       : { sequence: reader.text(value.length), index: reader.number(), checksum: reader.number() }
-    return { position, mark }
+    return { position, mark, finished: readFinished(reader) }
   }
 
   /** Rejects with `ERR_STORAGE`. */
-  write(
-    positions: Iterable<readonly [group: string, position: number, mark: SequenceMark | undefined]>
-  ): Promise<void> {
+  write(positions: Iterable<readonly [group: string, ...cursor: Parameters<typeof encodeCursor>]>): Promise<void> {
     const changes = Array.from(positions, ([group, ...at]) => ({ key: this.#key(group), value: encodeCursor(...at) }))
     return changes.length === 0 ? Promise.resolve() : this.#store.write(changes)
   }
@@ -51,8 +57,8 @@ export function cursorKey(agent: string, name: string, group: string): string {
   return ['ordered', agent, name, group].map((part) => encodeURIComponent(part.toWellFormed())).join('/')
 }
 
-export function encodeCursor(position: number, mark: SequenceMark | undefined): Uint8Array {
+export function encodeCursor(position: number, mark: SequenceMark | undefined, finished?: Finished): Uint8Array {
   const writer = new ByteWriter(64).number(position)
-  if (mark !== undefined) writer.text(mark.sequence).number(mark.index).number(mark.checksum)
+  if (mark !== undefined) writeFinished(writer.text(mark.sequence).number(mark.index).number(mark.checksum), finished)
   return writer.finish()
 }

@@ -5,6 +5,8 @@ export interface Feed {
   readonly ready: Promise<void>
   /** The number of entries known to be in publishers' logs and not yet fetched. */
   unfetched(): number
+  /** Whether a publisher's unfinished messages fill its share of the queue. */
+  lacksCredit(): boolean
   offsets(): LogProgress[]
   settled(offset: LogOffset, bytes: number | undefined): void
   close(): Promise<void>

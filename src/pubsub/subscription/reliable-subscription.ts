@@ -53,6 +53,8 @@ interface Gap {
 }
 
 const MAX_PUBLISHERS = 4_096
+/** How often a handler with a free slot checks whether waiting messages fill its queue. */
+const BLOCKED_POLL_MS = 1_000
 
 /** An encoded message, decoded afresh for each attempt, or a gap notice. `offset` is set if it came from a log. */
 type Item = (QueuedPublication | Gap) & {
@@ -99,6 +101,8 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   #retries: RetrySchedule<Item> | undefined
   #retryTimer: Timer | undefined
   #isFailing = false
+  #blockedTimer: Timer | undefined
+  #isBlocked = false
   #latestPublisher = ''
   #queuedGaps = 0
   #forgotten: Promise<void> | undefined
@@ -279,7 +283,37 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     const due = this.#retries.due(now)
     this.#retryTimer?.cancel()
     if (Number.isFinite(due)) this.#retryTimer = clock.after(Math.max(1, due - now), () => this.#serve())
+    if (this.#retries.isHolding) this.#watchBlocked()
     return undefined
+  }
+
+  #watchBlocked(): void {
+    this.#blockedTimer ??= this.#components.clock.after(BLOCKED_POLL_MS, () => {
+      this.#blockedTimer = undefined
+      this.#checkBlocked(this.#retries!)
+    })
+  }
+
+  /** Messages that wait for a retry or behind a key keep their room in the queue, so enough of them stop all others. */
+  #checkBlocked(retries: RetrySchedule<Item>): void {
+    const isIdle = this.waiting.length > 0 && retries.isHolding
+    if (isIdle) this.#queue.relax()
+    const isBlocked = (isIdle || this.#isBlocked) && (this.full || this.feed?.lacksCredit() === true)
+    if (isBlocked) this.#watchBlocked()
+    if (isBlocked !== this.#isBlocked) {
+      this.#isBlocked = isBlocked
+      const { owner, pattern } = this
+      const key = isBlocked ? retries.busiestKey() : undefined
+      this.#components.emit({
+        kind: 'subscription-failing',
+        owner,
+        pattern,
+        reason: 'blocked',
+        key,
+        released: !isBlocked
+      })
+    }
+    this.#relieve()
   }
 
   /** In total order, a topic without a key is one sequence. */
@@ -333,7 +367,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     if (isFailing === this.#isFailing) return
     this.#isFailing = isFailing
     const { owner, pattern } = this
-    this.#components.emit({ kind: 'subscription-failing', owner, pattern, released: !isFailing })
+    this.#components.emit({ kind: 'subscription-failing', owner, pattern, reason: 'failing', released: !isFailing })
   }
 
   /** A publisher sends copies of replicated publications for the sake of older nodes. */
@@ -464,6 +498,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
       this.#components.emit({ kind: 'dropped', agent: this.owner, peer: '', code: 'ERR_ABORTED', message, count })
     }
     this.#retryTimer?.cancel()
+    this.#blockedTimer?.cancel()
     this.#retries = undefined
     this.#queue.clear()
     this.#queuedGaps = 0

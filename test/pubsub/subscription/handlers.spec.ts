@@ -187,7 +187,7 @@ describe('a subscription with a handler', () => {
       await kit.mesh.restart(4)
       const second = await handle(kit, 4, options)
       await kit.mesh.advance(20_000)
-      assert.deepEqual(second.done, range(3, 10))
+      assert.deepEqual(second.done, [3, 5])
     }
   })
 
@@ -353,11 +353,10 @@ describe('a subscription with a handler', () => {
           await mesh.advance(1_000)
           const letters = await collect(mesh.nodes[3]!.deadLetters.list())
           assert.deepEqual(new Set(letters.map(({ data }) => data)), new Set([13]), `seed ${seed}`)
-          if ('queue' in options)
-            assert.equal(
-              new Set([...readers[0]!.done, ...readers[1]!.done]).size,
-              readers[0]!.done.length + readers[1]!.done.length
-            )
+          assert.equal(
+            new Set([...readers[0]!.done, ...readers[1]!.done]).size,
+            readers[0]!.done.length + readers[1]!.done.length
+          )
         }
       })
     }

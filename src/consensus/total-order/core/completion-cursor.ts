@@ -13,6 +13,14 @@ export class CompletionCursor {
     return (this.#open[0] ?? this.#next) - 1
   }
 
+  get scanned(): number {
+    return this.#next - 1
+  }
+
+  get open(): readonly number[] {
+    return this.#open
+  }
+
   /** Records a delivery. Indexes must not decrease. */
   delivered(index: number): void {
     this.#open.push(index)

@@ -17,6 +17,14 @@ export class LogCursor {
     return lowest === undefined ? this.#scanned : lowest.sequence - 1
   }
 
+  get scanned(): number {
+    return this.#scanned
+  }
+
+  get open(): number[] {
+    return this.#open.slice(this.#head).map(({ sequence }) => sequence)
+  }
+
   /** Records a delivery. Sequence numbers must increase. */
   delivered(sequence: number, run?: number): void {
     this.#open.push({ sequence, run })

@@ -9,6 +9,7 @@ import type {
 } from '../../../../protocols/publish-subscribe/messages.ts'
 import { formatHistory } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
+import { type Finished, FinishedEntries } from '../../subscription/core/finished-entries.ts'
 import { LogCursor } from './log-cursor.ts'
 import { extendHistory, runOf } from './log-history.ts'
 
@@ -41,6 +42,9 @@ export interface LogCheckpoint extends LogPosition {
   /** Entries that were skipped while the publisher was gone. */
   readonly hole?: LogRange | undefined
   readonly stake?: LogStake | undefined
+  /** The entries up to this one exist and may match. If the publisher is gone, a successor reports them as lost. */
+  readonly head?: number | undefined
+  readonly finished?: Finished | undefined
 }
 
 /** The result of processing an `entries` frame. */
@@ -78,12 +82,15 @@ export class LogReader {
   #processed: LogRange | undefined
   /** The newest sequence number known to exist. */
   head = 0
+  /** The application has been told that the unfetched entries up to this one are lost. */
+  reportedTo = 0
   stake: LogStake
   /** How often the log was replaced or rolled back. */
   resets = 0
   /** The end of the received range. Undefined before the first response. */
   #received: LogPosition | undefined
   #cursor = new LogCursor(0)
+  #finished: FinishedEntries
   /** Total received since the last `open`. */
   #taken: FetchCapacity = { messages: 0, bytes: 0 }
   /** Received but not yet settled. */
@@ -106,6 +113,8 @@ export class LogReader {
     if (at !== undefined) this.#restart({ epoch: at.epoch, sequence: at.sequence })
     this.history = at?.history ?? []
     this.#hole = at?.hole
+    this.head = at?.head ?? 0
+    this.#finished = new FinishedEntries(at?.finished)
     this.stake = at?.stake ?? (at !== undefined && at.sequence > 0 ? 'matched' : 'unmatched')
   }
 
@@ -129,8 +138,21 @@ export class LogReader {
   }
 
   get checkpoint(): LogCheckpoint | undefined {
-    const { position } = this
-    return position && { ...position, history: this.history, hole: this.#hole, stake: this.stake }
+    const { position, history } = this
+    if (position === undefined) return undefined
+    const known = Math.max(this.#received!.sequence, this.head > this.reportedTo ? this.head : 0)
+    const isOwed = this.stake !== 'unmatched' && known > position.sequence
+    // The entries in this process's queue are lost to its successor.
+    const stake = isOwed && this.stake === 'complete' ? 'matched' : this.stake
+    // Without a run, a restored log could have other entries under the same numbers.
+    const finished = history.at(-1)?.run ? this.#finished.beyond(this.#cursor) : undefined
+    return { ...position, history, hole: this.#hole, stake, head: isOwed ? known : 0, finished }
+  }
+
+  /** Whether the unsettled entries have used up the credit, so that the source sends no more. */
+  get lacksCredit(): boolean {
+    const { messages, bytes } = this.#granted
+    return this.#held.messages > 0 && (this.#taken.messages >= messages || this.#taken.bytes >= bytes)
   }
 
   /** The number of entries known to exist and not yet received. */
@@ -154,9 +176,11 @@ export class LogReader {
     this.#processed = { after: this.#hole.to, to: sequence }
     this.#restart({ epoch, sequence: Math.min(sequence, this.#hole.after) })
     this.#hole = undefined
+    this.#finished = new FinishedEntries()
   }
 
   wasProcessed(sequence: number): boolean {
+    if (this.#finished.has(sequence)) return true
     return this.#processed !== undefined && sequence > this.#processed.after && sequence <= this.#processed.to
   }
 
@@ -268,6 +292,8 @@ export class LogReader {
       this.resets++
       this.history = []
       this.#processed = undefined
+      this.#finished = new FinishedEntries()
+      this.reportedTo = 0
     }
     this.head = restarted ? last : Math.max(this.head, last)
     // A replica without a history is assumed to continue the latest run. A wrong guess causes only duplicates.
@@ -279,6 +305,8 @@ export class LogReader {
   settle(logId: number, sequence: number, capacity: FetchCapacity, run?: number): void {
     this.#held.messages -= capacity.messages
     this.#held.bytes -= capacity.bytes
-    if (logId === this.#received?.epoch) this.#cursor.settled(sequence, run)
+    if (logId !== this.#received?.epoch) return
+    this.#cursor.settled(sequence, run)
+    this.#finished.settled(sequence)
   }
 }

@@ -18,6 +18,7 @@ import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress, PubSubEvent } from '../../common/types.ts'
 import type { CursorStore } from '../../log/cursor-store.ts'
 import type { LogStart } from '../../log/log-start.ts'
+import { FinishedEntries } from '../../subscription/core/finished-entries.ts'
 import type { ReliableSubscription, ReplicatedFeed } from '../../subscription/reliable-subscription.ts'
 import type { OrderedCursors } from '../cursors.ts'
 import { READY_TIMEOUT_MS, waitReady } from '../wait-ready.ts'
@@ -54,6 +55,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   /** See `Cursor.since`. It is stored in place of the cursor's checksum. */
   #since = 0
   #progress: CompletionCursor | undefined
+  #finished = new FinishedEntries()
   /** Counts the replaced logs. Publications of an earlier log no longer move the cursor. */
   #resets = 0
   #head = 0
@@ -78,6 +80,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
     const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
     try {
       const known = stored && (await stored.cursors.load(REPLICATED_LOG))
+      this.#finished = new FinishedEntries(known?.finished)
       if (known !== undefined)
         return this.#begin({ after: known.position, run: known.mark?.index ?? 0, since: known.mark?.checksum })
       const { from = this.#c.from, created = subscription.created } = (stored && (await stored.record.load())) ?? {}
@@ -112,10 +115,22 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
       }
       const call = { ...fetch, ...this.#cursor, since: this.#since, ...subscription.room }
       const reply = await client.insist<FetchReply>(call, { wait: FETCH_POLL_MS, signal })
+      if (reply.run !== this.#cursor.run) await this.#verifyFinished()
       if (signal.aborted) return
       this.#deliver(reply)
       if (reply.publications.length === 0 && reply.to === reply.head) await watch.add(this)
     }
+  }
+
+  /** A log that was restored to a point above the cursor has other publications under the numbers of finished ones. */
+  async #verifyFinished(): Promise<void> {
+    const { client, subscription } = this.#c
+    const { pattern, signal } = subscription
+    const after = this.#finished.inheritedTo
+    if (after <= this.#cursor.after) return
+    const call = { op: 'fetch', pattern, after, run: this.#cursor.run, messages: 1, bytes: 1 } as const
+    const { gap } = await client.insist<FetchReply>(call, { wait: FETCH_POLL_MS, signal })
+    if (gap?.reason === 'replaced') this.#finished = new FinishedEntries()
   }
 
   /** A full subscription fetches nothing, so it asks for the end of the log to keep its lag current. */
@@ -134,6 +149,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
     const { subscription, admission, emit } = this.#c
     if (gap?.reason === 'replaced') {
       this.#resets++
+      this.#finished = new FinishedEntries()
       this.#begin({ after, run })
     }
     const progress = this.#progress!
@@ -148,7 +164,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
       subscription.gapOrdered(() => replicatedGapError(gap), { ...origin, sequence, time: 0 }, this)
     }
     for (const { sequence, time, publisher, topic, bytes } of decodePublications(publications)) {
-      if (!admission.mayDeliverCommitted(publisher, topic, bytes)) continue
+      if (this.#finished.has(sequence) || !admission.mayDeliverCommitted(publisher, topic, bytes)) continue
       const offset = { publisher: REPLICATED_LOG, epoch: run, sequence, time, run: this.#resets }
       progress.delivered(sequence)
       if (!subscription.offerOrdered(publisher, topic, bytes, offset, this)) progress.settled(sequence)
@@ -171,6 +187,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   settled({ sequence, run }: LogOffset): void {
     if (run !== this.#resets) return
     this.#progress!.settled(sequence)
+    this.#finished.settled(sequence)
     this.#cursorWriter?.changed(REPLICATED_LOG)
   }
 
@@ -189,7 +206,7 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   async #write(cursors: OrderedCursors): Promise<void> {
     if (this.#progress === undefined) return
     const mark = { sequence: '', index: this.#cursor.run, checksum: this.#since }
-    await cursors.write([[REPLICATED_LOG, this.#progress.position, mark]])
+    await cursors.write([[REPLICATED_LOG, this.#progress.position, mark, this.#finished.beyond(this.#progress)]])
   }
 
   /** Call once the subscription's signal has aborted. Resolves once the cursor is stored. */

@@ -177,6 +177,11 @@ export class GroupLetters {
   ): Promise<SettleReply['refusal']> {
     const { agent, subscription, peer: publisher, number: session, topic = '', owners = [] } = head
     const { state, clock } = this.#term
+    // A leader of 0.2.0 would let the subscription pass over the publication.
+    if (subscription !== undefined && state.usableVersion() < 2) {
+      const problem = `A dead letter of the subscription "${subscription}" cannot be replayed while a voter may run 0.2.0.`
+      throw new MeshError('ERR_UNSUPPORTED', `${problem} Upgrade and start every voter, then replay again.`)
+    }
     const isForeign = ({ state, names }: Ownership): boolean =>
       state === 'owned' && owners.length > 0 && !names.some((name) => owners.includes(name))
     const isNamed = (one: Consumer): boolean =>

@@ -16,6 +16,7 @@ import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
 import { gapError, gapEvent, rewoundError } from '../../common/gaps.ts'
 import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'
 import type { LogOffset } from '../../common/types.ts'
+import { FinishedEntries } from '../../subscription/core/finished-entries.ts'
 import type { Settling } from '../../subscription/feed.ts'
 import type { OpenSubscription } from '../../subscription/open-subscription.ts'
 import type { OrderedCursors } from '../cursors.ts'
@@ -38,7 +39,8 @@ export class OrderedFeed implements Settling {
   readonly #c: OrderedFeedComponents
   readonly #readers = new Map<string, SequenceReader | undefined>()
   readonly #progress = new Map<string, CompletionCursor>()
-  /** The last publication read from each group. */
+  readonly #finished = new Map<string, FinishedEntries>()
+  /** The newest publication read from each group. */
   readonly #marks = new Map<string, SequenceMark | undefined>()
   /** Groups whose log was rewound. The error is due before reading goes on, unless a gap at the new start reports it. */
   readonly #rewound = new Set<string>()
@@ -49,7 +51,10 @@ export class OrderedFeed implements Settling {
   constructor(components: OrderedFeedComponents) {
     this.#c = components
     const { clock, cursors, linger } = components
-    const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
+    const at = (group: string) => {
+      const progress = this.#progress.get(group)!
+      return [group, progress.position, this.#marks.get(group), this.#finished.get(group)!.beyond(progress)] as const
+    }
     const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
     this.#cursorWriter = write && new WriteBehind({ clock, linger, retry: WRITE_RETRY_MS, write })
     components.subscription.onCapacity = () => {
@@ -69,10 +74,12 @@ export class OrderedFeed implements Settling {
     const known = await cursors?.load(group)
     if (this.#closed) return
     this.#marks.set(group, known?.mark)
+    this.#finished.set(group, new FinishedEntries(known?.finished))
     const reader = new SequenceReader({
       mark: known?.mark,
       diverged: () => {
         this.#marks.delete(group)
+        this.#finished.set(group, new FinishedEntries())
         this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
         if (subscription.acknowledges) this.#rewound.add(group)
       },
@@ -87,8 +94,10 @@ export class OrderedFeed implements Settling {
       },
       deliver: (sequenced) => {
         this.#reportRewound(group)
-        if (cursors !== undefined) this.#marks.set(group, markOf(sequenced))
-        this.#deliver(group, sequenced)
+        const finished = this.#finished.get(group)!
+        // The stored mark vouches for the inherited entries, so it does not move back among them.
+        if (cursors !== undefined && sequenced.index > finished.inheritedTo) this.#marks.set(group, markOf(sequenced))
+        if (!finished.has(sequenced.index)) this.#deliver(group, sequenced)
       },
       missing: (missing, index) => this.#missing(group, missing, index),
       passed: (next) => {
@@ -133,6 +142,7 @@ export class OrderedFeed implements Settling {
 
   settled({ publisher: group, sequence: index }: LogOffset): void {
     this.#progress.get(group)?.settled(index)
+    this.#finished.get(group)?.settled(index)
     this.#cursorWriter?.changed(group)
   }
 

@@ -41,6 +41,11 @@ export class LeaseQueue<T> {
     return this.#marks.pressed
   }
 
+  /** See `Watermarks.relax`. */
+  relax(): void {
+    this.#marks.relax()
+  }
+
   /** The items that are not leased. */
   unleased(): T[] {
     return [...this.#returned, ...this.#waiting.slice(this.#head)].map(({ item }) => item)

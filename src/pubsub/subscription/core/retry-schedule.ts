@@ -52,6 +52,17 @@ export class RetrySchedule<T> {
     return this.#judge.failingFor(now)
   }
 
+  /** Whether a message waits for its time or behind its key. */
+  get isHolding(): boolean {
+    return this.#waiting.length + this.#byKey.waiting > 0
+  }
+
+  /** The key with the most unfinished messages, or undefined if more of them have no key. */
+  busiestKey(): string | undefined {
+    const groups = [...Map.groupBy(this.#entries.values(), ({ key }) => key)]
+    return groups.sort(([, a], [, b]) => b.length - a.length)[0]?.[0]
+  }
+
   /** When to call `lease` again after it has returned nothing. */
   due(now: number): number {
     const due = this.#waiting.reduce((min, entry) => Math.min(min, this.#dueOf(entry)), Infinity)
