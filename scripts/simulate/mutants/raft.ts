@@ -10,7 +10,7 @@ export const raft: readonly Mutant[] = [
     name: 'a vote is answered before it is on disk',
     guarantee,
     scenario,
-    seed: 457,
+    seed: 62,
     file: 'src/consensus/core/raft/election.ts',
     find: "state.send(from, { kind: 'vote-reply', pre, granted })",
     replace: "state.sendAtOnce(from, { kind: 'vote-reply', pre, granted })"
@@ -19,7 +19,7 @@ export const raft: readonly Mutant[] = [
     name: 'a vote is forgotten after a restart',
     guarantee,
     scenario,
-    seed: 65,
+    seed: 4,
     file: 'src/consensus/core/raft/state.ts',
     find: 'this.vote = hardState.vote',
     replace: 'this.vote = undefined'
@@ -28,7 +28,7 @@ export const raft: readonly Mutant[] = [
     name: 'a candidate counts its own vote before it is on disk',
     guarantee,
     scenario,
-    seed: 72,
+    seed: 18,
     file: 'src/consensus/core/raft/election.ts',
     find: 'state.becomeCandidate()\n  request(state, false, force)',
     replace: 'state.becomeCandidate()\n  state.votes.set(state.id, true)\n  request(state, false, force)\n  poll(state)'
@@ -37,7 +37,7 @@ export const raft: readonly Mutant[] = [
     name: 'an entry of an earlier term is committed by counting',
     guarantee,
     scenario,
-    seed: 107,
+    seed: 6,
     file: 'src/consensus/core/raft/commit.ts',
     find: 'if (index <= state.commit || state.log.term(index) !== state.term) return',
     replace: 'if (index <= state.commit) return'
@@ -55,7 +55,7 @@ export const raft: readonly Mutant[] = [
     name: 'a delayed append truncates later entries',
     guarantee,
     scenario,
-    seed: 2,
+    seed: 4,
     file: 'src/consensus/core/raft/log.ts',
     find: 'if (entry.index <= this.#offset || term === entry.term) continue',
     replace: 'if (entry.index <= this.#offset) continue'
@@ -64,7 +64,7 @@ export const raft: readonly Mutant[] = [
     name: 'a delayed snapshot replaces committed entries',
     guarantee,
     scenario,
-    seed: 19,
+    seed: 25,
     file: 'src/consensus/core/raft/snapshot.ts',
     find: 'if (meta.index <= state.commit) {',
     replace: 'if (meta.index < 0) {'
@@ -73,7 +73,7 @@ export const raft: readonly Mutant[] = [
     name: 'an append is answered before it is on disk',
     guarantee,
     scenario,
-    seed: 16,
+    seed: 3,
     file: 'src/consensus/core/raft/replication.ts',
     find: "state.send(from, { kind: 'append-reply', index: last, rejected: undefined })",
     replace: "state.sendAtOnce(from, { kind: 'append-reply', index: last, rejected: undefined })"
@@ -82,7 +82,7 @@ export const raft: readonly Mutant[] = [
     name: 'a leader counts its own unsynced entries towards a quorum',
     guarantee,
     scenario,
-    seed: 25,
+    seed: 58,
     file: 'src/consensus/core/raft/state.ts',
     find: 'id === this.id ? this.log.writes.stable :',
     replace: 'id === this.id ? this.log.last :'
@@ -91,7 +91,7 @@ export const raft: readonly Mutant[] = [
     name: 'a joint configuration commits with only the new majority',
     guarantee,
     scenario,
-    seed: 121,
+    seed: 1656,
     file: 'src/consensus/core/raft/quorum.ts',
     find: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, reached))',
     replace: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, () => Infinity))'
@@ -100,7 +100,7 @@ export const raft: readonly Mutant[] = [
     name: 'a joint configuration elects a leader with only the new majority',
     guarantee,
     scenario,
-    seed: 832,
+    seed: 1597,
     file: 'src/consensus/core/raft/quorum.ts',
     find: 'const results = [majorityVote(configuration.voters, votes), majorityVote(configuration.outgoing, votes)]',
     replace: 'const results = [majorityVote(configuration.voters, votes)]'
@@ -109,7 +109,7 @@ export const raft: readonly Mutant[] = [
     name: 'a membership change skips joint consensus',
     guarantee,
     scenario,
-    seed: 34,
+    seed: 3,
     file: 'src/consensus/core/raft/configuration.ts',
     find: 'outgoing: same ? [] : current.voters',
     replace: 'outgoing: same || current.voters.length > 0 ? [] : current.voters'
@@ -118,7 +118,7 @@ export const raft: readonly Mutant[] = [
     name: 'learners count towards a quorum',
     guarantee,
     scenario,
-    seed: 7,
+    seed: 138,
     file: 'src/consensus/core/raft/quorum.ts',
     find: 'const { voters, outgoing } = configuration',
     replace: 'const { outgoing } = configuration\n  const voters = [...configuration.voters, ...configuration.learners]'
@@ -127,7 +127,7 @@ export const raft: readonly Mutant[] = [
     name: 'truncating the log keeps the truncated configurations',
     guarantee,
     scenario,
-    seed: 3,
+    seed: 27,
     file: 'src/consensus/core/raft/log.ts',
     find: 'this.configurations.truncateFrom(index)',
     replace: ''
@@ -145,7 +145,7 @@ export const raft: readonly Mutant[] = [
     name: 'a new leader serves reads before it knows the commit index',
     guarantee,
     scenario,
-    seed: 2,
+    seed: 3,
     file: 'src/consensus/core/raft/read-index.ts',
     find: 'if (!knowsCommit(state)) {',
     replace: 'if (state.commit < 0) {'
@@ -154,7 +154,7 @@ export const raft: readonly Mutant[] = [
     name: 'a leader does not step down for a later term',
     guarantee,
     scenario,
-    seed: 8,
+    seed: 5,
     file: 'src/consensus/core/raft/raft.ts',
     find: 'if (!asks) state.becomeFollower(message.term, undefined)',
     replace: "if (!asks && state.role !== 'leader') state.becomeFollower(message.term, undefined)"
@@ -163,7 +163,7 @@ export const raft: readonly Mutant[] = [
     name: 'a candidate with an outdated log gets a vote',
     guarantee,
     scenario,
-    seed: 2,
+    seed: 5,
     file: 'src/consensus/core/raft/log.ts',
     find: 'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.last)',
     replace: 'return lastTerm >= this.lastTerm || lastIndex >= this.last'
@@ -172,7 +172,7 @@ export const raft: readonly Mutant[] = [
     name: 'snapshot chunks are accepted at any offset',
     guarantee,
     scenario,
-    seed: 2,
+    seed: 4,
     file: 'src/consensus/core/raft/snapshot.ts',
     find: 'if (offset === incoming.received) {',
     replace: 'if (offset >= 0) {'
@@ -181,7 +181,7 @@ export const raft: readonly Mutant[] = [
     name: 'a write of truncated entries counts as durable',
     guarantee,
     scenario,
-    seed: 194,
+    seed: 10,
     file: 'src/consensus/core/raft/write-tracker.ts',
     find: 'for (const batch of this.#inFlight) batch.last = Math.min(batch.last, index - 1)',
     replace: ''
