@@ -1,5 +1,6 @@
 /** The fuzz targets of replicated topics. Accepted commands are also applied to a table. */
 
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 import {
@@ -17,6 +18,7 @@ import { decodeCommand, encodeCommand } from '../../../protocols/replicated-topi
 import type { Command } from '../../../protocols/replicated-topics/messages.ts'
 import { decodeDeadLetter, encodeDeadLetter } from '../../../src/delivery/sender/dead-letter-record.ts'
 import { Draft } from '../../../src/messaging/message-builder.ts'
+import { readFinished } from '../../../src/pubsub/log/cursor-store.ts'
 import { TopicTable } from '../../../src/pubsub/replicated/core/topic-table.ts'
 import { decodeTable, encodeTable } from '../../../src/pubsub/replicated/leader/table-snapshot.ts'
 import { outgoing } from './envelope.ts'
@@ -119,6 +121,11 @@ export const replicatedTopics: readonly Target[] = [
     read: decodeWatched,
     write: encodeWatched,
     values: [[{ pattern: '*.eu', ...cursor }]]
+  }),
+  target({
+    name: 'topic finished entries',
+    read: (input) => readFinished(new ByteReader(input)),
+    inputs: [new ByteWriter(8).number(900).number(300).number(2).finish()]
   }),
   target({
     name: 'topic dead letter',
