@@ -324,7 +324,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
       if (this.length > 0) this.#trim(false)
       this.advance()
     }
-    if (ms === 0) this.#host.clock.endOfTurn(resume)
+    if (ms === 0) this.#host.clock.endOfIteration(resume)
     else this.#host.clock.after(ms, resume)
   }
 

@@ -202,7 +202,7 @@ export class Inbox {
   registered(): void {
     if (this.#starts.length === 0) return
     this.#arrivals = []
-    this.#host.clock.endOfTurn(() => this.#start())
+    this.#host.clock.endOfIteration(() => this.#start())
   }
 
   #start(): void {

@@ -115,7 +115,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   /** Removes cancelled calls from the queue, all of one batch together. */
   readonly #onQueuedCancel = (): void => {
     if (this.#cancelled++ > 0) return
-    this.#host.clock.endOfTurn(() => {
+    this.#host.clock.endOfIteration(() => {
       this.#cancelled = 0
       this.extract((call) => call.finished)
       this.advance()

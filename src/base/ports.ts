@@ -24,7 +24,7 @@ export interface Clock {
   /** The delay for a timer that repeats every `period` ms, chosen so that such timers wake the process together. */
   align?(period: number): number
   /** Calls `fn` at the end of the current event-loop iteration. */
-  endOfTurn(fn: () => void): void
+  endOfIteration(fn: () => void): void
   /** The context for user callbacks, if this clock needs one of its own. */
   readonly scope?: AsyncScope
 }

@@ -13,15 +13,15 @@ interface Outgoing {
 }
 
 /**
- * Sends the control frames of the causality protocol, batching the confirmation requests and answers of one turn.
+ * Sends the control frames of the causality protocol, batching the confirmation requests and answers of one iteration.
  * Sending is best effort, because requests are retried.
  */
 export class CausalFrames {
   readonly #links: Links
-  readonly #clock: Pick<Clock, 'endOfTurn'>
+  readonly #clock: Pick<Clock, 'endOfIteration'>
   #statements = new Map<string, Outgoing>()
 
-  constructor(links: Links, clock: Pick<Clock, 'endOfTurn'>) {
+  constructor(links: Links, clock: Pick<Clock, 'endOfIteration'>) {
     this.#links = links
     this.#clock = clock
   }
@@ -43,7 +43,7 @@ export class CausalFrames {
   }
 
   #gather(peer: string, kind: 'ask' | 'passed', statement: Statement): void {
-    if (this.#statements.size === 0) this.#clock.endOfTurn(() => this.#flush())
+    if (this.#statements.size === 0) this.#clock.endOfIteration(() => this.#flush())
     let outgoing = this.#statements.get(peer)
     if (outgoing === undefined) this.#statements.set(peer, (outgoing = { ask: [], passed: [] }))
     outgoing[kind].push(statement)

@@ -161,7 +161,7 @@ export class CausalDriver implements LinkHandler {
 
   /** Commits the last stamp after its message was written. */
   sent(link: StreamLink): void {
-    this.#order.sending.sent(this.#target(link), this.#components.links.turn.monotonic)
+    this.#order.sending.sent(this.#target(link), this.#components.links.iteration.monotonic)
     if (this.#timer === undefined) this.#arm()
   }
 
@@ -175,7 +175,7 @@ export class CausalDriver implements LinkHandler {
     const target = this.#target(link)
     if (mark?.target === target) return mark
     if (mark !== undefined) this.#order.sending.settle(mark, false)
-    const fresh = this.#order.sending.sentUntilSettled(target, this.#components.links.turn.monotonic)
+    const fresh = this.#order.sending.sentUntilSettled(target, this.#components.links.iteration.monotonic)
     if (this.#timer === undefined) this.#arm()
     return fresh
   }
@@ -203,7 +203,7 @@ export class CausalDriver implements LinkHandler {
   published(kind: DestinationKind, topic: string, linked: readonly string[], reliable: readonly string[]): void {
     const { sending } = this.#order
     const host = (peer: string): Destination => this.#host(peer)
-    const now = this.#components.links.turn.monotonic
+    const now = this.#components.links.iteration.monotonic
     sending.published(sending.destination(kind, topic), linked.map(host), reliable.map(host), now)
     if (this.#timer === undefined) this.#arm()
   }
@@ -220,7 +220,7 @@ export class CausalDriver implements LinkHandler {
 
   /** Delivers a datagram now, or reports it as late. Datagrams are never held. */
   arriveDatagram(stamp: IncomingStamp, peer: string, message: OrderedMessage): void {
-    if (this.#order.arrivals.admitUnsequenced(stamp, peer, this.#components.links.turn.monotonic)) {
+    if (this.#order.arrivals.admitUnsequenced(stamp, peer, this.#components.links.iteration.monotonic)) {
       this.#out.deliver(message, undefined, true)
     } else this.#out.late(message)
     if (this.#timer === undefined) this.#arm()
@@ -232,7 +232,7 @@ export class CausalDriver implements LinkHandler {
     message: OrderedMessage,
     bytes: number
   ): void {
-    const now = this.#components.links.turn.monotonic
+    const now = this.#components.links.iteration.monotonic
     this.#admitted(this.#order.arrivePublication(stamp, publication, message, bytes, now, this.#sink), message, now)
   }
 

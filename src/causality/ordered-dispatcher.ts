@@ -18,15 +18,15 @@ const RELEASE_STEP = 512
 /**
  * Passes ordered messages to handlers and subscriptions so that application code observes their order.
  *
- * A handler starts synchronously, but a subscription's reader resumes later in the turn. A direct message that follows
- * a publication in the same turn is therefore deferred to the end of the turn, with everything after it. This includes
+ * A handler starts synchronously, but a subscription's reader resumes later in the iteration. A direct message that follows
+ * a publication in the same iteration is therefore deferred to the end of the iteration, with everything after it. This includes
  * a late duplicate, which would otherwise be handled in its place, too early.
  *
  * A backlog of publications is released in steps, because all at once it would overflow the queue of a reader that
  * keeps up.
  */
 export class OrderedDispatcher {
-  readonly #clock: Pick<Clock, 'endOfTurn'>
+  readonly #clock: Pick<Clock, 'endOfIteration'>
   /** A publication was delivered since the last step. */
   #read = false
   /** Held or deferred publications delivered since the last step. */
@@ -37,7 +37,7 @@ export class OrderedDispatcher {
   #deferred: Deferred[] = []
   #head = 0
 
-  constructor(clock: Pick<Clock, 'endOfTurn'>) {
+  constructor(clock: Pick<Clock, 'endOfIteration'>) {
     this.#clock = clock
   }
 
@@ -70,24 +70,24 @@ export class OrderedDispatcher {
     }
     if (!this.#read) {
       this.#read = true
-      this.#clock.endOfTurn(this.#step)
+      this.#clock.endOfIteration(this.#step)
     }
     return true
   }
 
   /**
    * Deferred direct messages withhold their sender's credit. Publications do not, so they schedule enough steps to be
-   * released in the turn in which they arrive.
+   * released in the iteration in which they arrive.
    */
   #defer(deferred: Deferred, fresh: boolean): void {
     const { item } = deferred
     if (fresh) item.wait(true)
     this.#deferred.push(deferred)
     if (item.published) this.#unscheduled += item.length ?? 1
-    for (; this.#unscheduled >= RELEASE_STEP; this.#unscheduled -= RELEASE_STEP) this.#clock.endOfTurn(this.#step)
+    for (; this.#unscheduled >= RELEASE_STEP; this.#unscheduled -= RELEASE_STEP) this.#clock.endOfIteration(this.#step)
   }
 
-  /** Readers have run since the previous step, because microtasks run between end-of-turn callbacks. */
+  /** Readers have run since the previous step, because microtasks run between end-of-iteration callbacks. */
   readonly #step = (): void => {
     this.#read = false
     this.#released = 0

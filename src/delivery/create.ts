@@ -63,15 +63,15 @@ interface ReceivingServices {
 /** Registers the link protocols. A numbered message passes deduplication, then total order, then reaches its agent. */
 export function createReceiving({ limits }: { limits: Limits }, components: ReceivingComponents): ReceivingServices {
   const { clock, rng, counters, emit, links, order, messageBuilder, registry, handling, decoding } = components
-  const { turn } = links
+  const { iteration } = links
   const sequencer = new Sequencer({ clock, gapTimeout: limits.totalGapTimeout, emit, deliver: registry.deliver })
   const entropy = Buffer.from(rng.bytes(4)).readInt32LE()
-  const receiver = new IdempotentReceiver({ ...components, turn, deliver: sequencer.deliver, entropy })
+  const receiver = new IdempotentReceiver({ ...components, iteration, deliver: sequencer.deliver, entropy })
   const losses = lossesOf(counters, emit)
   const orphaned = (reason: MeshError): void => handling.orphaned(reason)
   const pointToPoint = new PointToPoint({
     clock,
-    turn,
+    iteration,
     limit: decoding,
     deliver: registry.deliver,
     order,

@@ -129,7 +129,7 @@ export class Maps {
 
   #change(map: SharedMap): void {
     if (this.#changed.size === 0) {
-      this.#flushing = new Promise<void>((resolve) => this.#c.clock.endOfTurn(resolve)).then(() => this.#flush())
+      this.#flushing = new Promise<void>((resolve) => this.#c.clock.endOfIteration(resolve)).then(() => this.#flush())
       this.#flushing.catch(() => {})
     }
     this.#changed.add(map)

@@ -88,7 +88,7 @@ export class RumourOutbox {
   }
 
   async #flush(): Promise<void> {
-    await new Promise<void>((resolve) => this.#c.clock.endOfTurn(resolve))
+    await new Promise<void>((resolve) => this.#c.clock.endOfIteration(resolve))
     for (let draft = this.#drafts.shift(); draft !== undefined; draft = this.#drafts.shift()) {
       try {
         await this.#c.sealed(await this.#seal(draft))

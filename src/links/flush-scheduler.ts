@@ -66,7 +66,7 @@ export class FlushScheduler {
     const first = !this.#armed
     if (first) {
       this.#armed = true
-      this.#clock.endOfTurn(this.#end)
+      this.#clock.endOfIteration(this.#end)
     }
     if (!first && lastFlush === this.number) this.#due.push(link)
     else void SETTLED.then(() => link.flush())
@@ -82,7 +82,7 @@ export class FlushScheduler {
   cacheTime(): void {
     if (this.#armed) return
     this.#armed = true
-    this.#clock.endOfTurn(this.#end)
+    this.#clock.endOfIteration(this.#end)
   }
 
   readonly #end = (): void => {

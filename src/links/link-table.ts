@@ -64,7 +64,7 @@ const MAX_STALE_HELLOS = 32
 
 export class LinkTable implements Links, LinkOwner {
   readonly clock: Clock
-  readonly turn: FlushScheduler
+  readonly iteration: FlushScheduler
   /** Shared by the windows of links, streams and topics. */
   readonly budget: WindowBudget
   readonly #hello: Hello
@@ -93,7 +93,7 @@ export class LinkTable implements Links, LinkOwner {
     this.#opener = new StreamOpener(options, this.#draining)
     this.limits = options.limits
     this.budget = new WindowBudget(options.limits.windowBudgetBytes)
-    this.turn = new FlushScheduler(options.clock)
+    this.iteration = new FlushScheduler(options.clock)
     this.#inbound = new InboundLinks(options.limits)
     this.#uncountedQuota = new PeerQuota(FREE_FRAMES, options.clock.monotonic())
     this.#hello = {
@@ -275,7 +275,7 @@ export class LinkTable implements Links, LinkOwner {
   }
 
   allowsUncounted(peer: string, frames: number): boolean {
-    return this.#uncountedQuota.take(peer, frames, this.turn.monotonic)
+    return this.#uncountedQuota.take(peer, frames, this.iteration.monotonic)
   }
 
   heard(peer: string): void {

@@ -155,7 +155,7 @@ export class StreamLink implements Link {
 
   /** Marks the link as saturated because a sender is blocked by its receiver. Its frames no longer wait for others. */
   markSaturated(): void {
-    this.#sender.crowdedAt = this.#owner.turn.monotonic
+    this.#sender.crowdedAt = this.#owner.iteration.monotonic
     this.#sender.expedite()
   }
 

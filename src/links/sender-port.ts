@@ -15,7 +15,7 @@ export interface BatchLimits {
 
 export interface SenderOwner {
   readonly clock: Clock
-  readonly turn: FlushScheduler
+  readonly iteration: FlushScheduler
   readonly limits: {
     /** Bytes that may wait in one link for credit or for the socket. */
     readonly queueBytes: number

@@ -216,7 +216,7 @@ export class LinkSender implements Flushable {
       this.#schedule()
     }
     if (this.writable) return true
-    this.crowdedAt = this.#owner.turn.monotonic
+    this.crowdedAt = this.#owner.iteration.monotonic
     return false
   }
 
@@ -255,7 +255,7 @@ export class LinkSender implements Flushable {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#owner.turn.schedule(this, this.#flushedIn)
+    this.#owner.iteration.schedule(this, this.#flushedIn)
   }
 
   /** Like `flush`, including a batch that waits for more frames. */
@@ -266,7 +266,7 @@ export class LinkSender implements Flushable {
 
   flush(): void {
     this.#scheduled = false
-    this.#flushedIn = this.#owner.turn.number
+    this.#flushedIn = this.#owner.iteration.number
     this.#transmit(false)
   }
 

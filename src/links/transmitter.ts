@@ -110,6 +110,6 @@ export class Transmitter {
 
   /** Releases slabs that the channel no longer reads. */
   #releaseSlabs(): void {
-    if (this.#spent.length > 0 && !this.#blocked) this.#owner.turn.release(this.#spent.splice(0))
+    if (this.#spent.length > 0 && !this.#blocked) this.#owner.iteration.release(this.#spent.splice(0))
   }
 }

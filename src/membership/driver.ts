@@ -249,7 +249,7 @@ export class MembershipDriver implements Membership, Pinning {
         if (effect.event.kind === 'member-down') this.#recheckWaiters()
         break
       case 'flush':
-        this.#init.clock.endOfTurn(() => this.#handle({ kind: 'flush' }))
+        this.#init.clock.endOfIteration(() => this.#handle({ kind: 'flush' }))
         break
       case 'progress':
         this.#recheckWaiters()

@@ -15,7 +15,7 @@ const CLOCK_CHECK_TASKS = 64
  * loop, so agents that reply to each other forever neither starve I/O nor trigger load shedding.
  */
 export class LocalBus {
-  readonly #clock: Pick<Clock, 'endOfTurn' | 'monotonic'>
+  readonly #clock: Pick<Clock, 'endOfIteration' | 'monotonic'>
   #tasks: (() => void)[] = []
   #rounds = 0
   /** Tasks run since the last clock reading. */
@@ -23,7 +23,7 @@ export class LocalBus {
   /** The time of the last yield, in monotonic ms. */
   #since = 0
 
-  constructor(clock: Pick<Clock, 'endOfTurn' | 'monotonic'>) {
+  constructor(clock: Pick<Clock, 'endOfIteration' | 'monotonic'>) {
     this.#clock = clock
   }
 
@@ -42,7 +42,7 @@ export class LocalBus {
   #yield(): void {
     this.#rounds = 0
     this.#since = this.#clock.monotonic()
-    this.#clock.endOfTurn(this.#run)
+    this.#clock.endOfIteration(this.#run)
   }
 
   readonly #run = (): void => {

@@ -39,7 +39,7 @@ const SLOW_BYTES_PER_MS = 500
 
 export interface PointToPointOptions {
   clock: Clock
-  turn: FlushScheduler
+  iteration: FlushScheduler
   limit: DecodeLimit
   deliver: Deliver
   /** Receives numbered messages, for duplicate detection. */
@@ -129,7 +129,7 @@ export class PointToPoint implements LinkHandler {
     // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
     const transfer = bytes > BATCH_BYTES ? Math.max(bytes, link.queued) / SLOW_BYTES_PER_MS : 0
-    state.sent.push({ entry, at: this.#options.turn.monotonic + transfer })
+    state.sent.push({ entry, at: this.#options.iteration.monotonic + transfer })
     this.#deadlines.awaited()
   }
 
@@ -277,13 +277,13 @@ export class PointToPoint implements LinkHandler {
 
   #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {
     const { sent } = this.#stateOf(link)
-    if (sent.size > 1) this.#options.turn.cacheTime()
+    if (sent.size > 1) this.#options.iteration.cacheTime()
     decodeAck(body, sent.next, (first, last) => sent.settleAll(first, last, how))
   }
 
   #stateOf(link: StreamLink): LinkState {
     if (link.state === undefined) {
-      link.state = new LinkState(link, this.#options.turn)
+      link.state = new LinkState(link, this.#options.iteration)
       this.#deadlines.add(link)
     }
     return link.state as LinkState

@@ -154,7 +154,7 @@ export class OverlayDriver {
   #reviewSoon(): void {
     if (this.#reviewing) return
     this.#reviewing = true
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#reviewing = false
       if (this.#timer !== undefined) this.#review()
     })

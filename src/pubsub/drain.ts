@@ -54,7 +54,7 @@ export class Drain {
   async #drain(): Promise<void> {
     const { clock, queue, stopped } = this.#c
     // Signed publications are sent at the end of the event-loop iteration.
-    await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+    await new Promise<void>((resolve) => clock.endOfIteration(resolve))
     while (!stopped.aborted) {
       // A loop that is still working may publish its result, which needs another flush.
       if (this.#published() !== this.#flushed) {

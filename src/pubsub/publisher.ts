@@ -217,7 +217,7 @@ export class Publisher {
     for (const sender of route.batching) if (!this.#unflushed.includes(sender)) this.#unflushed.push(sender)
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#c.clock.endOfTurn(this.#endIteration)
+    this.#c.clock.endOfIteration(this.#endIteration)
   }
 
   readonly #endIteration = (): void => {

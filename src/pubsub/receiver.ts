@@ -98,7 +98,7 @@ export class PubSubReceiver implements LinkHandler {
     }
     this.#syncs.set(publisher, [token])
     // By the end of the event-loop iteration, idle loops have begun to open the messages that they were given.
-    this.#c.clock.endOfTurn(() => void this.#answerSyncs(publisher))
+    this.#c.clock.endOfIteration(() => void this.#answerSyncs(publisher))
   }
 
   async #answerSyncs(publisher: string): Promise<void> {

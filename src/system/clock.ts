@@ -17,7 +17,7 @@ export const systemClock: Clock = {
     // A timer can fire just before its multiple of the period.
     return Math.ceil(left < period / 10 ? left + period : left)
   },
-  endOfTurn: (fn) => {
+  endOfIteration: (fn) => {
     setImmediate(fn)
   }
 }

@@ -2,7 +2,7 @@
 
 import { scheduler } from 'node:timers/promises'
 
-/** Waits one turn, so that all microtasks finish. Test runners fake `setImmediate`, but not `scheduler.yield`. */
+/** Waits one iteration, so that all microtasks finish. Test runners fake `setImmediate`, but not `scheduler.yield`. */
 export function nextTurn(): Promise<void> {
   keepMicrotasksRunning()
   return scheduler.yield()

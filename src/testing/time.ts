@@ -8,7 +8,7 @@ import { keepMicrotasksRunning, nextTurn, pollWhile } from './event-loop.ts'
 import { EventQueue, type Scheduled } from './event-queue.ts'
 
 /** The wall-clock time at which every simulation starts. */
-const EPOCH = Date.UTC(2026, 0, 1)
+const START_TIME = Date.UTC(2026, 0, 1)
 /** Real time for which `run` waits for outside work, such as key generation or file I/O, once no event is scheduled. */
 const GRACE_MS = 250
 
@@ -110,7 +110,7 @@ export class VirtualTime {
         this.at(this.#now, release)
       },
       whenRunning,
-      now: () => EPOCH + Math.floor(this.#now + offset),
+      now: () => START_TIME + Math.floor(this.#now + offset),
       shift: (ms) => {
         offset += ms
       },
@@ -130,7 +130,7 @@ export class VirtualTime {
         }
       },
       scope: this.#scope,
-      endOfTurn: (fn) => void this.at(this.#now, guarded(fn)),
+      endOfIteration: (fn) => void this.at(this.#now, guarded(fn)),
       stop: () => {
         alive = paused = false
         held.length = 0
@@ -182,7 +182,7 @@ export class VirtualTime {
     void this.#flow(autoAdvance)
   }
 
-  /** Yields one turn first, so that a caller that has just advanced time can advance it again. */
+  /** Yields one iteration first, so that a caller that has just advanced time can advance it again. */
   async #flow(autoAdvance: AutoAdvance): Promise<void> {
     try {
       for (await nextTurn(); !this.#advancing; await nextTurn()) {

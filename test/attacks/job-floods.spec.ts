@@ -27,7 +27,7 @@ function voter(serve: ServeCall<unknown>) {
     timers.add(fire)
     return { cancel: () => void timers.delete(fire) }
   }
-  const clock = { now: () => 0, monotonic: () => 0, after, endOfTurn: setImmediate }
+  const clock = { now: () => 0, monotonic: () => 0, after, endOfIteration: setImmediate }
   const linkTo = (peer: string, { reads = true, direction = 'inbound' } = {}) => {
     const sent: Uint8Array[] = []
     const link = { peer, direction, closed: false, sent, consumed: () => {}, drained: never } as unknown as Link & {

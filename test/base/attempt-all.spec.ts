@@ -15,7 +15,7 @@ class Clockwork implements Clock {
     this.due.push(fn)
     return { cancel: () => void this.due.splice(this.due.indexOf(fn) >>> 0, 1) }
   }
-  endOfTurn = (fn: () => void) => void this.due.push(fn)
+  endOfIteration = (fn: () => void) => void this.due.push(fn)
 
   fire(): unknown {
     try {

@@ -5,7 +5,7 @@ import type { OrderedMessage } from '../../src/causality/ordered-message.ts'
 describe('OrderedDispatcher', () => {
   function setUp() {
     const ends: (() => void)[] = []
-    const out = new OrderedDispatcher({ endOfTurn: (end) => void ends.push(end) })
+    const out = new OrderedDispatcher({ endOfIteration: (end) => void ends.push(end) })
     const told: string[] = []
     const item = (name: string, published = false): OrderedMessage => ({
       published,
@@ -13,26 +13,26 @@ describe('OrderedDispatcher', () => {
       late: () => void told.push(`${name}, late`),
       wait: () => void told.push(`${name} keeps its bytes`)
     })
-    const turn = () => {
+    const iteration = () => {
       for (const end of ends.splice(0)) end()
     }
-    return { out, told, item, turn }
+    return { out, told, item, iteration }
   }
 
-  it('defers messages that follow a publication in the same turn, in order', () => {
-    const { out, told, item, turn } = setUp()
+  it('defers messages that follow a publication in the same iteration, in order', () => {
+    const { out, told, item, iteration } = setUp()
     out.deliver(item('first'), undefined, true)
     out.deliver(item('news', true), undefined, true)
     out.deliver(item('second'), undefined, true)
     out.deliver(item('more', true), undefined, false)
     assert.deepEqual(told, ['first', 'news', 'second keeps its bytes'])
-    turn()
+    iteration()
     assert.deepEqual(told.slice(3), ['second', 'more'])
   })
 
-  it('releases a backlog of publications in steps, all within the turn', () => {
+  it('releases a backlog of publications in steps, all within the iteration', () => {
     const ends: (() => void)[] = []
-    const out = new OrderedDispatcher({ endOfTurn: (end) => void ends.push(end) })
+    const out = new OrderedDispatcher({ endOfIteration: (end) => void ends.push(end) })
     const steps = [0]
     const run = {
       published: true,
@@ -50,13 +50,13 @@ describe('OrderedDispatcher', () => {
   })
 
   it('does not let a late duplicate overtake the original', () => {
-    const { out, told, item, turn } = setUp()
+    const { out, told, item, iteration } = setUp()
     out.deliver(item('news', true), undefined, true)
     out.deliver(item('one'), undefined, false)
     out.deliver(item('two'), undefined, false)
     out.late(item('two'))
     assert.deepEqual(told, ['news', 'two keeps its bytes'])
-    turn()
+    iteration()
     assert.deepEqual(told.slice(2), ['one', 'two', 'two, late'])
     out.late(item('three'))
     assert.equal(told.at(-1), 'three, late')

@@ -10,7 +10,7 @@ export class ManualClock implements Clock {
 
   now = () => 1_800_000_000_000 + this.#now
   monotonic = () => this.#now
-  endOfTurn = (fn: () => void) => void this.after(0, fn)
+  endOfIteration = (fn: () => void) => void this.after(0, fn)
 
   after(ms: number, fn: () => void): Timer {
     const timer = { at: this.#now + ms, fn }

@@ -15,7 +15,7 @@ async function busyLeader() {
     LIMITS,
     { table, version: 1 } as never,
     {
-      clock: { ...time.clock, now: () => 0, endOfTurn: queueMicrotask },
+      clock: { ...time.clock, now: () => 0, endOfIteration: queueMicrotask },
       replica: { propose: async () => ({ index: ++proposed, outcome: { value: new Uint8Array() } }) },
       disks: { kept: () => undefined, room: () => Infinity },
       entryBytes: 1e6,

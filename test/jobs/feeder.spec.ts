@@ -8,7 +8,7 @@ async function submitted(size: number) {
   const deferred: (() => void)[] = []
   const next = Array.from({ length: size }, (_, row) => (row + 1 < size ? row + 1 : NONE))
   const feeder = new Feeder({
-    clock: { endOfTurn: (fn: () => void) => deferred.push(fn) },
+    clock: { endOfIteration: (fn: () => void) => deferred.push(fn) },
     state: { table: { flows: new Map(), rows: { next } }, peek: () => ({}) },
     dispatcher: { get: () => undefined, start: (row: number) => started.push(row) }
   } as never)

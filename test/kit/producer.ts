@@ -61,10 +61,10 @@ export class TestProducer implements AsyncDisposable {
     // This sender cannot take jobs back.
     this.#links.hello.features = []
     const ignore = (): void => {}
-    const { turn } = this.#links
+    const { iteration } = this.#links
     const order = { arrive: ignore, severed: ignore }
     const heard = { deliver: ignore, recognise: ignore, late: ignore, dropped: ignore, orphaned: ignore }
-    const options = { clock, turn, order, ...heard }
+    const options = { clock, iteration, order, ...heard }
     this.#pointToPoint = new PointToPoint({ ...options, limit: { decodedBytes: Number.POSITIVE_INFINITY } })
     this.#links.register(this.#pointToPoint)
     const formats = new DataFormats({
@@ -74,7 +74,12 @@ export class TestProducer implements AsyncDisposable {
       rules: {},
       debug: false
     })
-    this.#messageBuilder = new MessageBuilder(new IdSource(rng.bytes(8)), turn, formats, new Compressor(() => 'near'))
+    this.#messageBuilder = new MessageBuilder(
+      new IdSource(rng.bytes(8)),
+      iteration,
+      formats,
+      new Compressor(() => 'near')
+    )
   }
 
   async start(addresses: readonly string[]): Promise<this> {

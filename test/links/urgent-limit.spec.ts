@@ -9,7 +9,7 @@ function refusalsUntilReset(peakGrowth: number): number {
   let isReset = false
   const owner = {
     clock: { monotonic: () => 0 },
-    turn: { schedule: () => {} },
+    iteration: { schedule: () => {} },
     limits: { queueBytes: 2 ** 23 }
   } as unknown as SenderOwner
   const link = { handler: {}, peakGrowth, abort: () => (isReset = true) } as unknown as SenderLink

@@ -30,7 +30,7 @@ class VirtualClock implements Clock {
     }
   }
 
-  endOfTurn(fn: () => void): void {
+  endOfIteration(fn: () => void): void {
     this.after(0, fn)
   }
 

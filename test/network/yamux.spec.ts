@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { setImmediate as endOfTurn } from 'node:timers/promises'
+import { setImmediate as endOfIteration } from 'node:timers/promises'
 import type { Stream, StreamMuxer } from '@libp2p/interface'
 import { AbstractMessageStream, type SendResult } from '@libp2p/utils'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -92,7 +92,7 @@ describe('Yamux', () => {
     for (const stream of await Promise.all([peer.muxer.createStream(), peer.muxer.createStream()]))
       stream.send(new Uint8Array(20))
     assert.equal(peer.writes, 0)
-    await endOfTurn()
+    await endOfIteration()
     assert.equal(peer.writes, 1)
     assert.deepEqual(peer.sent, [
       [FrameType.windowUpdate, Flag.syn, 2, 0],
@@ -108,7 +108,7 @@ describe('Yamux', () => {
     stream.send(new Uint8Array(2_000))
     const second = await peer.muxer.createStream()
     second.abort(new Error('The caller gives up.'))
-    await endOfTurn()
+    await endOfIteration()
     assert.deepEqual(peer.sent, [
       [FrameType.windowUpdate, Flag.syn, 2, 0],
       [FrameType.data, Flag.none, 2, 20],
@@ -235,7 +235,7 @@ describe('Yamux', () => {
     impatient.abort()
     await abandoned
     const count = (): number => peer.sent.filter(([, flags]) => flags === Flag.syn).length
-    await endOfTurn()
+    await endOfIteration()
     assert.equal(count(), 256)
     for (const [step, expected] of [
       [() => peer.frame(FrameType.windowUpdate, Flag.ack, 2, 0), 257],
@@ -245,7 +245,7 @@ describe('Yamux', () => {
       [() => opened[3]!.abort(new Error('The caller gives up.')), 260]
     ] as const) {
       step()
-      await endOfTurn()
+      await endOfIteration()
       assert.equal(count(), expected)
     }
     assert.deepEqual(

@@ -20,7 +20,7 @@ async function fixture({ idle = false } = {}) {
     now: () => there.clock.now(),
     monotonic: () => there.clock.monotonic(),
     after: (ms, fn) => there.clock.after(ms + load.late, fn),
-    endOfTurn: (fn) => there.clock.endOfTurn(fn)
+    endOfIteration: (fn) => there.clock.endOfIteration(fn)
   }
   const receiver = await time.run(
     assemble(resolveConfig({ name: 'receiver' }), { ...there, clock, busy: idle ? () => 0 : clock.monotonic }),

@@ -24,7 +24,7 @@ class ManualClock implements Clock {
     return { cancel: () => void this.#timers.delete(timer) }
   }
 
-  endOfTurn(fn: () => void): void {
+  endOfIteration(fn: () => void): void {
     queueMicrotask(fn)
   }
 

@@ -28,10 +28,10 @@ describe('the system clock', () => {
     assert.equal(fired, false)
   })
 
-  it('runs endOfTurn callbacks after microtasks', async () => {
+  it('runs endOfIteration callbacks after microtasks', async () => {
     const order: string[] = []
     await new Promise<void>((resolve) => {
-      systemClock.endOfTurn(() => {
+      systemClock.endOfIteration(() => {
         order.push('end')
         resolve()
       })

@@ -55,7 +55,7 @@ describe('virtual time', () => {
     const steps: string[] = []
     clock.after(5, () => {
       steps.push('first')
-      clock.endOfTurn(() => steps.push(`end of turn at ${clock.monotonic()}`))
+      clock.endOfIteration(() => steps.push(`end of turn at ${clock.monotonic()}`))
     })
     clock.after(5, () => steps.push('second'))
     await time.advance(10)

@@ -38,7 +38,7 @@ export function batchedFrames(pipe: Pipe): FrameWriter {
     used = 0
   }
 
-  function endOfTurn(): void {
+  function endOfIteration(): void {
     scheduled = false
     flush()
   }
@@ -56,7 +56,7 @@ export function batchedFrames(pipe: Pipe): FrameWriter {
       if (used >= BATCH) flush()
       else if (!scheduled) {
         scheduled = true
-        setImmediate(endOfTurn)
+        setImmediate(endOfIteration)
       }
       return writable
     },

@@ -71,7 +71,7 @@ export class LeaderReads {
         }
       )
     // Runs after the replica's end-of-iteration callback has sent the heartbeats.
-    this.#clock.endOfTurn(() => this.#prepare(together))
+    this.#clock.endOfIteration(() => this.#prepare(together))
   }
 
   #prepare(together: readonly Waiting[]): void {

@@ -255,7 +255,7 @@ export class ControlPlane {
   readonly #schedule = (): void => {
     if (this.#scheduled || (this.#id === undefined && this.#formation === undefined && !this.#wanted)) return
     this.#scheduled = true
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#scheduled = false
       this.#update()
     })

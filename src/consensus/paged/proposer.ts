@@ -131,7 +131,7 @@ export abstract class Proposer<Section> {
   #schedule(): void {
     if (this.#scheduled || this.#queue.length === 0) return
     this.#scheduled = true
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#scheduled = false
       void this.#proposeQueued()
     })

@@ -81,7 +81,7 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   #schedule(): void {
     if (this.#scheduled || this.#calls.size >= this.#maxCalls || this.#queue.length === 0) return
     this.#scheduled = true
-    this.clock.endOfTurn(() => void this.#sendQueued())
+    this.clock.endOfIteration(() => void this.#sendQueued())
   }
 
   async #sendQueued(): Promise<void> {

@@ -44,7 +44,7 @@ export class LogWatchers {
   wake(): void {
     if (this.#scheduled || !this.#all.some((watcher) => this.#behind(watcher))) return
     this.#scheduled = true
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#scheduled = false
       const due = this.#due()
       try {

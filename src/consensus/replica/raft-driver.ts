@@ -176,7 +176,7 @@ export class RaftDriver {
     this.#recovering = true
     this.abstain(true)
     // Stepping down rejects pending proposals. They must not be acknowledged by the entries applied below.
-    await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+    await new Promise<void>((resolve) => clock.endOfIteration(resolve))
     this.checkAlive()
     const { log, term } = this.view
     const recoveryIndex = nextRecoveryIndex(Math.max(log.last, term, previous), clock.now())
@@ -218,7 +218,7 @@ export class RaftDriver {
   gather(): void {
     if (this.#gathering) return
     this.#gathering = true
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#gathering = false
       if (this.ended === undefined) this.#submitBatch()
     })
@@ -311,7 +311,7 @@ export class RaftDriver {
   /** Reports the batch as applied at the end of the iteration, so that other work can run between batches. */
   #apply(entries: readonly Entry[]): void {
     this.applier.apply(entries)
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#reportApplied()
       if (this.ended === undefined) this.snapshots.consider()
     })
@@ -365,7 +365,7 @@ export class RaftDriver {
 
   #notifyChange(): void {
     this.#changed = false
-    this.#components.clock.endOfTurn(() => attemptAll([...this.listeners], (listener) => listener()))
+    this.#components.clock.endOfIteration(() => attemptAll([...this.listeners], (listener) => listener()))
   }
 
   notLeader(): MeshError {

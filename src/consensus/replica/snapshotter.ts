@@ -161,7 +161,7 @@ export class Snapshotter {
         throw oversizeError(options.maxSnapshotBytes)
       }
       if (clock.monotonic() - since < SLICE_MS) continue
-      await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      await new Promise<void>((resolve) => clock.endOfIteration(resolve))
       since = clock.monotonic()
     }
     this.#oversizedAt = undefined

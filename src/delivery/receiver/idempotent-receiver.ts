@@ -21,7 +21,7 @@ export interface IdempotentReceiverComponents {
   emit: (event: WriteFailedEvent) => void
   /** Not called before the first message arrives. */
   store: () => Store
-  turn: Pick<FlushScheduler, 'schedule' | 'number'>
+  iteration: Pick<FlushScheduler, 'schedule' | 'number'>
   /** Receives the messages that are not duplicates. */
   deliver: Deliver
   /** A secret integer that keys the hash tables. */
@@ -106,7 +106,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   // ---- ProducerHost ------------------------------------------------------------------------------------------------
 
   gathered(producer: Producer): void {
-    if (this.#gathering.push(producer) === 1) this.#components.turn.schedule(this, this.#flushedIn)
+    if (this.#gathering.push(producer) === 1) this.#components.iteration.schedule(this, this.#flushedIn)
   }
 
   retryLater(producer: Producer): void {
@@ -131,7 +131,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   }
 
   flush(): void {
-    this.#flushedIn = this.#components.turn.number
+    this.#flushedIn = this.#components.iteration.number
     const producers = this.#gathering
     this.#gathering = []
     // Each producer deals with its own failure.

@@ -198,7 +198,7 @@ export class Caller {
   #ask(member: Member, request: OutgoingRequest): Promise<WireMessage> {
     const { type } = request.template.attributes
     const { signal } = request.options
-    const began = this.#components.links.turn.monotonic
+    const began = this.#components.links.iteration.monotonic
     return new Promise((resolve, reject) => {
       const abort = signal && ((): void => call.cancel(aborted(signal)))
       const ended = (error: unknown): void => {
@@ -284,7 +284,7 @@ export class Caller {
     if (signal?.aborted) abort()
     else signal?.addEventListener('abort', abort, { once: true })
     const parts = call.reader!
-    const began = this.#components.links.turn.monotonic
+    const began = this.#components.links.iteration.monotonic
     // Cleared at the first reply, which frees the concurrency slot.
     let type: string | undefined = request.template.attributes.type
     let failure: unknown
@@ -292,7 +292,7 @@ export class Caller {
       const first = await parts.next()
       this.#components.asked.end(request.began)
       if (first.done === true) return undefined
-      this.#components.router.answered(member, type, this.#components.links.turn.monotonic)
+      this.#components.router.answered(member, type, this.#components.links.iteration.monotonic)
       type = undefined
       let left = true
       try {
@@ -333,7 +333,7 @@ export class Caller {
     const { router, links, self, serve, foreign } = this.#components
     router.began(member, type)
     if (member.target.timeoutCircuits?.size)
-      router.timeouts.of(member.target, timedCallOf(request))?.enter(links.turn.monotonic)
+      router.timeouts.of(member.target, timedCallOf(request))?.enter(links.iteration.monotonic)
     if (request.options.stage !== undefined) this.#router.stageSentTo(request, member)
     try {
       if (peer === self) return this.#local.send(peer, serve, request, asker)
@@ -342,7 +342,7 @@ export class Caller {
       checkWithin(template, peer)
       return this.#local.send(peer, outside.serve, request, asker)
     } catch (error) {
-      this.#ended(request, member, type, error, links.turn.monotonic, undefined)
+      this.#ended(request, member, type, error, links.iteration.monotonic, undefined)
       throw error
     }
   }
@@ -392,7 +392,7 @@ export class Caller {
   ): void {
     const { router, links, pools, stalls, resolver } = this.#components
     const { template, ticket, options } = request
-    const now = links.turn.monotonic
+    const now = links.iteration.monotonic
     const timedOut = error !== undefined && hasCode(error, 'ERR_TIMEOUT')
     const outcome = timedOut
       ? outcomeOfTimeout(member, call)

@@ -59,7 +59,7 @@ export class LinkWaiters {
     while (line.waiters.size > 0) {
       await link.drained().catch(() => {})
       line.waiters.values().next().value?.()
-      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
+      await new Promise<void>((resolve) => this.#clock.endOfIteration(resolve))
     }
     this.#lines.delete(link)
   }

@@ -32,7 +32,7 @@ export class RequestRouter {
     if (this.stopped || request.options.signal?.aborted === true || this.mustWait(request)) return undefined
     const { router, links } = this.#components
     const { name, attributes } = request.template
-    return router.choose(name, attributes.type, links.turn.monotonic, this.#routeOf(request, undefined))
+    return router.choose(name, attributes.type, links.iteration.monotonic, this.#routeOf(request, undefined))
   }
 
   /** Waits for an available member. `avoid` is the member of the last attempt. */
@@ -75,7 +75,7 @@ export class RequestRouter {
     const { router, links } = this.#components
     const { template, options, refusals } = request
     const call = router.timeouts.all.size === 0 ? undefined : timedCallOf(request)
-    const route = router.narrow(template, links.turn.monotonic, options.constraints, failedOnOf(request), call)
+    const route = router.narrow(template, links.iteration.monotonic, options.constraints, failedOnOf(request), call)
     const open = avoid === undefined ? route : { ...route, avoid }
     return refusals === undefined ? open : refusals.narrow(open)
   }

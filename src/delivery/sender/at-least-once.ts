@@ -50,7 +50,7 @@ export class AtLeastOnce implements AttemptRunnerOwner<PlainSend> {
     messageBuilder.stamp(draft, template.attributes, overrides)
     // Encode now, because the caller may modify the data later.
     messageBuilder.encodeOwned(draft, data)
-    const expires = overrides?.ttl === undefined ? Number.POSITIVE_INFINITY : links.turn.monotonic + overrides.ttl
+    const expires = overrides?.ttl === undefined ? Number.POSITIVE_INFINITY : links.iteration.monotonic + overrides.ttl
     const send = new PlainSend(template, draft, overrides?.constraints, expires)
     this.runner.add(send)
     this.ready(send)

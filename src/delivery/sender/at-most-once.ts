@@ -47,9 +47,9 @@ export class AtMostOnce {
   ): Promise<Receipt> {
     const { router, links, datagrams, self, pointToPoint, order, messageBuilder, sent, foreign, paths } =
       this.#components
-    const route = router.narrow(template, links.turn.monotonic, overrides?.constraints)
+    const route = router.narrow(template, links.iteration.monotonic, overrides?.constraints)
     const constraints = constraintsFor(this.#components, template.flow, route)
-    const member = router.choose(template.name, undefined, links.turn.monotonic, constraints)
+    const member = router.choose(template.name, undefined, links.iteration.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
     if (member === undefined) return this.#postLater(template, kept(), overrides, deadlines)

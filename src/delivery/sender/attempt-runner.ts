@@ -87,7 +87,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   add(send: S): void {
     send.ticket = this.#components.pools.nextTicket()
-    send.since = this.#components.links.turn.monotonic
+    send.since = this.#components.links.iteration.monotonic
     this.open.add(send)
     this.outbox.add(send, send.since)
     this.#wakeup.arm()
@@ -243,7 +243,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   progress(attempt: Attempt<S>): void {
     const { router, stalls, links } = this.#components
     // A long item must not keep a half-open circuit waiting for its result.
-    router.report(attempt.member, 'success', links.turn.monotonic, attempt.began)
+    router.report(attempt.member, 'success', links.iteration.monotonic, attempt.began)
     stalls.progressed(attempt.send.template)
   }
 
@@ -348,7 +348,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   #goesElsewhere({ send, member }: Attempt<S>, error: unknown): boolean {
     if (!SHED_CODES.some((code) => hasCode(error, code))) return false
     const { history, template } = send
-    const now = this.#components.links.turn.monotonic
+    const now = this.#components.links.iteration.monotonic
     history.refusals ??= new RefusedHosts()
     const open = constraintsFor(this.#components, template.flow, send.wanted)
     if (!history.refusals.add(member, template.attributes.type, now, open)) {

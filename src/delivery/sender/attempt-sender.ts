@@ -32,7 +32,7 @@ export class AttemptSender<S extends PendingSend> {
     const { router, pools, links, limits } = this.#components
     const suspect = send.setbacks?.charges.isSuspect(limits.maxCrashes) === true
     router.began(member, limitTypeOf(send.template), 'message')
-    return new Attempt(send, member, suspect, pools.sent(send, member), links.turn.monotonic, listener)
+    return new Attempt(send, member, suspect, pools.sent(send, member), links.iteration.monotonic, listener)
   }
 
   /** Eventually reports exactly one result to the attempt's listener. */
@@ -56,7 +56,7 @@ export class AttemptSender<S extends PendingSend> {
     const { router, links } = this.#components
     if (attempt.ended || !attempt.isLimited) return
     attempt.isLimited = false
-    router.answered(attempt.member, limitTypeOf(attempt.send.template), links.turn.monotonic)
+    router.answered(attempt.member, limitTypeOf(attempt.send.template), links.iteration.monotonic)
   }
 
   /** Reports the end of an attempt, once. `error` is undefined for a success. `outcome` overrides the derived one. */
@@ -66,7 +66,7 @@ export class AttemptSender<S extends PendingSend> {
     const { router, links, pools, resolver, order, tracer } = this.#components
     const { send, member, began } = attempt
     const { template } = send
-    const now = links.turn.monotonic
+    const now = links.iteration.monotonic
     const takenBack = error !== undefined && (error === LINK_FULL || hasCode(error, 'ERR_RETURNED'))
     // Any answer shows that the receiver has released the message from causal order.
     const answered = outcome === undefined && (error === undefined || error instanceof RemoteError)

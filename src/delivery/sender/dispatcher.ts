@@ -250,7 +250,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
     if (send.template.group !== undefined && send.draft !== undefined) totalOrder.acknowledged(send.draft)
     if (!this.runner.acknowledged(attempt)) return
     this.#storage.delivered(send)
-    this.#scheduler.acknowledged(send, links.turn.monotonic, attempt.member.target.locality.rtt)
+    this.#scheduler.acknowledged(send, links.iteration.monotonic, attempt.member.target.locality.rtt)
     this.#leave(send)
     send.result.resolve(new SettledReceipt(send.draft!, status, send.attempts, peer, sent, way))
   }

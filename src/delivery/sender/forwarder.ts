@@ -49,7 +49,7 @@ export class Forwarder {
     if (hops > MAX_HOPS || message.routing?.key !== undefined || inbound.position !== undefined) return false
     if (inbound.instance !== undefined) return false
     const name = to.name ?? inbound.target
-    const now = links.turn.monotonic
+    const now = links.iteration.monotonic
     const full = router.group(inbound.target)?.member(self, instance)
     // Local forwards name their instance below, or the registry could pick the full one again.
     const flow = flowOf(name, message.type)
@@ -104,7 +104,7 @@ export class Forwarder {
       if (tracked === undefined) pointToPoint.send(link, draft)
       else pointToPoint.track(link, draft, inbound.attempt, tracked)
     } catch {
-      if (tracked !== undefined) router.ended(member, inbound.message.type, 'neutral', links.turn.monotonic)
+      if (tracked !== undefined) router.ended(member, inbound.message.type, 'neutral', links.iteration.monotonic)
       return false
     }
     // An at-most-once message has no outcome to wait for.
@@ -168,6 +168,6 @@ class SecondLeg implements Tracked {
   #ended(error: unknown): void {
     const { router, links } = this.#components
     const outcome = callOutcomeOf((error as { code?: string } | undefined)?.code, wasThrown(error))
-    router.ended(this.#member, this.#inbound.message.type, outcome, links.turn.monotonic, undefined, error)
+    router.ended(this.#member, this.#inbound.message.type, outcome, links.iteration.monotonic, undefined, error)
   }
 }

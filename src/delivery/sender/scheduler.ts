@@ -269,7 +269,7 @@ export class Scheduler implements HandoffOwner {
       }
       // A failed write is handled by the send that it belongs to.
       if (sends.some((send) => send.template.durable)) await Promise.allSettled([store().sync()])
-      await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      await new Promise<void>((resolve) => clock.endOfIteration(resolve))
     }
   }
 

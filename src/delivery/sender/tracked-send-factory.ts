@@ -22,7 +22,7 @@ export class TrackedSendFactory {
     messageBuilder.encode(draft, data)
     // Copy raw bytes, because the caller may modify them later.
     if (draft.data === data) draft.data = copyFrom(draft.data, 0)
-    return this.#create(template, draft, links.turn.wall, overrides?.constraints)
+    return this.#create(template, draft, links.iteration.wall, overrides?.constraints)
   }
 
   /**
@@ -48,8 +48,8 @@ export class TrackedSendFactory {
     const { links, limits } = this.#components
     const declared = draft.extra?.deadline
     const deadline = declared ?? (template.durable ? submittedAt + limits.durableTtl : Number.POSITIVE_INFINITY)
-    const left = deadline - links.turn.wall
-    const expires = links.turn.monotonic + Math.max(minLifetime, left)
+    const left = deadline - links.iteration.wall
+    const expires = links.iteration.monotonic + Math.max(minLifetime, left)
     const send = new TrackedSend(template, draft, submittedAt, expires, constraints)
     send.overdue = left < minLifetime
     const id = idDigestOf(draft)

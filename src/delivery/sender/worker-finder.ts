@@ -52,7 +52,7 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     if (send.state !== 'in-flight' || this.#owner.hold(send)) return
     const { router, pointToPoint, order, self, links } = this.#components
     const { template } = send
-    const route = offered === undefined ? routeOf(router, send, links.turn.monotonic) : undefined
+    const route = offered === undefined ? routeOf(router, send, links.iteration.monotonic) : undefined
     const member = offered ?? this.#choose(send, route)
     if (member === undefined) {
       this.#resolve(send, route)
@@ -81,7 +81,7 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     const { template, setbacks, formerPeer } = send
     const { name, flow } = template
     const type = limitTypeOf(template)
-    const now = links.turn.monotonic
+    const now = links.iteration.monotonic
     const open = constraintsFor(this.#components, flow, route, setbacks?.refusals)
     if (formerPeer !== undefined && (send.wanted?.peer ?? formerPeer) === formerPeer) {
       const former = router.choose(name, type, now, { ...send.wanted, peer: formerPeer })
@@ -95,7 +95,7 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     const { router, resolver, links } = this.#components
     const { name } = send.template
     const type = limitTypeOf(send.template)
-    send.accepted ||= router.throttled(name, type, links.turn.monotonic, route)
+    send.accepted ||= router.throttled(name, type, links.iteration.monotonic, route)
     const failed = (error: unknown): void => {
       send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN'
       if (send.state === 'in-flight') this.#owner.notFound(send, error)

@@ -96,7 +96,7 @@ export class JobPoller {
   #schedule(group: Group): void {
     if (group.isDue) return
     group.isDue = true
-    this.#clock.endOfTurn(() => void this.#open.run(() => this.#wait(group)))
+    this.#clock.endOfIteration(() => void this.#open.run(() => this.#wait(group)))
   }
 
   async #wait(group: Group, failures = 0): Promise<void> {

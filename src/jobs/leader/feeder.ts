@@ -127,7 +127,7 @@ export class Feeder {
     this.#due = new Set()
     for (const window of due) {
       if (window.flow.queue.size - window.passed.size < MANY_JOBS) this.#fill(window)
-      else this.#components.clock.endOfTurn(() => this.#fill(window))
+      else this.#components.clock.endOfIteration(() => this.#fill(window))
     }
   }
 

@@ -35,7 +35,7 @@ export function pacer(clock: Clock): () => Promise<void> {
   let yieldedAt = clock.monotonic()
   return async () => {
     if (clock.monotonic() < yieldedAt + SLICE_MS) return
-    await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+    await new Promise<void>((resolve) => clock.endOfIteration(resolve))
     yieldedAt = clock.monotonic()
   }
 }

@@ -109,7 +109,7 @@ export class Queries {
     const { clock, confirm } = this.#components
     await confirm()
     return this.#scans.run(async () => {
-      await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      await new Promise<void>((resolve) => clock.endOfIteration(resolve))
       return isWanted() ? read() : undefined
     })
   }

@@ -86,7 +86,7 @@ export class Ticker {
         this.#components.emit({ kind: 'schedule-stalled', name: schedule.name, code, message })
       }
       // Counting missed ticks takes time, which must not add up and delay heartbeats.
-      await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      await new Promise<void>((resolve) => clock.endOfIteration(resolve))
       if (clock.monotonic() > end) break
     }
     await proposer.committed

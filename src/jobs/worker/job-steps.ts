@@ -261,7 +261,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
   review(): void {
     if (this.#isBusy() || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
     this.#isReviewDue = true
-    this.#host.clock.endOfTurn(() => {
+    this.#host.clock.endOfIteration(() => {
       this.#isReviewDue = false
       if (this.#isBusy() || this.#abort.signal.aborted) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)

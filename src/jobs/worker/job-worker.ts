@@ -255,7 +255,7 @@ export class JobWorker implements RunHost {
       const wasRunning = suspects[0] === call
       suspects.splice(suspects.indexOf(call), 1)
       const next = wasRunning ? suspects[0] : undefined
-      if (next !== undefined) clock.endOfTurn(() => next.finished || registry.serve(next))
+      if (next !== undefined) clock.endOfIteration(() => next.finished || registry.serve(next))
     }
     if (suspects.push(call) === 1) registry.serve(call)
   }

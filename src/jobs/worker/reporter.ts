@@ -102,7 +102,7 @@ export class Reporter<R extends ReportedRun> {
   #schedule(): void {
     if (this.#sending || this.#stopped) return
     this.#sending = true
-    this.#components.clock.endOfTurn(() => void this.#sendAll())
+    this.#components.clock.endOfIteration(() => void this.#sendAll())
   }
 
   async #sendAll(): Promise<void> {

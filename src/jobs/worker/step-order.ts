@@ -25,7 +25,7 @@ export class StepOrder {
   called(): boolean {
     if (this.#isCalling || this.#isReleasing) return true
     this.#isCalling = true
-    this.#clock.endOfTurn(() => (this.#isCalling = false))
+    this.#clock.endOfIteration(() => (this.#isCalling = false))
     return false
   }
 
@@ -36,7 +36,7 @@ export class StepOrder {
     if (this.#isReleasing) return promise
     this.#isReleasing = true
     if (isNew) this.#release()
-    else this.#clock.endOfTurn(this.#release)
+    else this.#clock.endOfIteration(this.#release)
     return promise
   }
 
@@ -46,7 +46,7 @@ export class StepOrder {
     if (next instanceof Promise) void next.then(this.#release)
     else if (next !== undefined) {
       next.resolve()
-      this.#clock.endOfTurn(this.#release)
+      this.#clock.endOfIteration(this.#release)
     }
   }
 }

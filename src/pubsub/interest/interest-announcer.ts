@@ -78,7 +78,7 @@ export class InterestAnnouncer {
   #schedule(): Promise<number> {
     if (this.#flush === undefined) {
       this.#flush = Promise.withResolvers()
-      this.#clock.endOfTurn(() => this.#announce())
+      this.#clock.endOfIteration(() => this.#announce())
     }
     return this.#flush.promise
   }

@@ -62,7 +62,7 @@ export class OwnListing {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#flooded = new Promise<void>((resolve) => this.#c.clock.endOfTurn(resolve)).then(async () => {
+    this.#flooded = new Promise<void>((resolve) => this.#c.clock.endOfIteration(resolve)).then(async () => {
       this.#scheduled = false
       await this.#c.flood(await this.#sign(listable(this.#c.patterns())))
     })

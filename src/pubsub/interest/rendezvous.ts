@@ -99,13 +99,13 @@ export class Rendezvous implements LinkHandler {
       this.#subscribers.lost(peer)
       if (event.reason === 'dead') this.#publishers.declaredDead(peer)
       // Unpinning changes the view, which must not happen while the view reports another change.
-      else if (event.reason !== 'replaced') clock.endOfTurn(() => this.#publishers.remove(peer))
+      else if (event.reason !== 'replaced') clock.endOfIteration(() => this.#publishers.remove(peer))
     })
     for (const { pattern } of this.#patterns.values()) {
       this.#listen(pattern, 'need')
       void this.#own.include(pattern)
     }
-    clock.endOfTurn(() => this.#review())
+    clock.endOfIteration(() => this.#review())
   }
 
   #review(): void {

@@ -123,12 +123,12 @@ export class LogWay implements Way, WaySender<PublicationLog> {
 
   #ask(peer: string, fetch: Fetch): void {
     if (peer !== this.#c.self) this.#c.outbound.signal(peer, FRAME.fetch, encodeFetch(fetch))
-    else this.#c.clock.endOfTurn(() => this.server.fetch(peer, fetch))
+    else this.#c.clock.endOfIteration(() => this.server.fetch(peer, fetch))
   }
 
   /** Delivers a frame to this node asynchronously, as a link would. */
   #here(kind: number, body: Uint8Array): boolean {
-    this.#c.clock.endOfTurn(() => this.#entries(this.#c.self, kind, body))
+    this.#c.clock.endOfIteration(() => this.#entries(this.#c.self, kind, body))
     return true
   }
 

@@ -160,7 +160,7 @@ export class PublicationLog implements ReadableLog {
   #schedule(): void {
     if (this.#due) return
     this.#due = true
-    this.#c.clock.endOfTurn(() => {
+    this.#c.clock.endOfIteration(() => {
       this.#due = false
       if (this.#disk === undefined) this.#c.grown()
       else this.#write()

@@ -370,7 +370,7 @@ export class QueueDispatcher implements WaySender<string> {
 
   /** Schedules a dispatch for the end of the event-loop iteration. */
   #touch(group: QueueGroup): QueueGroup {
-    if (this.#changed.size === 0) this.#c.clock.endOfTurn(() => this.#dispatch())
+    if (this.#changed.size === 0) this.#c.clock.endOfIteration(() => this.#dispatch())
     this.#changed.add(group)
     return group
   }

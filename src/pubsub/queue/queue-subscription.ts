@@ -268,7 +268,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#c.clock.endOfTurn(() => {
+    this.#c.clock.endOfIteration(() => {
       this.#scheduled = false
       this.#flush()
     })

@@ -228,7 +228,7 @@ export class ReliableReceiver {
 
   #scheduleAck(publisher: string): void {
     this.#due.add(publisher)
-    if (this.#due.size === 1) this.#c.clock.endOfTurn(() => this.#sendAcks())
+    if (this.#due.size === 1) this.#c.clock.endOfIteration(() => this.#sendAcks())
   }
 
   #sendAcks(): void {

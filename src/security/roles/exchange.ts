@@ -58,7 +58,7 @@ export class ProofExchange implements LinkHandler {
     if (request === undefined || request.peers.size >= MAX_PROOFS) {
       const fresh: Request = { from, peers: new Set(), ended: Promise.withResolvers() }
       this.#collecting.set(from, fresh)
-      this.#components.clock.endOfTurn(() => this.#sendRequest(fresh))
+      this.#components.clock.endOfIteration(() => this.#sendRequest(fresh))
       request = fresh
     }
     request.peers.add(peer)

@@ -27,7 +27,7 @@ export class KeyWaiter {
     const over = Promise.withResolvers<T>()
     const timer = clock.after(left, () => over.resolve(late()))
     let hasWaited = false
-    clock.endOfTurn(() => {
+    clock.endOfIteration(() => {
       hasWaited = true
     })
     try {

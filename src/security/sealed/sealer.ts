@@ -17,7 +17,7 @@ import type { GroupSecrets } from './group-secrets.ts'
 
 export interface SealerComponents {
   readonly self: string
-  readonly clock: Pick<Clock, 'now' | 'endOfTurn'>
+  readonly clock: Pick<Clock, 'now' | 'endOfIteration'>
   readonly keys: Pick<PublicationKeys, 'own' | 'archive' | 'stored'>
   readonly secrets: Pick<GroupSecrets, 'next'>
 }
@@ -98,7 +98,7 @@ export class Sealer {
   #begin(agent: string, time: number): PendingBatch {
     const pending: PendingBatch = { time, unsigned: [], left: Promise.withResolvers() }
     this.#batches.set(agent, pending)
-    this.#components.clock.endOfTurn(() => {
+    this.#components.clock.endOfIteration(() => {
       this.#batches.delete(agent)
       try {
         for (let from = 0; from < pending.unsigned.length; from += MAX_SIGNED) this.#sign(agent, pending, from)

@@ -68,7 +68,7 @@ async function lone() {
       due = { at: now + ms, fn }
       return { cancel: nothing }
     },
-    endOfTurn: (fn: () => void) => void turns.push(fn)
+    endOfIteration: (fn: () => void) => void turns.push(fn)
   }
   const store = createMemoryStore()
   const sent: { to: string; kind: number }[] = []

@@ -6,7 +6,7 @@ import { LogWatchers } from '../../../src/consensus/replica/log-watchers.ts'
 describe('log watchers', () => {
   it('get one snapshot per turn, and retained entries immediately', () => {
     const turns: (() => void)[] = []
-    const clock = { endOfTurn: (run: () => void) => turns.push(run) } as unknown as Clock
+    const clock = { endOfIteration: (run: () => void) => turns.push(run) } as unknown as Clock
     const history = {
       first: 5,
       last: 9,

@@ -20,7 +20,7 @@ function fixture(ledger = new Ledger(), step = 0) {
   const history = new AppliedHistory(1)
   const clock = {
     monotonic: () => (now += step),
-    endOfTurn: (fn: () => void) => void turns.push(fn)
+    endOfIteration: (fn: () => void) => void turns.push(fn)
   } as Partial<Clock> as Clock
   const store = {
     saveSnapshot: async (snapshot: Snapshot) => {

@@ -101,13 +101,13 @@ class SlowStore implements Store {
 function receiver(store: Store, maxProducers?: number) {
   const begun: Inbound[] = []
   const due: Flushable[] = []
-  const turn = { number: 0, schedule: (one: Flushable) => void due.push(one) }
+  const iteration = { number: 0, schedule: (one: Flushable) => void due.push(one) }
   const deliver = (inbound: Inbound): void => void begun.push(inbound)
   const after = (_ms: number, flush: () => void) => {
     due.push({ flush })
     return { cancel: () => {} }
   }
-  const parts = { store: () => store, clock: { after }, emit: () => {}, turn, deliver, entropy: 5, maxProducers }
+  const parts = { store: () => store, clock: { after }, emit: () => {}, iteration, deliver, entropy: 5, maxProducers }
   const idempotent = new IdempotentReceiver(parts)
   const arrive = async (...copies: Copy[]): Promise<void> => {
     for (const copy of copies) idempotent.receive(copy)

@@ -53,7 +53,7 @@ async function call(
   const clock: Clock = {
     now: () => time.now,
     monotonic: () => time.now,
-    endOfTurn: setImmediate,
+    endOfIteration: setImmediate,
     after(ms, fn) {
       const timer = time.setTimeout(fn, ms)
       return { cancel: () => time.clearTimeout(timer) }

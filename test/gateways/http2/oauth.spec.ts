@@ -129,7 +129,7 @@ describe('OAuth on the HTTP listener', () => {
     await using issuer = await MockIssuer.start()
     let now = 0
     const errors: string[] = []
-    const clock = { now: Date.now, monotonic: () => now, after: () => ({ cancel() {} }), endOfTurn() {} }
+    const clock = { now: Date.now, monotonic: () => now, after: () => ({ cancel() {} }), endOfIteration() {} }
     const config = { issuer: issuer.url, audience: AUDIENCE, jwksUrl: `${issuer.url}/keys`, claim: 'sub', scopes: [] }
     const keys = new IssuerKeys(config, { clock, fetch, onError: ({ message }) => errors.push(message) })
     const first = await keys.current()

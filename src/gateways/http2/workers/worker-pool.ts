@@ -117,7 +117,7 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   async instance(): Promise<string> {
     this.watchIdle()
     const { instance } = await this.#agent
-    await new Promise<void>((resolve) => this.clock.endOfTurn(resolve))
+    await new Promise<void>((resolve) => this.clock.endOfIteration(resolve))
     return instance
   }
 

@@ -155,7 +155,7 @@ export class QueueFeed {
     const { clock, client, caller } = this.#c
     const { signal } = this.#reports
     while (this.#isDue && !signal.aborted) {
-      await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      await new Promise<void>((resolve) => clock.endOfIteration(resolve))
       const session = this.#session
       const reports = this.#unsent.splice(0, MAX_ITEMS).map(encodeReport)
       const done = [...this.#done.values().take(MAX_ITEMS)]

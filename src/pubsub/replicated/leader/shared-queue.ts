@@ -370,7 +370,7 @@ export class SharedQueue {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#term.clock.endOfTurn(() => {
+    this.#term.clock.endOfIteration(() => {
       this.#scheduled = false
       if (this.#stopped) return
       this.#group.dispatch(this.#term.clock.monotonic())
