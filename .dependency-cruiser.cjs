@@ -27,6 +27,23 @@ const PUBSUB_WAYS = {
   replicated: ['log', 'queue']
 }
 
+/** Sub-folders, lowest first. None imports a later one. Entry points and shared types stay in the parent folder. */
+const SUB_FOLDERS = {
+  'protocols/envelope': ['bytes', 'values', 'message', 'json', 'messagepack', 'header', 'control'],
+  'src/agent': ['state', 'mailbox', 'sending', 'handlers'],
+  'src/base/core': ['collections', 'flow'],
+  'src/cli/commands': ['messaging', 'inspect', 'security'],
+  'src/consensus/replica': ['store', 'apply'],
+  'src/delivery/sender': ['ids', 'pools', 'sends', 'attempts', 'outbox', 'dead-letters', 'scheduled'],
+  'src/gateways/a2a': ['tasks', 'remote'],
+  'src/gateways/http2': ['listener', 'openapi'],
+  'src/gateways/mcp': ['transports', 'host', 'catalog', 'calls', 'serve'],
+  'src/membership/core': ['view', 'failures'],
+  'src/messaging': ['options', 'outgoing', 'point-to-point', 'calls'],
+  'src/network': ['crypto', 'dialing'],
+  'src/storage': ['log', 'store', 'spill', 'folder', 'backup']
+}
+
 /** Paths under src/ that may use sockets, files, cryptography or libp2p directly. */
 const IO_ALLOWED = [
   'base/ports', // types only
@@ -37,7 +54,7 @@ const IO_ALLOWED = [
   'security/(channel|keys|roles|sealed)/',
   'datagram/packet-cipher',
   'consensus/replica/',
-  'delivery/sender/digest',
+  'delivery/sender/ids/digest',
   '(base/interner|contracts/summaries)', // only a hash
   'gateways/',
   'dashboard/assets',
@@ -49,7 +66,7 @@ const COMMAND_SERVER = '^src/node/commands\\.ts$'
 
 const CORE = '^src/.+/core/'
 const REPLICATED_STATE = '^src/consensus/core/state/'
-const PROTOCOL_TYPES = '^protocols/(errors|[^/]+/(messages?|constants))\\.ts$'
+const PROTOCOL_TYPES = '^protocols/(errors|envelope/message/message|[^/]+/(messages?|constants))\\.ts$'
 
 const inFolders = (folders) => `^src/(${folders.join('|')})/`
 const inPubsub = (folders) => `^src/pubsub/(${folders.join('|')})/`
@@ -87,6 +104,13 @@ const rules = [
     to: { path: '^src/', pathNot: inFolders(LAYERS.slice(0, index + 1)) }
   })),
   ...pubsubRules,
+  ...Object.entries(SUB_FOLDERS).flatMap(([parent, folders]) =>
+    folders.slice(0, -1).map((folder, index) => ({
+      name: `no-upward-import-from-${parent}/${folder}`,
+      from: { path: `^${parent}/${folder}/` },
+      to: { path: `^${parent}/(${folders.slice(index + 1).join('|')})/` }
+    }))
+  ),
   {
     name: 'no-unlisted-folder',
     comment: 'Add the new folder to LAYERS.',
@@ -115,7 +139,10 @@ const rules = [
     name: 'replicated-state-uses-only-messagepack',
     comment: 'Replicas agree on bytes, so replicated state may also encode MessagePack and message ids.',
     from: { path: REPLICATED_STATE },
-    to: { path: '^protocols/', pathNot: [PROTOCOL_TYPES, '^protocols/envelope/(messagepack|id)\\.ts$'] }
+    to: {
+      path: '^protocols/',
+      pathNot: [PROTOCOL_TYPES, '^protocols/envelope/(messagepack/messagepack|message/id)\\.ts$']
+    }
   },
   {
     name: 'no-direct-io',

@@ -1,6 +1,6 @@
 /** Carries the `details` of a handler's error to its caller, as JSON text with tagged forms. */
 
-import { parse, toText } from './envelope/json.ts'
+import { parse, toText } from './envelope/json/json.ts'
 import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from './errors.ts'
 import type { Hello } from './framing/messages.ts'
 

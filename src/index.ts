@@ -46,10 +46,10 @@ export type {
 } from '../protocols/monitoring/messages.ts'
 export type { DeclareReply, PositionRecord } from '../protocols/replicated-topics/messages.ts'
 export type { Agent } from './agent/agent.ts'
-export type { ContractHandlers, OperationHandler } from './agent/contract-handlers.ts'
-export type { GatherOptions, GatherResult } from './agent/gather.ts'
+export type { ContractHandlers, OperationHandler } from './agent/handlers/contract-handlers.ts'
 export type { AgentKey, AgentKeys, RevokedKey } from './agent/host/keys.ts'
 export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
+export type { GatherOptions, GatherResult } from './agent/sending/gather.ts'
 export type {
   AgentHandlers,
   AgentState,
@@ -108,7 +108,7 @@ export type {
   TopicContract,
   TypedSubscription
 } from './contracts/types.ts'
-export type { DeadLetter, DeadLetters } from './delivery/sender/dead-letters.ts'
+export type { DeadLetter, DeadLetters } from './delivery/sender/dead-letters/dead-letters.ts'
 export type { A2aConfig, A2aOptions } from './gateways/a2a/config.ts'
 export type { A2aEvent } from './gateways/a2a/events.ts'
 export type { Http2Options, Http2PeerOptions } from './gateways/http2/config.ts'
@@ -212,10 +212,10 @@ export type { Metric, Sample } from './telemetry/metric.ts'
 export type { Endpoint as DatagramEndpoint } from '../protocols/datagram/messages.ts'
 export type { Grant as DelegationGrant, Holder as DelegationHolder } from '../protocols/delegation/messages.ts'
 export type { CloudEventShape } from '../protocols/envelope/cloudevents.ts'
-export type { MessageAttributes } from '../protocols/envelope/create.ts'
-export type { Consistency, ExtensionValue, Payload, RetryStrategy } from '../protocols/envelope/message.ts'
-export type { MessageTypes } from '../protocols/envelope/taxonomy.ts'
-export type { Comparison as ClockComparison } from '../protocols/envelope/vector-clock.ts'
+export type { MessageAttributes } from '../protocols/envelope/message/create.ts'
+export type { Consistency, ExtensionValue, Payload, RetryStrategy } from '../protocols/envelope/message/message.ts'
+export type { MessageTypes } from '../protocols/envelope/message/taxonomy.ts'
+export type { Comparison as ClockComparison } from '../protocols/envelope/message/vector-clock.ts'
 export type { MeshErrorOptions, RemoteErrorShape } from '../protocols/errors.ts'
 export type { Lane } from '../protocols/framing/constants.ts'
 export type { SigningAlgorithm } from '../protocols/keys/messages.ts'
@@ -224,10 +224,10 @@ export type { AdmissionReason } from '../protocols/roles/messages.ts'
 export type { AgentEvent } from './agent/events.ts'
 export type { CloseOptions, Grouped as GroupSelector, WithOptions } from './agent/types.ts'
 export type { Choice } from './base/core/choice.ts'
+export type { OverflowStrategy } from './base/core/flow/overflow.ts'
+export type { QueueOptions } from './base/core/flow/queue-options.ts'
 export type { GateRules } from './base/core/gate-rules.ts'
-export type { OverflowStrategy } from './base/core/overflow.ts'
 export type { ProtectionOptions } from './base/core/protection.ts'
-export type { QueueOptions } from './base/core/queue-options.ts'
 export type { PublishPath } from './base/core/topic.ts'
 export type { MailboxLimits, RetentionLimits } from './base/limits.ts'
 export type { ConnectionTransport } from './base/ports.ts'
@@ -254,8 +254,8 @@ export type {
 export type {
   /** @deprecated Use `DeadLetter`. */
   DeadLetter as Letter
-} from './delivery/sender/dead-letters.ts'
-export type { LostItem, StageFailure } from './delivery/sender/lost-item.ts'
+} from './delivery/sender/dead-letters/dead-letters.ts'
+export type { LostItem, StageFailure } from './delivery/sender/dead-letters/lost-item.ts'
 export type { ErlangConfig, ErlangOptions, ErlangPeerOptions, ErlangTlsOptions } from './gateways/erlang/config.ts'
 export type { Http2Config } from './gateways/http2/config.ts'
 export type { GossipEvent, MapKind, Replicated as GossipCollection } from './gossip/types.ts'
@@ -285,7 +285,7 @@ export type {
 } from './jobs/types.ts'
 export type { LinkEvent } from './links/link-table.ts'
 export type { DuplicateIdentityEvent } from './membership/types.ts'
-export type { LinkFormat } from './messaging/data-formats.ts'
+export type { LinkFormat } from './messaging/outgoing/data-formats.ts'
 export type {
   /** @deprecated Use `PublishResult`. */
   PublishResult as Evidence

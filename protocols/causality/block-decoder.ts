@@ -1,4 +1,4 @@
-import { Cursor } from '../envelope/varint.ts'
+import { Cursor } from '../envelope/bytes/varint.ts'
 import { MeshError } from '../errors.ts'
 import { HEAD_SHIFT, Head } from './block.ts'
 import { DestinationKind, MAX_CHANGES, MAX_SLOTS } from './constants.ts'

@@ -1,5 +1,5 @@
-import { Slab } from '../envelope/slab.ts'
-import { MAX_VARINT, writeSigned, writeVarint } from '../envelope/varint.ts'
+import { Slab } from '../envelope/bytes/slab.ts'
+import { MAX_VARINT, writeSigned, writeVarint } from '../envelope/bytes/varint.ts'
 import { HEAD_SHIFT, Head } from './block.ts'
 import { type DestinationKind, LOG_SIZE } from './constants.ts'
 import { boundOf, writeDependency } from './dependency.ts'

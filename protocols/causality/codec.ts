@@ -1,7 +1,7 @@
 /** Encodes and decodes the control frames of the causality protocol. */
 
-import * as b from '../envelope/binary-fields.ts'
-import { Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/varint.ts'
+import { Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/bytes/varint.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { MeshError } from '../errors.ts'
 import { DeliveryPath, MAX_CHANGES, MAX_NUMBERS } from './constants.ts'
 import { readDependency, readName, writeDependency } from './dependency.ts'

@@ -1,7 +1,7 @@
 /** Encodes and decodes a single causal dependency. */
 
-import { cachedString } from '../envelope/string-cache.ts'
-import { type Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/varint.ts'
+import { cachedString } from '../envelope/bytes/string-cache.ts'
+import { type Cursor, MAX_VARINT, writeText, writeVarint } from '../envelope/bytes/varint.ts'
 import { MeshError } from '../errors.ts'
 import { DestinationKind, MAX_NAME_BYTES } from './constants.ts'
 import type { Dependency, HeardDependency } from './messages.ts'

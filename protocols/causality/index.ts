@@ -12,7 +12,7 @@ export type * from './messages.ts'
 export {
   /** @deprecated Use `writeText` of the envelope protocol. */
   writeText as writeName
-} from '../envelope/varint.ts'
+} from '../envelope/bytes/varint.ts'
 export {
   /** @deprecated Use `DeliveryPath`. */
   DeliveryPath as Way,

@@ -1,6 +1,6 @@
 /** Types of causal stamps and of the causality protocol's frames. */
 
-import * as b from '../envelope/binary-fields.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { DeliveryPath, type DestinationKind } from './constants.ts'
 
 /** A causal predecessor: message `number`, which the producer sent to the destination. */

@@ -1,6 +1,6 @@
 /** The membership entry in which a node describes its part in the control plane. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_MEMBERS } from '../raft/constants.ts'
 import { DISK_REPORT, PROPOSAL, VOTERS } from './messages.ts'
 

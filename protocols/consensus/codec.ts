@@ -1,7 +1,7 @@
 /** Encodes and decodes client calls to a consensus group, and their answers. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_GROUP_BYTES } from '../raft/constants.ts'
 import { MAX_BATCH, Op } from './constants.ts'

@@ -1,6 +1,6 @@
 /** The protocol by which a node asks a peer outside its membership view for that peer's announcement. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
 import { ANNOUNCEMENT } from './announcement.ts'
 
 export const INQUIRY = '/phoenix/control-plane/1.0.0'

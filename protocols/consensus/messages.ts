@@ -1,6 +1,6 @@
 /** Calls to a consensus replica, and their answers. State values are encoded as MessagePack. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_MEMBERS, MAX_PEER_BYTES } from '../raft/constants.ts'
 import { MAX_MESSAGE_BYTES, MAX_PART_BYTES } from './constants.ts'
 

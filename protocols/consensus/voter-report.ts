@@ -1,6 +1,6 @@
 /** The protocol by which a node asks a voter how far it has caught up in one group. */
 
-import { parse } from '../envelope/fields.ts'
+import { parse } from '../envelope/control/fields.ts'
 import { type CallProtocol, TEXT } from '../paged-groups/messages.ts'
 import { VOTER_REPORT, type VoterReport } from './messages.ts'
 

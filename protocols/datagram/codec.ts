@@ -1,7 +1,7 @@
 /** Encodes and decodes the datagram key exchange, headers and acknowledgements. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import { type Cursor, writeVarint } from '../envelope/varint.ts'
+import { type Cursor, writeVarint } from '../envelope/bytes/varint.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
 import { HEADER_BYTES } from './constants.ts'
 import { type Acknowledgement, ANSWER, OFFER } from './messages.ts'
 

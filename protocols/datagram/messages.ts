@@ -1,6 +1,6 @@
 /** Messages of the datagram key exchange, and acknowledgements. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { KEY_BYTES, MAX_ADDRESSES } from './constants.ts'
 
 /** An IP address and a UDP port. */

@@ -1,8 +1,8 @@
 /** Writes and parses delegation tokens: chains of signed grants. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
-import { pack, unpackControl } from '../envelope/messagepack.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
+import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { DELEGATION_DOMAIN, MAX_DELEGATION_LENGTH, MAX_LINKS, MAX_NAME_BYTES } from './constants.ts'
 import type { Delegation, Grant, Holder } from './messages.ts'
 

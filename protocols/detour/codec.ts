@@ -1,7 +1,7 @@
 /** Encodes and decodes requests for a relayed path to a peer. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_PEER_BYTES, MAX_RELAYS, MAX_REQUEST_BYTES } from './constants.ts'
 
 const REQUEST = f.struct({

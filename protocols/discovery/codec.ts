@@ -1,7 +1,7 @@
 /** Encodes and decodes discovery queries and answers. Decoders throw `ERR_MALFORMED`. */
 
+import * as f from '../envelope/control/fields.ts'
 import { checkControl } from '../envelope/decoded-size/check.ts'
-import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_ANSWER_BYTES, MAX_DEPTH, MAX_DURATION_MS, MAX_FRAME_BYTES } from './constants.ts'
 import { type AgentDescription, QUERY, type Query } from './messages.ts'

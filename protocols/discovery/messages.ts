@@ -1,6 +1,6 @@
 /** Types of discovery queries and agent descriptions. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_PATTERNS } from './constants.ts'
 
 /** A JSON Schema document, by default of draft 2020-12. */

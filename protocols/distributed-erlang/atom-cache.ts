@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
+import { cachedString } from '../envelope/bytes/string-cache.ts'
 import { malformed, type TermInput } from '../envelope/erlang-term/input.ts'
-import { cachedString } from '../envelope/string-cache.ts'
 import { CACHE_PLACES } from './constants.ts'
 
 /** The atom cache of one Erlang connection: 2,048 slots assigned by the peer. Headers must be read in order. */

@@ -2,14 +2,14 @@
 
 import { isDate, isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
-import { parseText, toJson, toText } from './json.ts'
-import type { ExtensionValue, Message } from './message.ts'
-import { isAnyBytes } from './realm.ts'
-import { isExtensionName } from './syntax.ts'
-import { base64, checkDepth, fromBase64, lower } from './tags.ts'
-import { receivedTrace } from './trace.ts'
-import { attributesOf, invalid, RESERVED_NAMES, validateMessage } from './validate.ts'
-import { repairVendorEvent } from './vendor-events.ts'
+import { isAnyBytes } from './bytes/realm.ts'
+import { parseText, toJson, toText } from './json/json.ts'
+import type { ExtensionValue, Message } from './message/message.ts'
+import { isExtensionName } from './message/syntax.ts'
+import { receivedTrace } from './message/trace.ts'
+import { attributesOf, invalid, RESERVED_NAMES, validateMessage } from './message/validate.ts'
+import { repairVendorEvent } from './message/vendor-events.ts'
+import { base64, checkDepth, fromBase64, lower } from './values/tags.ts'
 
 /**
  * A CloudEvents 1.0 event in JSON form. Attributes and extensions are top-level properties, beside `data` (a JSON

@@ -4,12 +4,12 @@ import { isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
 import { fromCloudEvent, toCloudEvent } from './cloudevents.ts'
 import * as erlang from './erlang-term/data.ts'
-import { parsePlain, utf8 } from './json.ts'
-import type { Format, Message } from './message.ts'
-import { pack, unpack } from './messagepack.ts'
+import { parsePlain, utf8 } from './json/json.ts'
+import type { Format, Message } from './message/message.ts'
+import { receivedTrace } from './message/trace.ts'
+import { attributesOf, invalid, validateMessage } from './message/validate.ts'
+import { pack, unpack } from './messagepack/messagepack.ts'
 import { decodeEvent, encodeEvent } from './protobuf/index.ts'
-import { receivedTrace } from './trace.ts'
-import { attributesOf, invalid, validateMessage } from './validate.ts'
 
 /**
  * Encodes a whole message, for example for a file or an HTTP body. Links use the binary header instead.

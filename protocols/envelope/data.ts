@@ -2,11 +2,11 @@
 
 import { MeshError } from '../errors.ts'
 import * as erlang from './erlang-term/data.ts'
-import * as json from './json.ts'
-import { isBytes } from './kinds.ts'
-import type { DataFormat } from './message.ts'
-import * as messagepack from './messagepack.ts'
+import * as json from './json/json.ts'
+import type { DataFormat } from './message/message.ts'
+import * as messagepack from './messagepack/messagepack.ts'
 import * as protobuf from './protobuf/index.ts'
+import { isBytes } from './values/kinds.ts'
 
 export type { DataFormat }
 

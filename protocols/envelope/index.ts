@@ -2,9 +2,9 @@
 
 export { type CloudEventShape, fromCloudEvent, toCloudEvent } from './cloudevents.ts'
 export { decode, encode } from './codec.ts'
-export { createMessage, DEFAULT_SOURCE, DEFAULT_TYPE, type MessageAttributes } from './create.ts'
 export { type DataFormat, decodeData, encodeData, encodeDataInto } from './data.ts'
-export { newId } from './id.ts'
+export { createMessage, DEFAULT_SOURCE, DEFAULT_TYPE, type MessageAttributes } from './message/create.ts'
+export { newId } from './message/id.ts'
 export type {
   Causality,
   Characteristics,
@@ -23,8 +23,8 @@ export type {
   RoutingMetadata,
   SecurityContext,
   TraceContext
-} from './message.ts'
-export { characteristicsOf, type MessageTypes, messageTypes } from './taxonomy.ts'
+} from './message/message.ts'
+export { characteristicsOf, type MessageTypes, messageTypes } from './message/taxonomy.ts'
 export {
   continueTrace,
   formatTraceparent,
@@ -34,6 +34,6 @@ export {
   TraceFlag,
   type TraceParent,
   withState
-} from './trace.ts'
-export { validateMessage } from './validate.ts'
-export { type Comparison, VectorClock, vectorClock } from './vector-clock.ts'
+} from './message/trace.ts'
+export { validateMessage } from './message/validate.ts'
+export { type Comparison, VectorClock, vectorClock } from './message/vector-clock.ts'

@@ -1,9 +1,9 @@
 /** Encodes and decodes a link's hello and credit frames. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
-import type { Compression, Format } from '../envelope/message.ts'
-import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
+import { Cursor, MAX_VARINT, writeVarint } from '../envelope/bytes/varint.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
+import type { Compression, Format } from '../envelope/message/message.ts'
 import { MAX_FRAMING_BODY } from './constants.ts'
 
 const HELLO = f.map({

@@ -1,7 +1,7 @@
 /** Encodes and decodes gossip frames. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import { frameCodecOf } from '../envelope/field-codecs.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { frameCodecOf } from '../envelope/control/field-codecs.ts'
 import { FRAME, MAX_TTL } from './constants.ts'
 import { MAP_FRAMES } from './map-codec.ts'
 import { FRAMES, type GossipMessage } from './messages.ts'

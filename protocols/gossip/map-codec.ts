@@ -1,7 +1,7 @@
 /** Encodes and decodes the changes and anti-entropy frames of gossip maps. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import { BUCKETS, MAX_GAPS, MAX_KEY_BYTES, MAX_KEYS, MAX_VALUE_BYTES, MAX_WRITERS } from './constants.ts'
 import { type Cell, type Dot, MAP_NAME, type MapCensus, type MapChange, SEEN, WRITER } from './messages.ts'
 

@@ -1,6 +1,6 @@
 /** Messages of the gossip protocol. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import {
   BUCKETS,
   LIVES,

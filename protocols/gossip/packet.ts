@@ -1,7 +1,7 @@
 /** Encodes and decodes signed, optionally compressed packets of rumours. */
 
-import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
-import { compress, inflate, inflatedLength } from '../envelope/compression.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes/bytes.ts'
+import { compress, inflate, inflatedLength } from '../envelope/header/compression.ts'
 import { MeshError } from '../errors.ts'
 import { isCompact } from '../publish-subscribe/batch.ts'
 import { BatchWriter, readBatch, sealPacket } from '../publish-subscribe/codec.ts'

@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer'
 import { decodeData } from '../envelope/data.ts'
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
-import { parse, parsePlain, toReceivedText } from '../envelope/json.ts'
-import { isBytes } from '../envelope/kinds.ts'
+import { parse, parsePlain, toReceivedText } from '../envelope/json/json.ts'
+import { isBytes } from '../envelope/values/kinds.ts'
 import { decodeText, jsonAsUtf8, labelledUtf8 } from './charsets.ts'
 import { Media } from './constants.ts'
 

@@ -1,7 +1,7 @@
 /** The handshake with which Azure Event Grid validates a webhook that uses its own event schema. */
 
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
-import { parsePlain } from '../envelope/json.ts'
+import { parsePlain } from '../envelope/json/json.ts'
 import { MeshError, propertyOf } from '../errors.ts'
 import type { Headers } from './events.ts'
 

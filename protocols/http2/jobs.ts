@@ -1,7 +1,7 @@
 /** The ids of the jobs of HTTP workers, and the calls that workers make about them. */
 
+import * as f from '../envelope/control/fields.ts'
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
-import * as f from '../envelope/fields.ts'
 import { MeshError } from '../errors.ts'
 import { type CallProtocol, type CallsOf, TEXT } from '../paged-groups/messages.ts'
 import { type MemberTypes, parseMembers } from './members.ts'

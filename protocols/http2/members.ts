@@ -1,7 +1,7 @@
 /** Parses request bodies that are JSON objects with known members. */
 
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
-import { parsePlain } from '../envelope/json.ts'
+import { parsePlain } from '../envelope/json/json.ts'
 import { MeshError } from '../errors.ts'
 
 /** The JSON type of each member. The OpenAPI document is built from the same tables. */

@@ -1,8 +1,8 @@
 /** Plain calls: the body is only the data, and the options are in the query string. */
 
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
-import { toPlainText } from '../envelope/json.ts'
-import { isBytes } from '../envelope/kinds.ts'
+import { toPlainText } from '../envelope/json/json.ts'
+import { isBytes } from '../envelope/values/kinds.ts'
 import { Media } from './constants.ts'
 import { contentTypeOf, fromContent } from './content.ts'
 import { type EventContent, type Headers, modeOf } from './events.ts'

@@ -1,7 +1,7 @@
 /** Encodes and decodes HyParView frames, including the addresses of the peers that they name. */
 
-import { type FrameCodec, frameCodecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { type FrameCodec, frameCodecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import { FRAME, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_FRAME_BYTES } from './constants.ts'
 import { framesOf, type HyParViewMessage, PEER } from './messages.ts'
 

@@ -1,6 +1,6 @@
 /** Messages of HyParView. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_PEER_BYTES, MAX_PEERS, MAX_ROOM, MAX_WALK } from './constants.ts'
 
 export const PEER = f.name(MAX_PEER_BYTES)

@@ -1,6 +1,6 @@
 /** Feature negotiation and slot reservations of the jobs extension. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import type { Hello } from '../framing/messages.ts'
 
 /** The entry of `Hello.features` that announces this extension. */

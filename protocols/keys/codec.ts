@@ -1,6 +1,6 @@
 /** Encodes and decodes the frames that exchange agent certificates and revocations. */
 
-import { frameCodecOf } from '../envelope/field-codecs.ts'
+import { frameCodecOf } from '../envelope/control/field-codecs.ts'
 import { Kind, MAX_FRAME_BYTES } from './constants.ts'
 import { FRAMES } from './messages.ts'
 

@@ -1,6 +1,6 @@
 /** Agent certificates, revocations and their frames. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import {
   AGREEMENT_BYTES,
   ID_LENGTH,

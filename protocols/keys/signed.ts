@@ -1,7 +1,7 @@
 /** Signs and parses certificates and revocations. The form `[bytes, signature]` preserves the exact signed bytes. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import { CERTIFICATE_DOMAIN, MAX_SIGNED_BYTES, REVOCATION_DOMAIN, SIGNATURE_BYTES } from './constants.ts'
 import { CERTIFICATE, type Certificate, REVOCATION, type Revocation } from './messages.ts'
 

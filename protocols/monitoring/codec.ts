@@ -1,6 +1,6 @@
 /** The codecs that a reporting node needs. Those of the observer are in `report-decoder.ts`. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_FRAME_BYTES, REPORTER } from './constants.ts'
 import { type Answer, type Call, JOB_STATES, OPERATIONS, type Report, TRACE_ID } from './messages.ts'

@@ -4,7 +4,7 @@
  * Rates of fewer than ten messages or runs per interval cover the last ten, or at most a minute.
  */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import type { PipelineStats } from '../pipeline/messages.ts'
 import { MAX_ITEMS } from './constants.ts'
 

@@ -1,6 +1,6 @@
 /** Validates what an observer receives. Unknown fields are removed, and long text is cut. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { malformed, parseFrame } from './codec.ts'
 import {
   ControlType,

@@ -1,6 +1,6 @@
 /** Encodes and decodes membership frames. */
 
-import { frameCodecOf } from '../envelope/field-codecs.ts'
+import { frameCodecOf } from '../envelope/control/field-codecs.ts'
 import { MeshError } from '../errors.ts'
 import { KIND, MAX_FRAME_BYTES } from './constants.ts'
 import { type DeltaItem, FRAMES, type OverlayMessage } from './messages.ts'

@@ -1,6 +1,6 @@
 /** Messages of the membership protocol. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import {
   MAX_DELTA_ENTRIES,
   MAX_DELTA_ITEMS,

@@ -1,8 +1,8 @@
 /** Encodes, signs and verifies member records. */
 
-import { concat } from '../envelope/bytes.ts'
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { concat } from '../envelope/bytes/bytes.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MeshError } from '../errors.ts'
 import {
   MAX_ADDRESS_BYTES,

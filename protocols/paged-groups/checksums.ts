@@ -1,6 +1,6 @@
 /** Encodes and decodes the checksums of a snapshot's pages. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
 
 /** No command starts with this byte. */
 const MARKER = 0

@@ -1,8 +1,8 @@
 /** Encodes and decodes calls, replies and the frames that carry them. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import * as f from '../envelope/fields.ts'
-import { pack, unpackControl } from '../envelope/messagepack.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import * as f from '../envelope/control/fields.ts'
+import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { FRAME_BYTES } from './constants.ts'
 import { EMPTY, ERROR, malformed, readMap } from './fields.ts'
 import { type AnyCall, type CallProtocol, type Check, type Reply, TEXT } from './messages.ts'

@@ -1,8 +1,8 @@
 /** Fields that the codecs of paged groups share. */
 
-import type { ByteReader } from '../envelope/bytes.ts'
-import * as f from '../envelope/fields.ts'
-import { unpackControl } from '../envelope/messagepack.ts'
+import type { ByteReader } from '../envelope/bytes/bytes.ts'
+import * as f from '../envelope/control/fields.ts'
+import { unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { isDetailsJson } from '../error-details.ts'
 import type { MeshError, RemoteErrorShape } from '../errors.ts'
 import { MAX_ERROR_CHARS } from './constants.ts'

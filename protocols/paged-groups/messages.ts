@@ -1,6 +1,6 @@
 /** The calls and replies that all paged groups have. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import type { RemoteErrorShape } from '../errors.ts'
 import { MAX_PAGES, MAX_TEXT_BYTES } from './constants.ts'
 

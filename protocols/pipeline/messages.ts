@@ -1,6 +1,6 @@
 /** The tables of a pipeline coordinator's replies. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_NAME_BYTES } from '../point-to-point/constants.ts'
 import { MAX_ERROR_CHARS, MAX_NAME_CHARS, MAX_STAGES } from './constants.ts'
 

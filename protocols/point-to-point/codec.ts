@@ -1,8 +1,8 @@
 /** Encodes and decodes point-to-point acknowledgements, producer sequences, flows and errors. */
 
 import { isUtf8 } from 'node:buffer'
-import { pack, unpackControl } from '../envelope/messagepack.ts'
-import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
+import { Cursor, MAX_VARINT, writeVarint } from '../envelope/bytes/varint.ts'
+import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
 import { MAX_ERROR_TEXT, MAX_FLOW_BYTES, MAX_NAME_BYTES, MAX_RANGES } from './constants.ts'
 import type { Urgency } from './messages.ts'

@@ -1,6 +1,6 @@
 /** Decides which point-to-point messages are urgent. */
 
-import type { Message, Priority } from '../envelope/message.ts'
+import type { Message, Priority } from '../envelope/message/message.ts'
 
 /** The priorities that have a flow and a queue of their own. */
 export type Urgency = Exclude<Priority, 'normal'>

@@ -1,7 +1,7 @@
 /** Encodes and decodes message proofs, and builds the bytes that their signatures cover. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import * as f from '../envelope/fields.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import * as f from '../envelope/control/fields.ts'
 import {
   ARITY,
   HASH_BYTES,

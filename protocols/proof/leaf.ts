@@ -2,9 +2,9 @@
 
 import nodeCrypto, { createHash } from 'node:crypto'
 import canonicalize from 'canonicalize'
-import type { AttributeSet } from '../envelope/attributes.ts'
-import { isoTime } from '../envelope/iso-time.ts'
-import type { Outgoing } from '../envelope/outgoing.ts'
+import type { AttributeSet } from '../envelope/header/attributes.ts'
+import type { Outgoing } from '../envelope/header/outgoing.ts'
+import { isoTime } from '../envelope/message/iso-time.ts'
 import { HASH_BYTES } from './constants.ts'
 
 /** The canonical form of a message: RFC 8785 JSON for its attributes, and its encoded data. */

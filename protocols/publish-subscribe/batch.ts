@@ -1,7 +1,7 @@
 /** Encodes and decodes batches of publications, in the plain and the compact form. */
 
-import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
-import { Head, headLength, join, MAX_HEAD_BYTES } from '../envelope/head.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes/bytes.ts'
+import { Head, headLength, join, MAX_HEAD_BYTES } from '../envelope/header/head.ts'
 import { MeshError } from '../errors.ts'
 import { HEAD_SLOTS, MAX_BATCH_EXPANSION, MAX_STAMP_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 import { HeadSlots, type HeadTable } from './head-slots.ts'

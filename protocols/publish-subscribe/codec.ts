@@ -1,7 +1,7 @@
 /** Encodes and decodes signed packets, and acknowledgement and repair frames. */
 
-import * as b from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes/bytes.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { MeshError } from '../errors.ts'
 import { CHANNELS, MAX_ASKED, MAX_PEER_BYTES, MAX_REPAIR, MAX_SIGNATURE_BYTES, SIGNATURE_DOMAIN } from './constants.ts'
 import type { NumberedBatch, Packet, Repair, SignedPacket, Skip } from './messages.ts'

@@ -3,7 +3,7 @@
  * and the pieces are the messages of a compact batch.
  */
 
-import { headLength } from '../envelope/head.ts'
+import { headLength } from '../envelope/header/head.ts'
 import { MeshError } from '../errors.ts'
 import { type BatchWriter, expansionOf, isCompact, readSplitBatch } from './batch.ts'
 import type { HeadTable } from './head-slots.ts'

@@ -1,6 +1,6 @@
 /** Assigns the slots by which compact batches refer to heads. */
 
-import { Head, headLength } from '../envelope/head.ts'
+import { Head, headLength } from '../envelope/header/head.ts'
 import { HEAD_SLOTS } from './constants.ts'
 
 /** The heads that a reader knows, by slot. */

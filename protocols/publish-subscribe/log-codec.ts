@@ -1,7 +1,7 @@
 /** Encodes and decodes publication log records and the frames that read them. */
 
-import { codecOf } from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { codecOf } from '../envelope/control/binary-fields.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_HISTORY_RUNS, MAX_RECORD_DISTANCE, MAX_TOPIC_BYTES } from './constants.ts'
 import type { Entries, LogEntry, LogHistory, LogRecord } from './messages.ts'

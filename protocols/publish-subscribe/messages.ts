@@ -1,6 +1,6 @@
 /** Messages of the publish-subscribe protocol. Those that carry publications have handwritten codecs. */
 
-import * as b from '../envelope/binary-fields.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { CHANNELS, MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 
 /** A message in a batch. The topic is separate, so receivers can filter without decoding. */

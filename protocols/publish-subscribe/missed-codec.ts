@@ -1,6 +1,6 @@
 /** Encodes and decodes the notice that a subscriber has missed publications. */
 
-import * as b from '../envelope/binary-fields.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { MAX_MISSED_TOPICS, MAX_PEER_BYTES, MAX_QUEUE_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 
 const MISSED = b.struct({

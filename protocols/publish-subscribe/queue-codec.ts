@@ -1,7 +1,7 @@
 /** Encodes and decodes queue group assignments and reports. */
 
-import { codecOf } from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { codecOf } from '../envelope/control/binary-fields.ts'
 import { MAX_TOPIC_BYTES } from './constants.ts'
 import { type AssignedMessage, QUEUE_REPORT, type QueueAssignment } from './messages.ts'
 

@@ -1,4 +1,4 @@
-import { ByteReader } from '../envelope/bytes.ts'
+import { ByteReader } from '../envelope/bytes/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_NUMBER } from './constants.ts'
 

@@ -1,6 +1,6 @@
 /** Encodes and decodes Raft frames. */
 
-import { ByteWriter } from '../envelope/bytes.ts'
+import { ByteWriter } from '../envelope/bytes/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { malformed, Reader } from './bytes.ts'
 import { Kind, MAX_BEATS, MAX_GROUP_BYTES, MAX_NUMBER, MAX_SNAPSHOT_BYTES } from './constants.ts'

@@ -1,4 +1,4 @@
-import type { ByteWriter } from '../envelope/bytes.ts'
+import type { ByteWriter } from '../envelope/bytes/bytes.ts'
 import { malformed, type Reader } from './bytes.ts'
 import { MAX_COMMAND_BYTES, MAX_MEMBERS, MAX_NUMBER, MAX_PEER_BYTES } from './constants.ts'
 import type { Configuration, Entry, EntryContent } from './messages.ts'

@@ -1,6 +1,6 @@
 /** Encoding of the store ids of a group's members, shared by the wire and the disk. */
 
-import { ByteWriter } from '../envelope/bytes.ts'
+import { ByteWriter } from '../envelope/bytes/bytes.ts'
 import { malformed, Reader } from './bytes.ts'
 import { MAX_GROUP_BYTES, MAX_KNOWN_STORES, MAX_PEER_BYTES } from './constants.ts'
 import type { GroupStoreList, KnownStore } from './messages.ts'

@@ -1,7 +1,7 @@
 /** Encodes and decodes the frames and membership entries of shared rate limits. */
 
-import { frameCodecOf } from '../envelope/field-codecs.ts'
-import { lenient } from '../envelope/fields.ts'
+import { frameCodecOf } from '../envelope/control/field-codecs.ts'
+import { lenient } from '../envelope/control/fields.ts'
 import { Kind, MAX_FRAME_BYTES } from './constants.ts'
 import { ENTRY, FRAMES } from './messages.ts'
 

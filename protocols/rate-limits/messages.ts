@@ -1,6 +1,6 @@
 /** Messages of shared rate limits. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_NEEDS, MAX_RESERVED, MAX_TOKENS } from './constants.ts'
 
 const key = f.text(MAX_KEY_BYTES)

@@ -1,7 +1,7 @@
 /** The calls of replicated jobs. */
 
-import * as b from '../envelope/binary-fields.ts'
-import { ByteReader } from '../envelope/bytes.ts'
+import { ByteReader } from '../envelope/bytes/bytes.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { malformed } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { MAX_WAITS, REPLICATED_JOBS } from './constants.ts'

@@ -1,7 +1,7 @@
 /** Encodes and decodes the commands of the jobs group. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import { pack } from '../envelope/messagepack.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { pack } from '../envelope/messagepack/messagepack.ts'
 import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'

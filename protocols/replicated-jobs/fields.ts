@@ -1,8 +1,8 @@
 /** Fields that the codecs of replicated jobs share. */
 
-import type { BinaryField } from '../envelope/binary-fields.ts'
-import type { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import { DataCode } from '../envelope/outgoing.ts'
+import type { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import type { BinaryField } from '../envelope/control/binary-fields.ts'
+import { DataCode } from '../envelope/header/outgoing.ts'
 import { EMPTY } from '../paged-groups/fields.ts'
 
 /** Encoded data and its `DataCode`: none, bytes or MessagePack. */

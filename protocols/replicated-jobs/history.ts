@@ -1,6 +1,6 @@
 /** The history of a job's attempts, and the errors in it. Both travel and are stored as JSON text. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { propertyOf, toRemoteShape } from '../errors.ts'
 
 /** An error with its stack and causes. Only clients that may read the job's record get it. */

@@ -1,10 +1,10 @@
 /** The commands, reports and calls of replicated jobs. */
 
-import type { AttributeSet } from '../envelope/attributes.ts'
-import * as b from '../envelope/binary-fields.ts'
-import * as f from '../envelope/fields.ts'
-import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
-import type { Extra } from '../envelope/outgoing.ts'
+import * as b from '../envelope/control/binary-fields.ts'
+import * as f from '../envelope/control/fields.ts'
+import type { AttributeSet } from '../envelope/header/attributes.ts'
+import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
+import type { Extra } from '../envelope/header/outgoing.ts'
 import type { RemoteErrorShape } from '../errors.ts'
 import { ERROR } from '../paged-groups/fields.ts'
 import { type AnyCall, type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'

@@ -1,9 +1,9 @@
 /** Encodes and decodes the runs in a worker's report. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
-import { parse } from '../envelope/fields.ts'
-import { MAX_ID_BYTES } from '../envelope/header-layout.ts'
-import { pack } from '../envelope/messagepack.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { parse } from '../envelope/control/fields.ts'
+import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
+import { pack } from '../envelope/messagepack/messagepack.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'

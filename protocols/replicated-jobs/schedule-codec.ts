@@ -1,6 +1,6 @@
 /** Encodes and decodes the parts of commands and snapshots that concern schedules. */
 
-import type { ByteReader } from '../envelope/bytes.ts'
+import type { ByteReader } from '../envelope/bytes/bytes.ts'
 import { SCHEDULE, SCHEDULE_CHANGE, type ScheduleChange, TICK } from './messages.ts'
 
 export const { read: readTick, write: writeTick } = TICK

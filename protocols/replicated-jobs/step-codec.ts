@@ -1,7 +1,7 @@
 /** Encodes and decodes one step. It has the same bytes in a report, in the log and in the reply to `steps`. */
 
-import { codecOf } from '../envelope/binary-fields.ts'
-import { ByteWriter } from '../envelope/bytes.ts'
+import { ByteWriter } from '../envelope/bytes/bytes.ts'
+import { codecOf } from '../envelope/control/binary-fields.ts'
 import { STEP, type StoredStep } from './messages.ts'
 
 /** The value may be large, so the buffer has its size from the start. */

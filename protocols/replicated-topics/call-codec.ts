@@ -1,7 +1,7 @@
 /** The calls of replicated topics, and their bodies. */
 
-import * as b from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { malformed } from '../paged-groups/fields.ts'
 import type { CallProtocol } from '../paged-groups/messages.ts'
 import { BatchWriter, readBatch } from '../publish-subscribe/codec.ts'

@@ -1,6 +1,6 @@
 /** Encodes and decodes the commands in the log of the topics group. */
 
-import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
 import { malformed } from '../paged-groups/fields.ts'
 import { COMMAND_VERSION } from './constants.ts'
 import { COMMAND, type Command } from './messages.ts'

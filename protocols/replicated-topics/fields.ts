@@ -1,7 +1,7 @@
 /** Fields that the commands, calls and snapshots of replicated topics share. */
 
-import * as b from '../envelope/binary-fields.ts'
-import type { ByteReader, ByteWriter } from '../envelope/bytes.ts'
+import type { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { MAX_TEXT_BYTES } from '../paged-groups/constants.ts'
 import { FINGERPRINT_BYTES } from './constants.ts'
 

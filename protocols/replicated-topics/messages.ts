@@ -1,7 +1,7 @@
 /** The calls, replies and commands of replicated topics. */
 
-import * as b from '../envelope/binary-fields.ts'
-import * as f from '../envelope/fields.ts'
+import * as b from '../envelope/control/binary-fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import type { RemoteErrorShape } from '../errors.ts'
 import { type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
 import { MAX_AGENT_CHARS, MAX_ITEMS, MAX_REASON_LENGTH } from './constants.ts'

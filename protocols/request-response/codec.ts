@@ -1,7 +1,7 @@
 /** Encodes and decodes the `fail`, `more`, `move` and `resume` frames of request-response. */
 
-import { pack } from '../envelope/messagepack.ts'
-import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
+import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/bytes/varint.ts'
+import { pack } from '../envelope/messagepack/messagepack.ts'
 import { isDetailsJson } from '../error-details.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
 import { arrayToShape, shapeToArray, unpackArray } from '../point-to-point/codec.ts'

@@ -1,7 +1,7 @@
 /** Encodes and decodes the messages by which nodes prove their certificates. Decoders throw `ERR_MALFORMED`. */
 
-import { codecOf, frameCodecOf } from '../envelope/field-codecs.ts'
-import { malformed, struct } from '../envelope/fields.ts'
+import { codecOf, frameCodecOf } from '../envelope/control/field-codecs.ts'
+import { malformed, struct } from '../envelope/control/fields.ts'
 import { Kind, MAX_BUNDLE_BYTES, PROOF_CONTEXT, REASONS } from './constants.ts'
 import type { AdmissionReason, Bundle, Chain, RoleProof, RolesMessage } from './messages.ts'
 import { BUNDLE, FRAMES } from './messages.ts'

@@ -1,6 +1,6 @@
 /** The messages by which nodes prove their certificates. Their bytes are copies, because proofs outlive their frames. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import {
   CHAIN_ID_BYTES,
   MAX_CHAIN_BYTES,

@@ -1,6 +1,6 @@
 /** Protected publications and group key distribution. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { MAX_LEAVES, MAX_SIGNATURE_BYTES } from '../proof/constants.ts'
 import {
   ENC_BYTES,

@@ -1,7 +1,7 @@
 /** Encodes and decodes the signature and seal of a standalone message. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import { pack } from '../envelope/messagepack.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import { pack } from '../envelope/messagepack/messagepack.ts'
 import { CONTEXT, MAX_PROTECTION_BYTES, NONCE_BYTES } from './constants.ts'
 import { PROTECTION } from './messages.ts'
 

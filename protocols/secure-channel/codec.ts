@@ -1,8 +1,8 @@
 /** Encodes and decodes the secure channel handshake. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
-import { parse } from '../envelope/fields.ts'
-import { unpackControl } from '../envelope/messagepack.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
+import { parse } from '../envelope/control/fields.ts'
+import { unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { ANSWER, type Answer, OFFER, REFUSAL, type Refusal } from './messages.ts'
 
 export const { encode: encodeOffer, decode: decodeOffer } = codecOf('secure channel offer', OFFER)

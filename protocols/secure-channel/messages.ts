@@ -1,6 +1,6 @@
 /** Messages of the secure channel handshake. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 import { ALL, ENC_BYTES, MAX_HANDSHAKE, MAX_NAME_BYTES, NONCE_BYTES } from './constants.ts'
 
 const IDENTITY = {

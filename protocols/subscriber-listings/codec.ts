@@ -1,7 +1,7 @@
 /** Encodes and decodes the frames of the subscriber listings protocol. */
 
-import * as b from '../envelope/binary-fields.ts'
-import { ByteReader, ByteWriter, concat } from '../envelope/bytes.ts'
+import { ByteReader, ByteWriter, concat } from '../envelope/bytes/bytes.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { MAX_SIGNATURE_BYTES } from '../publish-subscribe/constants.ts'
 import { LISTING_BUCKETS, LISTING_SIGNATURE_DOMAIN } from './constants.ts'
 import { LISTING, LISTING_ID, PATTERN, type SignedListing } from './messages.ts'

@@ -1,6 +1,6 @@
 /** Messages of the subscriber listings protocol. */
 
-import * as b from '../envelope/binary-fields.ts'
+import * as b from '../envelope/control/binary-fields.ts'
 import { MAX_ADDRESS_BYTES, MAX_ADDRESSES } from '../overlay/constants.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
 import { MAX_LISTED_PATTERNS } from './constants.ts'

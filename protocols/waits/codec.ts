@@ -1,6 +1,6 @@
 /** Encodes and decodes wait reports. */
 
-import { codecOf } from '../envelope/field-codecs.ts'
+import { codecOf } from '../envelope/control/field-codecs.ts'
 import { OVERLAY_FORMAT } from '../overlay/pack.ts'
 import { MAX_REPORT_BYTES } from './constants.ts'
 import { REPORT } from './messages.ts'

@@ -1,6 +1,6 @@
 /** A wait report. Its hashes are computed as the README defines. */
 
-import * as f from '../envelope/fields.ts'
+import * as f from '../envelope/control/fields.ts'
 
 /** An unsigned 32-bit integer. */
 export type Hash = number

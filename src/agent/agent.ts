@@ -1,5 +1,5 @@
-import { cloneData } from '../../protocols/envelope/clone.ts'
-import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
+import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
@@ -18,9 +18,15 @@ import type {
 } from '../contracts/types.ts'
 import { validationError } from '../contracts/validate.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
-import { checkMessage, checkProtection, checkRequestOptions, checkWait, checkWaitKeys } from '../messaging/options.ts'
-import { NO_OPTIONS } from '../messaging/options-cache.ts'
-import type { Template, Templates } from '../messaging/templates.ts'
+import {
+  checkMessage,
+  checkProtection,
+  checkRequestOptions,
+  checkWait,
+  checkWaitKeys
+} from '../messaging/options/options.ts'
+import { NO_OPTIONS } from '../messaging/options/options-cache.ts'
+import type { Template, Templates } from '../messaging/options/templates.ts'
 import { currentAgent, currentRun, isThenable, parentOf } from '../messaging/trace-context.ts'
 import type {
   MessageOptions,
@@ -35,14 +41,14 @@ import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/c
 import type { UnsealedSubscription } from '../pubsub/unsealed-subscription.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentNode } from './agent-port.ts'
-import { AgentSender } from './agent-sender.ts'
-import type { ReceiveContext } from './context.ts'
-import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
-import { HandledSubscription } from './handled-subscription.ts'
-import { isExactlyOnce } from './handler-options.ts'
-import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
-import type { Inbox } from './inbox.ts'
-import { overridesOf } from './overrides.ts'
+import type { ReceiveContext } from './handlers/context.ts'
+import { HandledSubscription } from './handlers/handled-subscription.ts'
+import { isExactlyOnce } from './handlers/handler-options.ts'
+import { DRAIN_TIMEOUT_MS } from './handlers/handler-queue.ts'
+import type { Inbox } from './handlers/inbox.ts'
+import { AgentSender } from './sending/agent-sender.ts'
+import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './sending/gather.ts'
+import { overridesOf } from './sending/overrides.ts'
 import type {
   AgentState,
   CloseOptions,

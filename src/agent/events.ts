@@ -1,4 +1,4 @@
-import type { Priority } from '../../protocols/envelope/message.ts'
+import type { Priority } from '../../protocols/envelope/message/message.ts'
 import type { MailboxOverflow } from '../messaging/types.ts'
 
 /** Events about the handlers, mailboxes and load of local agents. */

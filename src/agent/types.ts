@@ -1,6 +1,6 @@
 /** Public types of the agent API. */
 
-import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { StepContext } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
 import type { SubscribeOptions, Subscription } from '../pubsub/common/types.ts'

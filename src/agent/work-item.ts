@@ -1,9 +1,9 @@
 /** The work items that handlers process, and helpers to classify and refuse them. */
 
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Inbound } from '../messaging/inbound.ts'
-import type { ServedCall } from '../messaging/served-call.ts'
+import type { ServedCall } from '../messaging/calls/served-call.ts'
+import type { Inbound } from '../messaging/point-to-point/inbound.ts'
 
 /** A message or request that has arrived for a handler. */
 export type WorkItem = Inbound | ServedCall

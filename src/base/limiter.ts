@@ -1,4 +1,4 @@
-import { RemovableQueue } from './core/removable-queue.ts'
+import { RemovableQueue } from './core/collections/removable-queue.ts'
 
 /** A semaphore. Tasks start in the order in which they were given. */
 export class Limiter {

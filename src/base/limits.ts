@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import { BATCH_BYTES, BATCH_FRAMES } from '../../protocols/framing/constants.ts'
 import { flag, MAX_TIMER, whole } from './config-schema.ts'
-import { DEFAULT_WINDOW_BUDGET_BYTES } from './core/adaptive-window.ts'
+import { DEFAULT_WINDOW_BUDGET_BYTES } from './core/flow/adaptive-window.ts'
 import { DEFAULT_MAX_RETRIES } from './core/retry.ts'
 import { defaultDecodedBytes } from './decode-budget.ts'
 import type { Duration, Size } from './units.ts'

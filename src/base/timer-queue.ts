@@ -1,7 +1,7 @@
 /** A timer queue: many deadlines share one timer. */
 
 import { attemptAll } from './attempt-all.ts'
-import { DeadlineHeap, type Due } from './core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from './core/collections/deadline-heap.ts'
 import type { Clock } from './ports.ts'
 import { Wakeup } from './wakeup.ts'
 

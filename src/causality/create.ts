@@ -1,4 +1,4 @@
-import { isLongPath } from '../base/core/adaptive-window.ts'
+import { isLongPath } from '../base/core/flow/adaptive-window.ts'
 import type { Limits } from '../base/limits.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/driver.ts'

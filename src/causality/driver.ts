@@ -6,7 +6,7 @@ import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../..
 import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { BoundedSet } from '../base/core/bounded-map.ts'
+import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { LinkTable } from '../links/link-table.ts'

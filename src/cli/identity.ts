@@ -13,7 +13,7 @@ import {
   loadIdentity,
   lostIdentityError,
   readIdentity
-} from '../network/identity.ts'
+} from '../network/crypto/identity.ts'
 import { resolveConfig } from '../node/config/config.ts'
 
 export type KeyFormat = 'pem' | 'protobuf'

@@ -1,8 +1,8 @@
 /** Prints command results and errors as text or JSON, with control characters escaped. */
 
-import { toPlainText } from '../../protocols/envelope/json.ts'
-import { lower } from '../../protocols/envelope/tags.ts'
-import { TYPED_ARRAY_KEY } from '../../protocols/envelope/typed-arrays.ts'
+import { toPlainText } from '../../protocols/envelope/json/json.ts'
+import { lower } from '../../protocols/envelope/values/tags.ts'
+import { TYPED_ARRAY_KEY } from '../../protocols/envelope/values/typed-arrays.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { escapeControls } from '../telemetry/escape.ts'
 import type { Cli } from './cli.ts'

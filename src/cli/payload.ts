@@ -3,7 +3,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
 import { estimateSize } from '../../protocols/envelope/decoded-size/check.ts'
-import { parseText } from '../../protocols/envelope/json.ts'
+import { parseText } from '../../protocols/envelope/json/json.ts'
 import { MeshError, propertyOf } from '../../protocols/errors.ts'
 import { heapMiBFor, maxDecodedBytes } from '../base/decode-budget.ts'
 import { decodeText } from '../system/text-file.ts'

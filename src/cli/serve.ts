@@ -1,7 +1,7 @@
 import type { Node } from '../node/node.ts'
 import { type ControlServer, serveControl } from '../system/control/server.ts'
 import type { Operations } from '../system/control/types.ts'
-import { operationsOf } from './operations.ts'
+import { operationsOf } from './operations/operations.ts'
 
 /**
  * Opens the control socket for `phoenix start`, before the node is created. Commands wait until `answer` is called,

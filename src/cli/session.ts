@@ -1,12 +1,12 @@
-import { parseText } from '../../protocols/envelope/json.ts'
+import { parseText } from '../../protocols/envelope/json/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { bootstrapFile } from '../membership/bootstrap.ts'
 import type { Node } from '../node/node.ts'
-import { isLocked } from '../storage/folder-lock.ts'
+import { isLocked } from '../storage/folder/folder-lock.ts'
 import { connectControl } from '../system/control/client.ts'
 import type { Operations } from '../system/control/types.ts'
 import type { Cli } from './cli.ts'
-import { operationsOf } from './operations.ts'
+import { operationsOf } from './operations/operations.ts'
 import { dataOf } from './settings/data-folder.ts'
 
 /** A command's connection to a node: either a running node, or a temporary one that joins for this command. */

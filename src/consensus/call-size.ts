@@ -1,6 +1,6 @@
 import type { Call } from '../../protocols/consensus/messages.ts'
 import { checkData, type DecodeLimit } from '../../protocols/envelope/decoded-size/check.ts'
-import { StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
+import { StandaloneDecoder } from '../../protocols/envelope/header/standalone.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import { decodeCommand, partOf } from './core/state/command.ts'
 import { publicationOf } from './total-order/sequence-reader.ts'

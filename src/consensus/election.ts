@@ -1,6 +1,6 @@
 /** Implements `group.elect()`: leader election among agents, built on a lock. */
 
-import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { sleep } from '../base/deadline.ts'
 import { EventHub } from '../base/event-hub.ts'

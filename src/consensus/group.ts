@@ -1,6 +1,6 @@
 /** The group objects that `node.consensus()` returns. */
 
-import { cloneData } from '../../protocols/envelope/clone.ts'
+import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'

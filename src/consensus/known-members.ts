@@ -1,6 +1,6 @@
 /** Remembers which peers have been members of a group, once its voters have changed. */
 
-import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Store } from '../storage/types.ts'
 import { isSameSet } from './core/raft/configuration.ts'

@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { sleep } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
-import { isPeer } from '../network/dialer.ts'
+import { isPeer } from '../network/dialing/dialer.ts'
 import type { GroupClient } from './client/group-client.ts'
 import type { KnownMembers } from './known-members.ts'
 import type { Wait } from './options.ts'

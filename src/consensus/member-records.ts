@@ -1,6 +1,6 @@
 /** Copies membership changes into the control plane's log. */
 
-import { pack } from '../../protocols/envelope/messagepack.ts'
+import { pack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Timer } from '../base/ports.ts'
 import type { MemberRecord } from '../membership/core/types.ts'

@@ -2,9 +2,9 @@
 
 import { MAX_GROUP_BYTES, MAX_MEMBERS } from '../../protocols/raft/constants.ts'
 import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
-import { checkWait, isCount } from '../messaging/options.ts'
+import { checkWait, isCount } from '../messaging/options/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
-import { isPeer } from '../network/dialer.ts'
+import { isPeer } from '../network/dialing/dialer.ts'
 import type { Consistency } from './client/types.ts'
 import { keyValue } from './core/state/key-value.ts'
 import type { StateMachine } from './core/state/types.ts'

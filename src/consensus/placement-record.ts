@@ -1,6 +1,6 @@
 /** Agent placement records in the control plane. */
 
-import { unpack } from '../../protocols/envelope/messagepack.ts'
+import { unpack } from '../../protocols/envelope/messagepack/messagepack.ts'
 
 /** The section of the group's state that holds placements. */
 export const MEMBERS = 'members'

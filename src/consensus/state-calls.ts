@@ -1,7 +1,7 @@
 /** Recognises the calls that a coordinated agent makes to its group, which the access action `state` permits. */
 
 import type { CallBody } from '../../protocols/consensus/messages.ts'
-import { unpack } from '../../protocols/envelope/messagepack.ts'
+import { unpack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeCommand } from './core/state/command.ts'
 import { lockOf } from './core/state/delivery-log.ts'
 

@@ -1,7 +1,7 @@
 /** Public types of consensus groups, locks and elections. */
 
 import type { PeerId } from '@libp2p/interface'
-import type { Payload } from '../../protocols/envelope/message.ts'
+import type { Payload } from '../../protocols/envelope/message/message.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { Consistency } from './client/types.ts'
 import type { KeyValueMachine } from './core/state/key-value.ts'

@@ -5,7 +5,7 @@ import { parseVoterReport, type ReportCall, VOTER_CALLS } from '../../protocols/
 import { sleep } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
-import { isLive } from '../membership/core/claim.ts'
+import { isLive } from '../membership/core/view/claim.ts'
 import type { Membership } from '../membership/types.ts'
 import {
   CatchUpGate,

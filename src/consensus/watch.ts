@@ -1,7 +1,7 @@
 /** Implements `group.watch()`. */
 
 import type { FollowValue } from '../../protocols/consensus/messages.ts'
-import { unpack } from '../../protocols/envelope/messagepack.ts'
+import { unpack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import type { GroupClient } from './client/group-client.ts'
 import { FOUNDERS_PREFIX } from './control-plane/names.ts'
 import { MACHINE } from './core/state/replicated-state.ts'

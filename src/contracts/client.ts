@@ -1,6 +1,6 @@
 /** Builds the typed client of a contract. */
 
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { MessageOptions, SendOptions, WaitOptions } from '../messaging/types.ts'
 import { compile } from './define.ts'
 import type { AgentClient, AgentContract, JobClient } from './types.ts'

@@ -6,7 +6,7 @@ import { decodeAnswer, encodeDescription } from '../../protocols/discovery/codec
 import { MAX_CONTRACT_BYTES } from '../../protocols/discovery/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { covers } from '../base/core/topic-pattern.ts'
-import { isDuration } from '../messaging/options.ts'
+import { isDuration } from '../messaging/options/options.ts'
 import { inputSchemaOf, replySchemaOf } from './json-schema/export.ts'
 import type { AgentContract, AgentDescription, OperationContract, TopicContract } from './types.ts'
 

@@ -6,7 +6,7 @@
 
 import { getHeapSpaceStatistics } from 'node:v8'
 import { Cost } from '../../protocols/envelope/decoded-size/meter.ts'
-import { MAX_DEPTH } from '../../protocols/envelope/kinds.ts'
+import { MAX_DEPTH } from '../../protocols/envelope/values/kinds.ts'
 
 /** Containers with at most this many values, at any depth, are read directly. */
 const SMALL_VALUES = 64

@@ -1,4 +1,4 @@
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Subscription } from '../pubsub/common/types.ts'
 import { runValidator } from './run-validator.ts'

@@ -2,7 +2,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { JsonSchema } from '../../protocols/discovery/messages.ts'
-import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { Receipt, RequestOptions, SendOptions, WaitOptions } from '../messaging/types.ts'
 import type { Subscription } from '../pubsub/common/types.ts'
 

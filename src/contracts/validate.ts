@@ -1,8 +1,8 @@
 /** Runs validators before handlers, and reports failures without quoting the data. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import type { Message } from '../../protocols/envelope/message.ts'
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { currentRun, isThenable, within } from '../messaging/trace-context.ts'
 import { runValidator, STOPPED } from './run-validator.ts'

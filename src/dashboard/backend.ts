@@ -1,7 +1,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { SOCKET_CLOSED, UNKNOWN_OPERATION } from '../system/control/types.ts'
 
-/** A connection to the control operations of a node. See `src/cli/dashboard-operations.ts`. */
+/** A connection to the control operations of a node. See `src/cli/operations/dashboard-operations.ts`. */
 export interface Connection extends AsyncDisposable {
   call(name: string, params: unknown, signal: AbortSignal): Promise<unknown>
   stream(name: string, params: unknown, signal: AbortSignal): AsyncIterable<unknown>

@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { Media } from '../../protocols/http2/constants.ts'
-import type { HttpExchange, ResponseHeaders } from '../gateways/http2/exchange.ts'
+import type { HttpExchange, ResponseHeaders } from '../gateways/http2/listener/exchange.ts'
 import type { Calls, StreamFailure, Streams } from './api.ts'
 import type { Connection } from './backend.ts'
 import type { SnapshotFeed } from './feed.ts'

@@ -1,14 +1,14 @@
 /** The HTTP server of the dashboard. */
 
-import { parsePlain } from '../../protocols/envelope/json.ts'
+import { parsePlain } from '../../protocols/envelope/json/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { Media } from '../../protocols/http2/constants.ts'
 import { type Problem, problemOf } from '../../protocols/http2/problem.ts'
 import { DecodeBudget, defaultDecodedBytes } from '../base/decode-budget.ts'
 import { BrowserGuard } from '../gateways/http2/browser-guard.ts'
-import type { HttpExchange } from '../gateways/http2/exchange.ts'
+import type { HttpExchange } from '../gateways/http2/listener/exchange.ts'
+import { HttpServer } from '../gateways/http2/listener/server.ts'
 import { refuse, usageProblem } from '../gateways/http2/refuse.ts'
-import { HttpServer } from '../gateways/http2/server.ts'
 import { systemClock } from '../system/clock.ts'
 import { systemRng } from '../system/random.ts'
 import { type Asset, loadAssets } from './assets.ts'

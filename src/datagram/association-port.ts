@@ -1,5 +1,5 @@
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
-import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
+import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts'
+import type { Outgoing } from '../../protocols/envelope/header/outgoing.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { PacketContents } from './packet-contents.ts'
 

@@ -1,11 +1,11 @@
 /** Inbound datagram messages, with and without acknowledgement. */
 
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import { type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
-import type { Due } from '../base/core/deadline-heap.ts'
-import type { HasId } from '../base/core/id-table.ts'
+import type { Due } from '../base/core/collections/deadline-heap.ts'
+import type { HasId } from '../base/core/collections/id-table.ts'
 import type { OrderedMessage } from '../causality/ordered-message.ts'
-import type { Deliver, Inbound } from '../messaging/inbound.ts'
+import type { Deliver, Inbound } from '../messaging/point-to-point/inbound.ts'
 
 /** The consumer of messages that arrive by datagram. */
 export interface InboundSink {

@@ -5,7 +5,7 @@ import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import { writeHeader } from '../../protocols/datagram/codec.ts'
 import { HEADER_BYTES, KEY_BYTES, TAG_BYTES } from '../../protocols/datagram/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { cipher } from '../network/cipher.ts'
+import { cipher } from '../network/crypto/cipher.ts'
 
 const NONCE_BYTES = 12
 const PURPOSE = 'phoenix datagram 1'

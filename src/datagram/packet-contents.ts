@@ -1,4 +1,4 @@
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
+import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts'
 
 /** The content of one datagram, kept until it is acknowledged. */
 export class PacketContents {

@@ -10,7 +10,7 @@ import {
   TAG_BYTES
 } from '../../protocols/datagram/constants.ts'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
-import { Cursor } from '../../protocols/envelope/varint.ts'
+import { Cursor } from '../../protocols/envelope/bytes/varint.ts'
 import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
 import type { Random } from '../base/core/machine.ts'
 import type { Clock, DatagramSocket } from '../base/ports.ts'

@@ -1,10 +1,10 @@
 /** Server-side state of a request that arrived by datagram. */
 
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
-import type { HasId } from '../base/core/id-table.ts'
-import { AbortableCall, type ServedCall } from '../messaging/served-call.ts'
+import type { HasId } from '../base/core/collections/id-table.ts'
+import { AbortableCall, type ServedCall } from '../messaging/calls/served-call.ts'
 
 /** Sends replies to the caller. */
 export interface ReplySender {

@@ -1,9 +1,9 @@
 /** The interface through which senders use the datagram transport. */
 
 import type { ConnectionTransport } from '../base/ports.ts'
-import type { ClientCall, Requester } from '../messaging/client-call.ts'
-import type { Tracked } from '../messaging/link-state.ts'
-import type { Draft } from '../messaging/message-builder.ts'
+import type { ClientCall, Requester } from '../messaging/calls/client-call.ts'
+import type { Draft } from '../messaging/outgoing/message-builder.ts'
+import type { Tracked } from '../messaging/point-to-point/link-state.ts'
 
 /** A reliable send that can fall back to a stream. */
 export interface TransportRecord {

@@ -1,4 +1,4 @@
-import type { Template } from '../messaging/templates.ts'
+import type { Template } from '../messaging/options/templates.ts'
 
 /** Events about messages that were lost or could not be delivered. */
 export type DeliveryEvent =

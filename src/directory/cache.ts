@@ -1,4 +1,4 @@
-import { BoundedMap } from '../base/core/bounded-map.ts'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 
 /** A bounded FIFO cache with an expiry time per entry, in monotonic ms. */
 export class ExpiringCache<Value> {

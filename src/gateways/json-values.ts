@@ -1,8 +1,8 @@
 /** Maps message data to and from JSON for the MCP and A2A bridges, with the tagged forms of the envelope. */
 
-import { toJson } from '../../protocols/envelope/json.ts'
-import { MAX_DEPTH } from '../../protocols/envelope/kinds.ts'
-import { lower } from '../../protocols/envelope/tags.ts'
+import { toJson } from '../../protocols/envelope/json/json.ts'
+import { MAX_DEPTH } from '../../protocols/envelope/values/kinds.ts'
+import { lower } from '../../protocols/envelope/values/tags.ts'
 
 /**
  * A `Date`, `bigint`, `Map`, `Set`, bytes or non-finite number becomes a tagged form such as `{ "$bigint": "0x1" }`. So

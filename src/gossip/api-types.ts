@@ -1,4 +1,4 @@
-import type { Payload } from '../../protocols/envelope/message.ts'
+import type { Payload } from '../../protocols/envelope/message/message.ts'
 import type { GossipMap, GossipSet, ListenOptions, MapOptions, Rumour, SpreadOptions } from './types.ts'
 
 /** The `node.gossip` API: rumours, and eventually consistent maps and sets that need no coordinator. */

@@ -1,6 +1,6 @@
 /** The public gossip map and set, which are views of a `SharedMap`. */
 
-import { pack, unpack, unpackCopy } from '../../protocols/envelope/messagepack.ts'
+import { pack, unpack, unpackCopy } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../protocols/gossip/constants.ts'
 import type { Cell } from '../../protocols/gossip/messages.ts'

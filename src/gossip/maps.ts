@@ -1,6 +1,6 @@
 /** Manages the node's open gossip maps and replicates their changes. */
 
-import { unpack } from '../../protocols/envelope/messagepack.ts'
+import { unpack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import { decodeChanges, encodeChanges } from '../../protocols/gossip/map-codec.ts'

@@ -1,6 +1,6 @@
 /** Options, events and public types of rumours, gossip maps and gossip sets. */
 
-import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { FirstJoin, Membership } from '../membership/types.ts'

@@ -1,4 +1,4 @@
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
 import type { Rumour } from './types.ts'
 

@@ -1,6 +1,6 @@
 /** Applies the access rules of the group's leader to replicated jobs. Workers apply theirs in `InboundAuthorizer`. */
 
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
+import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineOf } from '../../protocols/pipeline/constants.ts'
 import type { Actor, Call, Submitter } from '../../protocols/replicated-jobs/messages.ts'

@@ -1,6 +1,6 @@
 /** Public types of replicated jobs. */
 
-import type { Payload, Priority } from '../../protocols/envelope/message.ts'
+import type { Payload, Priority } from '../../protocols/envelope/message/message.ts'
 import type { AttemptError, JobAttempt } from '../../protocols/replicated-jobs/history.ts'
 import type { JobStep } from '../../protocols/replicated-jobs/messages.ts'
 import type { JobState, SendOptions, WaitOptions } from '../messaging/types.ts'

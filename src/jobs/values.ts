@@ -1,12 +1,12 @@
 /** Encodes the data, results and progress of jobs. */
 
 import { isDeepStrictEqual } from 'node:util'
-import { copyFrom } from '../../protocols/envelope/copy.ts'
-import { isBytes } from '../../protocols/envelope/kinds.ts'
-import { pack } from '../../protocols/envelope/messagepack.ts'
-import { DataCode } from '../../protocols/envelope/outgoing.ts'
-import { asOutput } from '../../protocols/envelope/plain-form.ts'
-import { readData } from '../../protocols/envelope/read-data.ts'
+import { copyFrom } from '../../protocols/envelope/bytes/copy.ts'
+import { DataCode } from '../../protocols/envelope/header/outgoing.ts'
+import { readData } from '../../protocols/envelope/header/read-data.ts'
+import { pack } from '../../protocols/envelope/messagepack/messagepack.ts'
+import { isBytes } from '../../protocols/envelope/values/kinds.ts'
+import { asOutput } from '../../protocols/envelope/values/plain-form.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { NO_VALUE } from '../../protocols/replicated-jobs/fields.ts'
 import type { Value } from '../../protocols/replicated-jobs/messages.ts'

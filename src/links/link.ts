@@ -1,17 +1,17 @@
 /** A link: one framed, flow-controlled stream to a peer for one protocol and lane. */
 
-import { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
-import { HeaderEncoder } from '../../protocols/envelope/header-encoder.ts'
-import { MAX_VARINT } from '../../protocols/envelope/varint.ts'
+import { MAX_VARINT } from '../../protocols/envelope/bytes/varint.ts'
+import { HeaderDecoder } from '../../protocols/envelope/header/header-decoder.ts'
+import { HeaderEncoder } from '../../protocols/envelope/header/header-encoder.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ECHO_COST, FRAMING_VERSION, Kind, type Lane } from '../../protocols/framing/constants.ts'
 import { decodeCredit, decodeHello, encodeCredit, encodeHello, type Hello } from '../../protocols/framing/messages.ts'
-import { MinRoundTrip, type WindowBudget } from '../base/core/adaptive-window.ts'
+import { MinRoundTrip, type WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
+import { LinkReceiver, type LinkReceiverOwner } from './flow/receiver.ts'
+import { LinkSender } from './flow/sender.ts'
+import type { SenderOwner } from './flow/sender-port.ts'
 import { PendingPings } from './pending-pings.ts'
-import { LinkReceiver, type LinkReceiverOwner } from './receiver.ts'
-import { LinkSender } from './sender.ts'
-import type { SenderOwner } from './sender-port.ts'
 import type { Link, LinkHandler, LinkSecurity, WindowSizing } from './types.ts'
 
 export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits']

@@ -1,6 +1,6 @@
 /** Tracks a link's outstanding pings (echo frames) and measures their round-trip time. */
 
-import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
+import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/bytes/varint.ts'
 import { MeshError } from '../../protocols/errors.ts'
 
 interface Ping {

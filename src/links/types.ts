@@ -1,10 +1,10 @@
 /** The interfaces between links and the protocols that use them. */
 
-import type { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
-import type { HeaderEncoder } from '../../protocols/envelope/header-encoder.ts'
+import type { HeaderDecoder } from '../../protocols/envelope/header/header-decoder.ts'
+import type { HeaderEncoder } from '../../protocols/envelope/header/header-encoder.ts'
 import type { Lane } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
-import type { WindowBudget } from '../base/core/adaptive-window.ts'
+import type { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
 
 export type { Lane }

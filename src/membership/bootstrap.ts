@@ -1,7 +1,7 @@
 /** Reads and parses files of bootstrap addresses. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { expandHostPort } from '../network/host-port.ts'
+import { expandHostPort } from '../network/dialing/host-port.ts'
 import { readTextFile } from '../system/text-file.ts'
 
 /** Supplies the bootstrap addresses. Called for each join attempt. */

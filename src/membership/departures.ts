@@ -1,6 +1,6 @@
 /** Remembers which members recently left the view. */
 
-import { BoundedMap } from '../base/core/bounded-map.ts'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Membership } from './types.ts'
 

@@ -7,8 +7,8 @@ import { type Verify, verifySignedRecord } from '../../protocols/overlay/record.
 import type { Clock, Host } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
-import { isLive } from './core/claim.ts'
 import type { MembershipMachine } from './core/machine.ts'
+import { isLive } from './core/view/claim.ts'
 
 /** Bytes of one peer's frames that may wait for signatures to be verified. */
 const MAX_WAITING_BYTES = 4 * 2 ** 20

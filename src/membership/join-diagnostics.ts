@@ -1,6 +1,6 @@
 /** Explains why a node has not joined the mesh, from the results of its dials. */
 
-import { BoundedMap } from '../base/core/bounded-map.ts'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { Member } from './core/types.ts'
 
 const MAX_OUTCOMES = 1_024

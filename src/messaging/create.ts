@@ -1,4 +1,4 @@
-import { IdSource } from '../../protocols/envelope/id.ts'
+import { IdSource } from '../../protocols/envelope/message/id.ts'
 import { RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Limits } from '../base/limits.ts'
 import { COMPRESSIONS } from '../links/create.ts'
@@ -6,9 +6,9 @@ import type { LinkTable } from '../links/link-table.ts'
 import type { Distance } from '../selection/core/distance.ts'
 import type { FormatRules } from '../selection/core/format.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
-import { Compressor } from './compressor.ts'
-import { DataFormats, type LinkFormat } from './data-formats.ts'
-import { MessageBuilder } from './message-builder.ts'
+import { Compressor } from './outgoing/compressor.ts'
+import { DataFormats, type LinkFormat } from './outgoing/data-formats.ts'
+import { MessageBuilder } from './outgoing/message-builder.ts'
 
 interface Config {
   formats: readonly LinkFormat[]

@@ -1,8 +1,8 @@
 /** Tracks the message being handled, so that messages sent by its handler continue its trace. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Message, TraceContext } from '../../protocols/envelope/message.ts'
-import { checkAttributes } from '../../protocols/envelope/validate.ts'
+import type { Message, TraceContext } from '../../protocols/envelope/message/message.ts'
+import { checkAttributes } from '../../protocols/envelope/message/validate.ts'
 
 /**
  * Costs about 0.3 µs per call, so it is used only for asynchronous handlers. A handler that has never returned a

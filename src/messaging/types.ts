@@ -9,8 +9,8 @@ import type {
   Priority,
   RetryStrategy,
   TraceContext
-} from '../../protocols/envelope/message.ts'
-import type { OverflowStrategy } from '../base/core/overflow.ts'
+} from '../../protocols/envelope/message/message.ts'
+import type { OverflowStrategy } from '../base/core/flow/overflow.ts'
 import type { PublishPath } from '../base/core/topic.ts'
 
 /** Limits how long the caller waits. To limit the lifetime of a message, use `ttl`. */

@@ -1,12 +1,12 @@
 /** Delivers reports to ordinary subscriptions. Each report's topic is its type. */
 
-import { encodeStandalone } from '../../protocols/envelope/standalone.ts'
+import { encodeStandalone } from '../../protocols/envelope/header/standalone.ts'
 import { ControlType, REPORTER, ReportType } from '../../protocols/monitoring/constants.ts'
 import type { Report } from '../../protocols/monitoring/messages.ts'
 import type { ReportFeed, ReportTopics } from '../agent/host/agent-node.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { covers, matches } from '../base/core/topic-pattern.ts'
-import { Draft, type MessageBuilder } from '../messaging/message-builder.ts'
+import { Draft, type MessageBuilder } from '../messaging/outgoing/message-builder.ts'
 import { agentOf, sourceOf } from '../messaging/source.ts'
 import { deliveryOf } from '../pubsub/common/options.ts'
 import type { SubscribeOptions } from '../pubsub/common/types.ts'

@@ -2,7 +2,7 @@
 
 import { type NoiseComponents, noise } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, StreamMuxerFactory } from '@libp2p/interface'
-import { WindowBudget } from '../base/core/adaptive-window.ts'
+import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import type { HostLimits } from './limits.ts'
 import { NoiseEncrypter } from './noise/encrypter.ts'
 import { yamuxMuxer } from './yamux/muxer.ts'

@@ -14,17 +14,17 @@ import type {
   WaitOptions
 } from '../base/ports.ts'
 import { StreamChannel } from './channel.ts'
-import type { DetourConnector } from './detour.ts'
-import { DetourSearch } from './detour-search.ts'
-import { Dialer } from './dialer.ts'
-import { verifySignature } from './ed25519.ts'
+import { verifySignature } from './crypto/ed25519.ts'
+import type { Identity } from './crypto/identity.ts'
+import type { DetourConnector } from './dialing/detour.ts'
+import { DetourSearch } from './dialing/detour-search.ts'
+import { Dialer } from './dialing/dialer.ts'
+import type { NameResolver } from './dialing/name-resolver.ts'
+import { PeerTransports, transportOf } from './dialing/transports.ts'
 import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
-import type { Identity } from './identity.ts'
 import type { HostLimits } from './limits.ts'
-import type { NameResolver } from './name-resolver.ts'
 import { roundTripOf } from './patches/internals.ts'
 import { stopLibp2p } from './patches/shutdown.ts'
-import { PeerTransports, transportOf } from './transports.ts'
 
 /** Addresses accepted per call of `learn`. A peer with more is misconfigured or hostile. */
 const MAX_LEARNED = 16

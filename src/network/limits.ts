@@ -1,4 +1,4 @@
-import { DEFAULT_WINDOW_BUDGET_BYTES, MAX_WINDOW_BYTES } from '../base/core/adaptive-window.ts'
+import { DEFAULT_WINDOW_BUDGET_BYTES, MAX_WINDOW_BYTES } from '../base/core/flow/adaptive-window.ts'
 
 /** Resource limits and timeouts of a libp2p host. Times are in ms and sizes in bytes. */
 export interface HostLimits {

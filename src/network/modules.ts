@@ -2,7 +2,7 @@
 
 import { type PeerDiscovery, type PeerDiscoveryProvider, peerDiscoverySymbol, type Transport } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
-import type { DiscoveryDialer } from './discovery-dialer.ts'
+import type { DiscoveryDialer } from './dialing/discovery-dialer.ts'
 import { beforeUpgrades } from './upgrades.ts'
 
 /** Additional libp2p modules, in the form that `createLibp2p()` takes. */

@@ -5,7 +5,7 @@ import type { KadDHTComponents } from '@libp2p/kad-dht'
 import { MAX_HOST_RECORD_LIFETIME } from '../../protocols/directory/constants.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
-import { parsePeer } from './dialer.ts'
+import { parsePeer } from './dialing/dialer.ts'
 import { TABLE_TAG } from './patches/dht-tuning.ts'
 
 export type StorePrunerComponents = Pick<KadDHTComponents, 'datastore' | 'peerStore' | 'connectionManager' | 'events'>

@@ -10,7 +10,7 @@ import type { Node } from './node.ts'
  */
 export function serveCommands(dataDir: string, node: Node, decodedBytes?: number): Promise<AsyncDisposable> {
   const load = async (): Promise<Operations> => {
-    const { operationsOf } = await import('../cli/operations.ts')
+    const { operationsOf } = await import('../cli/operations/operations.ts')
     if (node.state === 'starting') await node.start()
     return operationsOf(node)
   }

@@ -20,7 +20,7 @@ export async function gatewaysOf(
     const { Http2Gateway } = await import('../gateways/http2/gateway.ts')
     const mounts: HttpMount[] = []
     if (mcp?.expose?.length) {
-      const { McpMount } = await loadFeature('MCP', import('../gateways/mcp/mount.ts'))
+      const { McpMount } = await loadFeature('MCP', import('../gateways/mcp/serve/mount.ts'))
       mounts.push(new McpMount(mcp.expose, messageBytes, mcp.tasks))
     }
     if (a2a !== undefined && a2a.expose.length > 0) {
@@ -36,7 +36,7 @@ export async function gatewaysOf(
     gateways.push(new Http2Gateway({ config: http2, messageBytes, handshakeTimeout, rng, mounts }))
   }
   for (const [name, remote] of Object.entries(a2a?.agents ?? {})) {
-    const { RemoteA2aAgent } = await loadFeature('A2A', import('../gateways/a2a/remote-agent.ts'))
+    const { RemoteA2aAgent } = await loadFeature('A2A', import('../gateways/a2a/remote/remote-agent.ts'))
     const endpoint = typeof remote === 'string' ? { url: remote } : remote
     // A response repeats the request, and encodes bytes in base64.
     gateways.push(new RemoteA2aAgent(name, { ...endpoint, maxBytes: 4 * messageBytes, limit: limits }))

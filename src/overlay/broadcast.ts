@@ -1,7 +1,7 @@
 /** Broadcasts over gossipsub in a full mesh and over Plumtree in a sparse overlay. */
 
 import { idOf } from '../../protocols/plumtree/codec.ts'
-import { GenerationalCache } from '../base/core/generational-cache.ts'
+import { GenerationalCache } from '../base/core/collections/generational-cache.ts'
 import type { Broadcast, Clock, Verdict } from '../base/ports.ts'
 
 /** Limits of the cache that deduplicates payloads across the two protocols. */

@@ -1,8 +1,8 @@
 /** Runs a node's overlay: decides which connections it keeps and which protocol carries its broadcasts. */
 
 import { OVERLAY_KEY } from '../../protocols/hyparview/constants.ts'
-import { BoundedSet } from '../base/core/bounded-map.ts'
 import type { Choice } from '../base/core/choice.ts'
+import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Timer } from '../base/ports.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
 import { OverlayBroadcast } from './broadcast.ts'

@@ -1,7 +1,7 @@
 /** Drives the pipeline state machine: calls the stages, runs retry timers and reports each item's outcome. */
 
-import type { TraceContext } from '../../protocols/envelope/message.ts'
-import { rootTrace } from '../../protocols/envelope/message-trace.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
+import { rootTrace } from '../../protocols/envelope/message/message-trace.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
@@ -10,7 +10,7 @@ import type { Clock, RandomSource, Timer } from '../base/ports.ts'
 import type { Charges, Outcome } from '../delivery/core/failure-policy.ts'
 import { lossOf } from '../delivery/core/worker-loss.ts'
 import { outcomeOfRequest } from '../delivery/requests/failover.ts'
-import type { StageFailure } from '../delivery/sender/lost-item.ts'
+import type { StageFailure } from '../delivery/sender/dead-letters/lost-item.ts'
 import type { Member } from '../routing/core/target-group.ts'
 import { AdmissionQueue } from './admission-queue.ts'
 import { PipelineMachine } from './core/machine.ts'

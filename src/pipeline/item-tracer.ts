@@ -1,4 +1,4 @@
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Operation, Span, Tracer } from '../telemetry/types.ts'
 import type { ItemOwner } from './driver.ts'

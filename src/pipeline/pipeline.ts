@@ -1,14 +1,14 @@
 /** The public `Pipeline` handle. */
 
-import type { Payload, TraceContext } from '../../protocols/envelope/message.ts'
+import type { Payload, TraceContext } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
-import { DRAIN_TIMEOUT_MS } from '../agent/handler-queue.ts'
+import { DRAIN_TIMEOUT_MS } from '../agent/handlers/handler-queue.ts'
 import { Cancellation } from '../base/cancellation.ts'
 import { aborted, withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
-import type { LostItem } from '../delivery/sender/lost-item.ts'
-import { checkWait } from '../messaging/options.ts'
+import type { LostItem } from '../delivery/sender/dead-letters/lost-item.ts'
+import { checkWait } from '../messaging/options/options.ts'
 import { parentOf } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import { lossError, type PipelineDriver } from './driver.ts'

@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineAgent } from '../../protocols/pipeline/constants.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
-import type { LostItem } from '../delivery/sender/lost-item.ts'
+import type { LostItem } from '../delivery/sender/dead-letters/lost-item.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import { type DriverComponents, PipelineDriver } from './driver.ts'
 import { createFeed, type PipelineFeed } from './feed.ts'

@@ -1,11 +1,11 @@
 /** The interface between pipelines and the node: stage calls, hosting and events. */
 
-import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message.ts'
+import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message/message.ts'
 import type { Context } from '../agent/types.ts'
 import type { Cancellable } from '../base/cancellation.ts'
 import type { Charges } from '../delivery/core/failure-policy.ts'
 import type { StageCallOptions } from '../delivery/requests/outgoing-request.ts'
-import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
+import type { LostItem, StageFailure } from '../delivery/sender/dead-letters/lost-item.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { ProbeCandidate } from '../routing/core/failure-streak.ts'
 import type { Member } from '../routing/core/target-group.ts'

@@ -1,6 +1,6 @@
 /** Implements `pipeline.process()`: feeds an iterable through a pipeline and yields the results. */
 
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import type { Clock } from '../base/ports.ts'

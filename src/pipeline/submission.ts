@@ -1,7 +1,7 @@
 /** Submits a single item to a pipeline, applying the overflow policy. */
 
-import { cloneData } from '../../protocols/envelope/clone.ts'
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
+import { cloneData } from '../../protocols/envelope/values/clone.ts'
 import { type ErrorCode, MeshError } from '../../protocols/errors.ts'
 import type { Cancellable } from '../base/cancellation.ts'
 import { abortable } from '../base/deadline.ts'

@@ -1,9 +1,9 @@
 /** Stores the publications that a subscription's handler gives up as dead letters, and replays them. */
 
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import { MAX_REASON_LENGTH } from '../../protocols/replicated-topics/constants.ts'
-import type { LetterReader } from '../delivery/sender/dead-letter-record.ts'
+import type { LetterReader } from '../delivery/sender/dead-letters/dead-letter-record.ts'
 import type { SubscribeOptions } from './common/types.ts'
 import { replayTo } from './queue/queue-letters.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'

@@ -1,9 +1,9 @@
 /** Implements `publish()` calls that wait for subscribers and their acknowledgements. */
 
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
-import { IntrusiveSet } from '../base/core/intrusive-set.ts'
+import type { IntrusiveSetMember } from '../base/core/collections/intrusive-set.ts'
+import { IntrusiveSet } from '../base/core/collections/intrusive-set.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { isOrdered } from './common/options.ts'

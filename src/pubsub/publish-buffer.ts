@@ -1,7 +1,7 @@
 /** Buffers publications that are blocked by backpressure. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { Shares } from '../base/core/fair-share.ts'
+import { Shares } from '../base/core/flow/fair-share.ts'
 
 export interface BufferedPublish {
   topic: string

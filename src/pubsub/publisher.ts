@@ -1,7 +1,7 @@
 /** The publish path: applies backpressure and passes each message to the ways that its topic's route names. */
 
-import type { Message } from '../../protocols/envelope/message.ts'
-import { Scratch } from '../../protocols/envelope/scratch.ts'
+import { Scratch } from '../../protocols/envelope/bytes/scratch.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'

@@ -1,6 +1,6 @@
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { fitsShare } from '../base/core/fair-share.ts'
+import { fitsShare } from '../base/core/flow/fair-share.ts'
 import { isOAuthName } from '../base/core/oauth-name.ts'
 import { channelOfPattern, validatePattern } from '../base/core/topic.ts'
 import { covers } from '../base/core/topic-pattern.ts'

@@ -1,7 +1,7 @@
 /** Subscription wrapper that verifies and decrypts protected publications. */
 
-import type { Message } from '../../protocols/envelope/message.ts'
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import { authorOf } from '../messaging/source.ts'

@@ -1,6 +1,6 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_TOKENS } from '../../protocols/rate-limits/constants.ts'
 import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
-import { checkWait } from '../messaging/options.ts'
+import { checkWait } from '../messaging/options/options.ts'
 import type { RateLimitDriver } from './rate-limit-driver.ts'
 import type { RateLimits } from './types.ts'
 

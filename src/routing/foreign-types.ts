@@ -1,5 +1,5 @@
-import type { Deliver } from '../messaging/inbound.ts'
-import type { Serve } from '../messaging/served-call.ts'
+import type { Serve } from '../messaging/calls/served-call.ts'
+import type { Deliver } from '../messaging/point-to-point/inbound.ts'
 
 /**
  * A host outside the mesh that is reached through a gateway, such as an HTTP/2 server or an Erlang node. It is routed

@@ -2,10 +2,10 @@
 
 import { propertyOf } from '../../protocols/errors.ts'
 import { parseDurations, parseOperations } from '../../protocols/jobs/operations.ts'
-import { BoundedMap } from '../base/core/bounded-map.ts'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
-import { isLive } from '../membership/core/claim.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
+import { isLive } from '../membership/core/view/claim.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Router } from './core/router.ts'

@@ -1,13 +1,13 @@
 /** Enforces the message protection policy on outgoing and incoming messages. */
 
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ALL, Protection } from '../../protocols/secure-channel/constants.ts'
 import { declaredProtection, describeProtection, marksOf, protectionOf } from '../base/core/protection.ts'
-import type { Inbound } from '../messaging/inbound.ts'
-import type { ServedCall } from '../messaging/served-call.ts'
+import type { ServedCall } from '../messaging/calls/served-call.ts'
+import type { Protect } from '../messaging/options/templates.ts'
+import type { Inbound } from '../messaging/point-to-point/inbound.ts'
 import { agentOf } from '../messaging/source.ts'
-import type { Protect } from '../messaging/templates.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { Counters } from '../telemetry/core/counters.ts'
 import { securitySpec } from './channel/security-spec.ts'

@@ -1,12 +1,12 @@
 import { context, createContextKey, ROOT_CONTEXT, type SpanContext, type TraceState, trace } from '@opentelemetry/api'
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import {
   formatTraceparent,
   formatTracestate,
   parseTraceparent,
   parseTracestate,
   type StateMember
-} from '../../protocols/envelope/trace.ts'
+} from '../../protocols/envelope/message/trace.ts'
 import { spanOf } from './spans.ts'
 
 /** Reads and sets the process's active OpenTelemetry context. */

@@ -1,4 +1,4 @@
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import { toRemoteShape } from '../../protocols/errors.ts'
 import { MAX_FAILURES, MAX_TEXT_CHARS } from '../../protocols/monitoring/constants.ts'
 import type { SpanReport } from '../../protocols/monitoring/messages.ts'

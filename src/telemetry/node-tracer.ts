@@ -1,7 +1,7 @@
 /** The tracer that every node has. It keeps recent spans in memory and needs no OpenTelemetry package. */
 
-import type { TraceContext } from '../../protocols/envelope/message.ts'
-import { continueTrace, isSampled } from '../../protocols/envelope/trace.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
+import { continueTrace, isSampled } from '../../protocols/envelope/message/trace.ts'
 import type { SpanReport } from '../../protocols/monitoring/messages.ts'
 import { hashText } from '../base/core/hash.ts'
 import type { Clock, RandomSource } from '../base/ports.ts'

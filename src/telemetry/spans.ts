@@ -1,7 +1,7 @@
 /** Wraps OpenTelemetry spans to use the node's clock, and finds them by trace context. */
 
 import { type Span as ApiSpan, type Attributes as Given, type HrTime, SpanStatusCode } from '@opentelemetry/api'
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import { toRemoteShape } from '../../protocols/errors.ts'
 import type { Attributes, Span } from './types.ts'
 

@@ -1,6 +1,6 @@
 /** Tracing interfaces that do not load the OpenTelemetry SDK. */
 
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 
 export type Attributes = Record<string, string | number | undefined>
 

@@ -1,4 +1,4 @@
-import type { TraceContext } from '../../protocols/envelope/message.ts'
+import type { TraceContext } from '../../protocols/envelope/message/message.ts'
 import type { Attributes, Span } from './types.ts'
 
 /** Runs `work` with a span's trace context and ends the span when it settles. `facts` maps the result to attributes. */

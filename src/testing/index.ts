@@ -9,7 +9,7 @@ export type { Trace } from './trace.ts'
 
 // Former names, kept for compatibility.
 
-export type { Damage } from '../storage/integrity.ts'
+export type { Damage } from '../storage/folder/integrity.ts'
 export type {
   /** @deprecated Use `NetworkConditions`. */
   NetworkConditions as Conditions

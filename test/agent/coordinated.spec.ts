@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { newId } from '../../protocols/envelope/id.ts'
+import { newId } from '../../protocols/envelope/message/id.ts'
 import type { Agent, Node, Receiver } from '../../src/index.ts'
 import { assemble } from '../../src/node/assemble.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'

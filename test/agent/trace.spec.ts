@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { Agent } from '../../src/agent/agent.ts'
 import type { Context } from '../../src/agent/types.ts'
 import { withMesh } from './fixtures.ts'

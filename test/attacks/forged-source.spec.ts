@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
+import { Templates } from '../../src/messaging/options/templates.ts'
 import { sourceOf } from '../../src/messaging/source.ts'
-import { Templates } from '../../src/messaging/templates.ts'
 import { PublicationFactory } from '../../src/pubsub/common/publishing.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type NodeInternals, openInternals } from '../kit/node-internals.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeStandalone } from '../../protocols/envelope/standalone.ts'
+import { encodeStandalone } from '../../protocols/envelope/header/standalone.ts'
 import { encodeGossip } from '../../protocols/plumtree/codec.ts'
 import { FRAME, PLUMTREE } from '../../protocols/plumtree/constants.ts'
 import { BatchWriter, packetToSign, sealPacket, signatureInput } from '../../protocols/publish-subscribe/codec.ts'

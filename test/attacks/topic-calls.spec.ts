@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { encodeStandalone } from '../../protocols/envelope/standalone.ts'
+import { encodeStandalone } from '../../protocols/envelope/header/standalone.ts'
 import { BatchWriter } from '../../protocols/publish-subscribe/codec.ts'
 import { encodeReport } from '../../protocols/publish-subscribe/queue-codec.ts'
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Clock } from '../../src/base/ports.ts'
 import { TimerQueue } from '../../src/base/timer-queue.ts'
-import { FlushScheduler } from '../../src/links/flush-scheduler.ts'
+import { FlushScheduler } from '../../src/links/flow/flush-scheduler.ts'
 import { LocalBus } from '../../src/messaging/local-bus.ts'
 import { systemClock } from '../../src/system/clock.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { shellWord } from '../../src/base/shell-word.ts'
-import { keyRemedy } from '../../src/network/identity.ts'
+import { keyRemedy } from '../../src/network/crypto/identity.ts'
 import { needs } from '../kit/programs.ts'
 
 describe('shellWord', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { fitsShare, RESERVE } from '../../src/base/core/fair-share.ts'
+import { fitsShare, RESERVE } from '../../src/base/core/flow/fair-share.ts'
 
 describe('a shared budget', () => {
   /** Each owner in turn takes units until it is refused. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Agent } from '../../src/agent/agent.ts'
-import { Catalog } from '../../src/gateways/mcp/catalog.ts'
+import { Catalog } from '../../src/gateways/mcp/catalog/catalog.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { createMesh } from '../../src/testing/index.ts'
 

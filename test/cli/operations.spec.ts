@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { operationsOf } from '../../src/cli/operations.ts'
+import { operationsOf } from '../../src/cli/operations/operations.ts'
 import { createNode } from '../../src/index.ts'
 
 describe('control operations', () => {

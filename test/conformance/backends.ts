@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Network } from '../../src/base/ports.ts'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { createLibp2pNetwork, type NetworkOptions } from '../../src/network/network.ts'
 import { World, type WorldOptions } from '../../src/testing/world.ts'
 

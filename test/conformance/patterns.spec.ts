@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { Node } from '../../src/node/node.ts'
 import { type MeshBackend, meshes } from './meshes.ts'
 

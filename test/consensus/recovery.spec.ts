@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { GROUP, OperatedGroup } from '../../scripts/simulate/scenarios/consensus/operated-group.ts'
 import { planRecovery } from '../../src/consensus/replica/recovery-plan.ts'
-import { markRestored } from '../../src/consensus/replica/restore-marker.ts'
+import { markRestored } from '../../src/consensus/replica/store/restore-marker.ts'
 import { Counter, leaderOf } from './fixtures.ts'
 
 const WAIT = { timeout: 30_000 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { dashboardJobOperations } from '../../src/cli/dashboard-job-operations.ts'
+import { dashboardJobOperations } from '../../src/cli/operations/dashboard-job-operations.ts'
 import type { Payload } from '../../src/index.ts'
 import { jobsMesh, REPLICATED } from '../jobs/kit.ts'
 

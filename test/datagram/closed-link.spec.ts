@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { ENTRY } from '../../protocols/datagram/constants.ts'
 import { type DatagramComponents, DatagramDriver } from '../../src/datagram/driver.ts'
 import type { Link } from '../../src/links/types.ts'
-import type { Draft } from '../../src/messaging/message-builder.ts'
+import type { Draft } from '../../src/messaging/outgoing/message-builder.ts'
 import { systemRng as rng } from '../../src/system/random.ts'
 
 describe('datagrams to a peer that closes its link', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { Agent, RequestOptions } from '../../src/index.ts'
 import { createMesh, type Mesh, type MeshOptions } from '../../src/testing/index.ts'
 import { seeded } from '../base/core/seeded.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readAcknowledgement, writeAcknowledgement } from '../../protocols/datagram/codec.ts'
 import { Content } from '../../protocols/datagram/constants.ts'
-import { Cursor } from '../../protocols/envelope/varint.ts'
+import { Cursor } from '../../protocols/envelope/bytes/varint.ts'
 import { decodeNumber, encodeNumber } from '../../protocols/point-to-point/codec.ts'
 import type { Keys } from '../../src/datagram/packet-cipher.ts'
 import { contentsOf } from '../../src/datagram/packet-contents.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createDirectory } from '../../src/directory/directory.ts'
 import type { Directory } from '../../src/directory/types.ts'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { blobOf, hostOf, ManualClock, TableInMemory, unreachable } from './table.ts'
 
 const MINUTE = 60_000

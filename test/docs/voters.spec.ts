@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { askRunningNode } from '../../src/cli/checks/running-node.ts'
-import { isLocked } from '../../src/storage/folder-lock.ts'
+import { isLocked } from '../../src/storage/folder/folder-lock.ts'
 import { MAIN, within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'

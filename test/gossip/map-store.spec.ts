@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { ObservedRemoveMap } from '../../src/gossip/core/observed-remove-map.ts'
 import { MapStore } from '../../src/gossip/map-store.ts'
-import { createMemoryStore } from '../../src/storage/memory-store.ts'
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 
 const ID = 'last-writer-wins-map/x'
 

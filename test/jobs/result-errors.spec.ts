@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { runInNewContext } from 'node:vm'
-import { readData } from '../../protocols/envelope/read-data.ts'
+import { readData } from '../../protocols/envelope/header/read-data.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { encodeValue } from '../../src/jobs/values.ts'
 import { createMesh } from '../../src/testing/index.ts'

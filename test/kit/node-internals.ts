@@ -1,5 +1,5 @@
 import type { Node, NodeOptions } from '../../src/index.ts'
-import { loadIdentity, seedOf } from '../../src/network/identity.ts'
+import { loadIdentity, seedOf } from '../../src/network/crypto/identity.ts'
 import { createLibp2pNetwork } from '../../src/network/network.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { MeshNode } from '../../src/node/mesh-node.ts'

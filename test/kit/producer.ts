@@ -1,16 +1,16 @@
 /** A non-member sender that lets tests choose sequence numbers, and so reorder or duplicate messages. */
 
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
-import { IdSource } from '../../protocols/envelope/id.ts'
-import type { Delivery } from '../../protocols/envelope/message.ts'
+import type { AttributeSet } from '../../protocols/envelope/header/attributes.ts'
+import { IdSource } from '../../protocols/envelope/message/id.ts'
+import type { Delivery } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { PROTOCOL } from '../../protocols/point-to-point/constants.ts'
 import type { Clock, Host, RandomSource } from '../../src/base/ports.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
-import { Compressor } from '../../src/messaging/compressor.ts'
-import { DataFormats } from '../../src/messaging/data-formats.ts'
-import { Draft, MessageBuilder } from '../../src/messaging/message-builder.ts'
-import { PointToPoint } from '../../src/messaging/point-to-point.ts'
+import { Compressor } from '../../src/messaging/outgoing/compressor.ts'
+import { DataFormats } from '../../src/messaging/outgoing/data-formats.ts'
+import { Draft, MessageBuilder } from '../../src/messaging/outgoing/message-builder.ts'
+import { PointToPoint } from '../../src/messaging/point-to-point/point-to-point.ts'
 import { LIMITS } from '../links/fixtures.ts'
 
 export interface ProducerWorld {

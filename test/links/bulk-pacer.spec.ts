@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { PORTION_BYTES } from '../../src/links/bulk-pacer.ts'
+import { PORTION_BYTES } from '../../src/links/flow/bulk-pacer.ts'
 import { linkHosts, SIGN, text, WORD } from './fixtures.ts'
 
 const MESSAGE = 100_000

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { BATCH_BYTES, BATCH_FRAMES } from '../../protocols/framing/constants.ts'
-import { ReceiveCredit, SendCredit } from '../../src/links/credit.ts'
+import { ReceiveCredit, SendCredit } from '../../src/links/flow/credit.ts'
 import { LIMITS, linkHosts, text, WORD } from './fixtures.ts'
 
 describe('credit between two ends', () => {

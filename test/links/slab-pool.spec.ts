@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { allocateSlab, MAX_FREE_SLABS, releaseSlab, SLAB_BYTES } from '../../src/links/slab-pool.ts'
+import { allocateSlab, MAX_FREE_SLABS, releaseSlab, SLAB_BYTES } from '../../src/links/flow/slab-pool.ts'
 import { linkHosts, WORD } from './fixtures.ts'
 
 const allocate = (count: number): Buffer[] => Array.from({ length: count }, () => allocateSlab(SLAB_BYTES))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { LinkSender } from '../../src/links/sender.ts'
-import type { SenderLink, SenderOwner } from '../../src/links/sender-port.ts'
+import { LinkSender } from '../../src/links/flow/sender.ts'
+import type { SenderLink, SenderOwner } from '../../src/links/flow/sender-port.ts'
 
 const REFUSAL = new Uint8Array(100)
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import type { FlushScheduler } from '../../src/links/flush-scheduler.ts'
+import type { FlushScheduler } from '../../src/links/flow/flush-scheduler.ts'
 import type { StreamLink } from '../../src/links/link.ts'
-import { AckDeadlines } from '../../src/messaging/ack-deadlines.ts'
-import { LinkState } from '../../src/messaging/link-state.ts'
+import { AckDeadlines } from '../../src/messaging/point-to-point/ack-deadlines.ts'
+import { LinkState } from '../../src/messaging/point-to-point/link-state.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
 describe('an acknowledgement timeout', () => {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { decodeAck, encodeAck } from '../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_RANGES } from '../../protocols/point-to-point/constants.ts'
-import type { FlushScheduler } from '../../src/links/flush-scheduler.ts'
+import type { FlushScheduler } from '../../src/links/flow/flush-scheduler.ts'
 import type { StreamLink } from '../../src/links/link.ts'
-import { AckBatch } from '../../src/messaging/ack-batch.ts'
+import { AckBatch } from '../../src/messaging/point-to-point/ack-batch.ts'
 
 /** An acknowledgement batch on a link that only records its frames. */
 function batch() {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Kind, MOVE_TIMEOUT_MS } from '../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../src/links/link.ts'
-import { CallMoves, type MovingCall } from '../../src/messaging/call-moves.ts'
+import { CallMoves, type MovingCall } from '../../src/messaging/calls/call-moves.ts'
 import { linkHosts } from '../links/fixtures.ts'
 
 const SECURE = { terms: 'encrypted' }

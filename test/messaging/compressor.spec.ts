@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { CompressionCode, DataCode } from '../../protocols/envelope/outgoing.ts'
-import { readData } from '../../protocols/envelope/read-data.ts'
-import { Compressor } from '../../src/messaging/compressor.ts'
-import type { Writing } from '../../src/messaging/data-formats.ts'
-import { Draft } from '../../src/messaging/message-builder.ts'
+import { CompressionCode, DataCode } from '../../protocols/envelope/header/outgoing.ts'
+import { readData } from '../../protocols/envelope/header/read-data.ts'
+import { Compressor } from '../../src/messaging/outgoing/compressor.ts'
+import type { Writing } from '../../src/messaging/outgoing/data-formats.ts'
+import { Draft } from '../../src/messaging/outgoing/message-builder.ts'
 
 const writing: Writing = { plain: 'json', evolving: 'json', compressions: ['zstd', 'gzip'], maxFrame: 1 << 20 }
 const attributes = { source: '/a', type: 't' }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import { PART_WINDOW } from '../../protocols/request-response/constants.ts'
-import { MESSAGE_OVERHEAD_BYTES, WindowBudget } from '../../src/base/core/adaptive-window.ts'
-import { PartReader } from '../../src/messaging/part-reader.ts'
+import { MESSAGE_OVERHEAD_BYTES, WindowBudget } from '../../src/base/core/flow/adaptive-window.ts'
+import { PartReader } from '../../src/messaging/calls/part-reader.ts'
 
 const ROUND_TRIP = 100
 const PART = { detach: () => PART, park: () => {} } as unknown as WireMessage

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
+import { DEFAULT_TYPE, laneOf, Templates } from '../../src/messaging/options/templates.ts'
 import { agentOf, sourceOf } from '../../src/messaging/source.ts'
-import { DEFAULT_TYPE, laneOf, Templates } from '../../src/messaging/templates.ts'
 import type { SendOptions } from '../../src/messaging/types.ts'
 
 const templates = () =>

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
 import { Kind } from '../../protocols/point-to-point/constants.ts'
 import { PART_WINDOW } from '../../protocols/request-response/constants.ts'
-import { PartReader } from '../../src/messaging/part-reader.ts'
-import { PartWindow } from '../../src/messaging/part-window.ts'
-import { PausedFlows } from '../../src/messaging/paused-flows.ts'
-import { PausedSenders } from '../../src/messaging/paused-senders.ts'
-import { RemoteInbound } from '../../src/messaging/remote-inbound.ts'
-import { SentWindow } from '../../src/messaging/sent-window.ts'
+import { PartReader } from '../../src/messaging/calls/part-reader.ts'
+import { PartWindow } from '../../src/messaging/calls/part-window.ts'
+import { PausedFlows } from '../../src/messaging/point-to-point/paused-flows.ts'
+import { PausedSenders } from '../../src/messaging/point-to-point/paused-senders.ts'
+import { RemoteInbound } from '../../src/messaging/point-to-point/remote-inbound.ts'
+import { SentWindow } from '../../src/messaging/point-to-point/sent-window.ts'
 
 describe('SentWindow', () => {
   const range = fc

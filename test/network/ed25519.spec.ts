@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { generateKeyPair } from '@libp2p/crypto/keys'
-import { cacheSigningKey, verifySignature } from '../../src/network/ed25519.ts'
+import { cacheSigningKey, verifySignature } from '../../src/network/crypto/ed25519.ts'
 
 describe('Ed25519', () => {
   it("signs with the cached key exactly as libp2p's key does", async () => {

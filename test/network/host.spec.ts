@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
 import { connect, Loopback, record, until } from './loopback.ts'
 

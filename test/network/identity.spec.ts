@@ -4,7 +4,7 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { generateKeyPair, privateKeyToProtobuf } from '@libp2p/crypto/keys'
-import { IDENTITY_FILE, loadIdentity } from '../../src/network/identity.ts'
+import { IDENTITY_FILE, loadIdentity } from '../../src/network/crypto/identity.ts'
 import { needs } from '../kit/programs.ts'
 
 describe('the identity', () => {

@@ -1,5 +1,5 @@
 import type { Channel } from '../../src/base/ports.ts'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import type { HostLimits } from '../../src/network/limits.ts'
 import { createLibp2pNetwork, type Libp2pNetwork, type NetworkOptions } from '../../src/network/network.ts'
 import { until as wait } from '../kit/until.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { PeerStore } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { memoryPeerStore } from '../../src/network/patches/memory-peer-store.ts'
 import { systemClock } from '../../src/system/clock.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import type { HostLimits } from '../../src/network/limits.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { connect, Loopback, record, until } from './loopback.ts'

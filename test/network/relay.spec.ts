@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
 import { defaultRelay } from '../../src/network/relay.ts'
 import { LOOPBACK, Loopback, record, until } from './loopback.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
-import { loadIdentity } from '../../src/network/identity.ts'
+import { loadIdentity } from '../../src/network/crypto/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
 
 /** Write coalescing uses libp2p internals. This test detects an upgrade that breaks it. */

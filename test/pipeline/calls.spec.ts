@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Template } from '../../src/messaging/templates.ts'
+import type { Template } from '../../src/messaging/options/templates.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { type PipelineCallsComponents, pipelineCalls } from '../../src/pipeline/calls.ts'
 

@@ -1,4 +1,4 @@
-import { createMessage } from '../../protocols/envelope/create.ts'
+import { createMessage } from '../../protocols/envelope/message/create.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
 import type { Clock } from '../../src/base/ports.ts'
 import { Pipelines } from '../../src/pipeline/pipelines.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Stream } from '@libp2p/interface'
-import { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
+import { HeaderDecoder } from '../../protocols/envelope/header/header-decoder.ts'
 import { FrameReader } from '../../protocols/framing/frame-reader.ts'
 import { messagesOf } from '../../protocols/publish-subscribe/codec.ts'
 import { createNode, type Node } from '../../src/index.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { decode, encode } from '../../protocols/envelope/index.ts'
-import type { Message } from '../../protocols/envelope/message.ts'
+import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
 import type { Entry, Member, MemberRecord, MembershipEvent } from '../../src/membership/core/types.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { buffer } from 'node:stream/consumers'
 import { Header } from 'tar/header'
-import { ArchiveReader, packArchive } from '../../src/storage/archive.ts'
+import { ArchiveReader, packArchive } from '../../src/storage/backup/archive.ts'
 import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 

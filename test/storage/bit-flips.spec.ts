@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Disk } from '../../src/base/ports.ts'
-import { readCheckedFile, writeCheckedFile } from '../../src/storage/checked-file.ts'
-import { repairDisk, verifyDisk } from '../../src/storage/integrity.ts'
-import { openStore } from '../../src/storage/store.ts'
+import { readCheckedFile, writeCheckedFile } from '../../src/storage/folder/checked-file.ts'
+import { repairDisk, verifyDisk } from '../../src/storage/folder/integrity.ts'
+import { openStore } from '../../src/storage/store/store.ts'
 import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
-import { HEADER_BYTES, sealRecord } from '../../src/storage/record.ts'
+import { HEADER_BYTES, sealRecord } from '../../src/storage/log/record.ts'
 import { LogFixture } from './log-fixture.ts'
 
 const RECORD = 'x'.repeat(76)

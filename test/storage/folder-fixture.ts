@@ -1,11 +1,16 @@
 import type { Disk } from '../../src/base/ports.ts'
-import { readMark, writeMark } from '../../src/consensus/replica/marks.ts'
-import { latestRestore, markRestored } from '../../src/consensus/replica/restore-marker.ts'
+import { readMark, writeMark } from '../../src/consensus/replica/store/marks.ts'
+import { latestRestore, markRestored } from '../../src/consensus/replica/store/restore-marker.ts'
 import { readLogId } from '../../src/pubsub/log/log-id.ts'
-import { FolderFiles } from '../../src/storage/folder-files.ts'
-import type { Damage } from '../../src/storage/integrity.ts'
-import { type FolderComponents, type OpenFolder, openFolder, repairFolder } from '../../src/storage/open-folder.ts'
-import { openLog } from '../../src/storage/open-log.ts'
+import { FolderFiles } from '../../src/storage/folder/folder-files.ts'
+import type { Damage } from '../../src/storage/folder/integrity.ts'
+import {
+  type FolderComponents,
+  type OpenFolder,
+  openFolder,
+  repairFolder
+} from '../../src/storage/folder/open-folder.ts'
+import { openLog } from '../../src/storage/log/open-log.ts'
 import { type DiskConditions, SimulatedDisk } from '../../src/testing/disk.ts'
 import { seededRng } from '../../src/testing/random.ts'
 import { type StoppableClock, VirtualTime } from '../../src/testing/time.ts'

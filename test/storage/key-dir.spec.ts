@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { KeyDir } from '../../src/storage/key-dir.ts'
-import type { Segment } from '../../src/storage/segment.ts'
+import type { Segment } from '../../src/storage/log/segment.ts'
+import { KeyDir } from '../../src/storage/store/key-dir.ts'
 
 const segment = { number: 1 } as Segment
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { writeCheckedFile } from '../../src/storage/checked-file.ts'
-import { openLog } from '../../src/storage/open-log.ts'
-import { HEADER_BYTES } from '../../src/storage/record.ts'
-import { openStore } from '../../src/storage/store.ts'
+import { writeCheckedFile } from '../../src/storage/folder/checked-file.ts'
+import { openLog } from '../../src/storage/log/open-log.ts'
+import { HEADER_BYTES } from '../../src/storage/log/record.ts'
+import { openStore } from '../../src/storage/store/store.ts'
 import { seededRng } from '../../src/testing/random.ts'
 import { FolderFixture } from './folder-fixture.ts'
 

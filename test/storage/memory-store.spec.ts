@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { createMemoryStore } from '../../src/storage/memory-store.ts'
+import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 
 const batch = fc.array(fc.tuple(fc.nat(5), fc.option(fc.string(), { nil: undefined })), { maxLength: 4 })
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { Change } from '../../src/base/core/change.ts'
-import { openStore } from '../../src/storage/store.ts'
+import { openStore } from '../../src/storage/store/store.ts'
 import type { StorageEvent, Store } from '../../src/storage/types.ts'
 import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { seededRng } from '../../src/testing/random.ts'

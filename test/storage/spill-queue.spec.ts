@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import type { Disk } from '../../src/base/ports.ts'
-import { type SpillHost, SpillQueue } from '../../src/storage/spill-queue.ts'
+import { type SpillHost, SpillQueue } from '../../src/storage/spill/spill-queue.ts'
 import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 import { seeded } from '../base/core/seeded.ts'

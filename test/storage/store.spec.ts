@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import type { Change } from '../../src/base/core/change.ts'
-import { HEADER_BYTES } from '../../src/storage/record.ts'
+import { HEADER_BYTES } from '../../src/storage/log/record.ts'
 import { runTiers } from '../kit/properties.ts'
 import { isEqual, RestartableStore, show } from './restartable-store.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
-import { ValueCache } from '../../src/storage/value-cache.ts'
+import { ValueCache } from '../../src/storage/store/value-cache.ts'
 
 const MiB = 1_048_576
 

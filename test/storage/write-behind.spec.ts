@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { WriteBehind } from '../../src/storage/write-behind.ts'
+import { WriteBehind } from '../../src/storage/store/write-behind.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
 /** Records writes and fails a given number of times. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { WriteBuffer } from '../../src/storage/write-buffer.ts'
+import { WriteBuffer } from '../../src/storage/store/write-buffer.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 

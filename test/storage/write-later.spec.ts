@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { openStore } from '../../src/storage/store.ts'
+import { openStore } from '../../src/storage/store/store.ts'
 import type { Store } from '../../src/storage/types.ts'
 import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { seededRng } from '../../src/testing/random.ts'

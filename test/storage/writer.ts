@@ -1,6 +1,6 @@
 /** Writes numbers until it is killed, and reports the acknowledged ones. Unsynced writes are lost. */
 import { FileDisk } from '../../src/storage/file-disk.ts'
-import { openStore } from '../../src/storage/store.ts'
+import { openStore } from '../../src/storage/store/store.ts'
 import { VolatileDisk } from '../kit/volatile-disk.ts'
 
 // Exit with the parent.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { newId } from '../../protocols/envelope/id.ts'
+import { newId } from '../../protocols/envelope/message/id.ts'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'

@@ -7,7 +7,7 @@ const COMMA = 0x2c
 const SPACE = 0x20
 /** Longer integers may not fit in a slot. */
 const SMALL_DIGITS = 9
-/** A key with an escape is parsed separately. See escaped-names.ts. */
+/** A key with an escape is parsed separately. See json/escaped-names.ts. */
 const ESCAPED_KEY = 2 * Cost.shape
 /** Longer keys are not integers, even if every digit is escaped. */
 const MAX_ESCAPED_INDEX = 24

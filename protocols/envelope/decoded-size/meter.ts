@@ -1,5 +1,5 @@
 import { MeshError } from '../../errors.ts'
-import { MAX_WIRE_DEPTH } from '../kinds.ts'
+import { MAX_WIRE_DEPTH } from '../values/kinds.ts'
 
 /**
  * Heap bytes per decoded value, measured on 64-bit V8 and including the slot that refers to the value. The contents of

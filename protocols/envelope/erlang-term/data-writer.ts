@@ -1,14 +1,14 @@
 /** Encodes message data as Erlang terms. The envelope README lists the mapping. */
 
-import { isBytes, MAX_DEPTH } from '../kinds.ts'
-import { isTypedArray, tagTypedArray } from '../typed-arrays.ts'
+import { isBytes, MAX_DEPTH } from '../values/kinds.ts'
+import { isTypedArray, tagTypedArray } from '../values/typed-arrays.ts'
 import { Tag } from './constants.ts'
 import type { TermOutput } from './output.ts'
 
-/** Thrown for an unsupported value. `refuse` in kinds.ts then finds its path and reports it. */
+/** Thrown for an unsupported value. `refuse` in values/kinds.ts then finds its path and reports it. */
 export const NOT_DATA: unique symbol = Symbol('not data')
 
-/** Writes a value in a single pass. Accepts exactly the values that `survey` in kinds.ts accepts. */
+/** Writes a value in a single pass. Accepts exactly the values that `survey` in values/kinds.ts accepts. */
 export function writeData(out: TermOutput, value: unknown, level = 0): void {
   switch (typeof value) {
     case 'string':

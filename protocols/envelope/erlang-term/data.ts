@@ -1,5 +1,5 @@
-import { Kind } from '../kinds.ts'
-import { plainForm } from '../plain-form.ts'
+import { Kind } from '../values/kinds.ts'
+import { plainForm } from '../values/plain-form.ts'
 import { openTerm } from './codec.ts'
 import { VERSION } from './constants.ts'
 import { readData } from './data-reader.ts'

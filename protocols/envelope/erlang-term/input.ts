@@ -2,8 +2,8 @@
 
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
-import { MAX_WIRE_DEPTH } from '../kinds.ts'
-import { cachedString } from '../string-cache.ts'
+import { cachedString } from '../bytes/string-cache.ts'
+import { MAX_WIRE_DEPTH } from '../values/kinds.ts'
 import { MAX_ATOM, Tag } from './constants.ts'
 
 const float = new Float64Array(1)

@@ -1,4 +1,4 @@
-import { MAX_WIRE_DEPTH } from '../kinds.ts'
+import { MAX_WIRE_DEPTH } from '../values/kinds.ts'
 import { MAX_ATOM, MAX_STRING, MAX_WORDS, Tag } from './constants.ts'
 import { type TermOutput, unwritable } from './output.ts'
 import { Atom, BitString, Export, Float, Fun, ImproperList, Pid, Port, Reference, type Term, Tuple } from './terms.ts'

@@ -1,7 +1,7 @@
 import { fromContext } from '../cloudevents.ts'
-import { parseText } from '../json.ts'
-import type { ExtensionValue, Message } from '../message.ts'
-import { base64 } from '../tags.ts'
+import { parseText } from '../json/json.ts'
+import type { ExtensionValue, Message } from '../message/message.ts'
+import { base64 } from '../values/tags.ts'
 import {
   Attribute,
   Field,

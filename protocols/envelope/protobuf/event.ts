@@ -1,5 +1,5 @@
-import { isoTime } from '../iso-time.ts'
-import type { ExtensionValue } from '../message.ts'
+import { isoTime } from '../message/iso-time.ts'
+import type { ExtensionValue } from '../message/message.ts'
 
 /** Field tags of cloudevents.proto, and helpers shared by its reader and writer. */
 

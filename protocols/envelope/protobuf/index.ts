@@ -1,7 +1,7 @@
 /** Protobuf encoding of message data and of whole messages. */
 
-import { copyFrom } from '../copy.ts'
-import type { Message } from '../message.ts'
+import { copyFrom } from '../bytes/copy.ts'
+import type { Message } from '../message/message.ts'
 import { BackwardWriter } from './backward-writer.ts'
 import { readEvent } from './event-reader.ts'
 import { writeEvent } from './event-writer.ts'

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
-import { cachedString } from '../string-cache.ts'
+import { cachedString } from '../bytes/string-cache.ts'
 
 /** Strings up to this length use the string cache. */
 const SHORT_TEXT = 40

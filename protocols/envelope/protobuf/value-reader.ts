@@ -1,6 +1,6 @@
-import { MAX_DEPTH } from '../kinds.ts'
-import { trimList } from '../trim-list.ts'
-import { readTypedArray, TYPED_ARRAY_KEY } from '../typed-arrays.ts'
+import { trimList } from '../bytes/trim-list.ts'
+import { MAX_DEPTH } from '../values/kinds.ts'
+import { readTypedArray, TYPED_ARRAY_KEY } from '../values/typed-arrays.ts'
 import * as tags from './tags.ts'
 import { malformed, readText } from './text.ts'
 

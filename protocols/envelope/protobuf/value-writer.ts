@@ -1,6 +1,6 @@
-import { isBytes, Kind, MAX_DEPTH } from '../kinds.ts'
-import { plainForm } from '../plain-form.ts'
-import { isTypedArray, tagTypedArray } from '../typed-arrays.ts'
+import { isBytes, Kind, MAX_DEPTH } from '../values/kinds.ts'
+import { plainForm } from '../values/plain-form.ts'
+import { isTypedArray, tagTypedArray } from '../values/typed-arrays.ts'
 import type { BackwardWriter } from './backward-writer.ts'
 import * as tags from './tags.ts'
 

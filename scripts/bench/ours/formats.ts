@@ -1,11 +1,11 @@
 /** Measures encoding and decoding of sample data sets in each format. */
 
 import { readFileSync } from 'node:fs'
-import { compress } from '../../../protocols/envelope/compression.ts'
 import { encodeData } from '../../../protocols/envelope/data.ts'
-import type { Compression } from '../../../protocols/envelope/message.ts'
-import { CompressionCode, DataCode } from '../../../protocols/envelope/outgoing.ts'
-import { readData } from '../../../protocols/envelope/read-data.ts'
+import { compress } from '../../../protocols/envelope/header/compression.ts'
+import { CompressionCode, DataCode } from '../../../protocols/envelope/header/outgoing.ts'
+import { readData } from '../../../protocols/envelope/header/read-data.ts'
+import type { Compression } from '../../../protocols/envelope/message/message.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Job, Measurement, Solo } from '../harness/types.ts'
 

@@ -7,8 +7,8 @@ import {
   encodeDescription,
   encodeQuery
 } from '../../../protocols/discovery/codec.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
-import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { Cursor } from '../../../protocols/envelope/bytes/varint.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import * as framing from '../../../protocols/framing/messages.ts'

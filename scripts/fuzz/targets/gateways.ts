@@ -25,10 +25,8 @@ import { parseJobEventId, parseSchedule } from '../../../protocols/http2/replica
 import { routeOf } from '../../../protocols/http2/resources.ts'
 import { restoreRequest } from '../../../src/gateways/a2a/conventions.ts'
 import { parsePrefix } from '../../../src/gateways/http2/public-url.ts'
-import { responseGuard } from '../../../src/gateways/mcp/bounded-input.ts'
-import { messageIn } from '../../../src/gateways/mcp/exact-messages.ts'
-import { capabilitiesIn } from '../../../src/gateways/mcp/http-sessions.ts'
-import { repairTool } from '../../../src/gateways/mcp/list-repair.ts'
+import { unqualify } from '../../../src/gateways/mcp/catalog/resource-owners.ts'
+import { repairTool } from '../../../src/gateways/mcp/host/list-repair.ts'
 import {
   decodePart,
   decodeRequest as decodeRelayRequest,
@@ -36,8 +34,10 @@ import {
   formatHandle,
   parseHandle
 } from '../../../src/gateways/mcp/relay/frames.ts'
-import { unqualify } from '../../../src/gateways/mcp/resource-owners.ts'
+import { capabilitiesIn } from '../../../src/gateways/mcp/serve/http-sessions.ts'
 import { parseTaskMessage } from '../../../src/gateways/mcp/tasks/host.ts'
+import { responseGuard } from '../../../src/gateways/mcp/transports/bounded-input.ts'
+import { messageIn } from '../../../src/gateways/mcp/transports/exact-messages.ts'
 import { parseJobFilter } from '../../../src/jobs/filter-text.ts'
 import { type Target, target } from './target.ts'
 

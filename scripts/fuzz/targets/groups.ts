@@ -7,7 +7,7 @@ import * as consensus from '../../../protocols/consensus/codec.ts'
 import { decodeAnnouncement } from '../../../protocols/consensus/inquiry.ts'
 import type { Call } from '../../../protocols/consensus/messages.ts'
 import { parseVoterReport } from '../../../protocols/consensus/voter-report.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeGossip, encodeGossip } from '../../../protocols/gossip/codec.ts'
 import { BUCKETS } from '../../../protocols/gossip/constants.ts'
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../../protocols/gossip/map-codec.ts'
@@ -17,7 +17,12 @@ import * as raft from '../../../protocols/raft/codec.ts'
 import { MAX_BEATS } from '../../../protocols/raft/constants.ts'
 import type { Configuration, GroupMessage } from '../../../protocols/raft/messages.ts'
 import { decodeStoreList, encodeStoreList } from '../../../protocols/raft/stores.ts'
-import { decodeRecovery, decodeStores, encodeRecovery, encodeStores } from '../../../src/consensus/replica/records.ts'
+import {
+  decodeRecovery,
+  decodeStores,
+  encodeRecovery,
+  encodeStores
+} from '../../../src/consensus/replica/store/records.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const candidate = {

@@ -1,7 +1,7 @@
 /** The fuzz targets of replicated jobs. Accepted commands are also applied to a table. */
 
-import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeChecksums, encodeChecksums } from '../../../protocols/paged-groups/checksums.ts'
 import {
   decodeCall,

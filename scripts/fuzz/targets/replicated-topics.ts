@@ -1,7 +1,7 @@
 /** The fuzz targets of replicated topics. Accepted commands are also applied to a table. */
 
-import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
-import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
+import { StandaloneDecoder } from '../../../protocols/envelope/header/standalone.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 import {
   decodeEntries,
@@ -16,8 +16,8 @@ import {
 } from '../../../protocols/replicated-topics/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-topics/command-codec.ts'
 import type { Command } from '../../../protocols/replicated-topics/messages.ts'
-import { decodeDeadLetter, encodeDeadLetter } from '../../../src/delivery/sender/dead-letter-record.ts'
-import { Draft } from '../../../src/messaging/message-builder.ts'
+import { decodeDeadLetter, encodeDeadLetter } from '../../../src/delivery/sender/dead-letters/dead-letter-record.ts'
+import { Draft } from '../../../src/messaging/outgoing/message-builder.ts'
 import { readFinished } from '../../../src/pubsub/log/cursor-store.ts'
 import { TopicTable } from '../../../src/pubsub/replicated/core/topic-table.ts'
 import { decodeTable, encodeTable } from '../../../src/pubsub/replicated/leader/table-snapshot.ts'

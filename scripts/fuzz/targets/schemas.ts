@@ -4,8 +4,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { describesObject } from '../../../src/contracts/json-schema/tagged-forms.ts'
 import { allSchemas, dereferenced, isSchema } from '../../../src/contracts/json-schema/traverse.ts'
 import type { JsonSchema } from '../../../src/contracts/types.ts'
-import { SchemaComponents } from '../../../src/gateways/http2/openapi-schemas.ts'
-import { inputOf, outputOf } from '../../../src/gateways/mcp/tool-schemas.ts'
+import { SchemaComponents } from '../../../src/gateways/http2/openapi/openapi-schemas.ts'
+import { inputOf, outputOf } from '../../../src/gateways/mcp/catalog/tool-schemas.ts'
 import { type Target, target } from './target.ts'
 
 function schemaIn(input: Uint8Array): JsonSchema {

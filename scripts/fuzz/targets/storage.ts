@@ -1,9 +1,9 @@
-import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/attempt-record.ts'
-import { decodeReference, encodeReference } from '../../../src/delivery/sender/outbox-reference.ts'
-import { ArchiveReader, packArchive } from '../../../src/storage/archive.ts'
-import { encodeBatch, salvageKeys } from '../../../src/storage/batch.ts'
-import { encodeManifest, parseManifest } from '../../../src/storage/manifest.ts'
-import { classifyTail } from '../../../src/storage/torn-write.ts'
+import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/outbox/attempt-record.ts'
+import { decodeReference, encodeReference } from '../../../src/delivery/sender/sends/outbox-reference.ts'
+import { ArchiveReader, packArchive } from '../../../src/storage/backup/archive.ts'
+import { encodeManifest, parseManifest } from '../../../src/storage/folder/manifest.ts'
+import { classifyTail } from '../../../src/storage/log/torn-write.ts'
+import { encodeBatch, salvageKeys } from '../../../src/storage/store/batch.ts'
 import { type Target, target } from './target.ts'
 
 const archive: Uint8Array[] = []

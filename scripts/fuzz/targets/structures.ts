@@ -2,7 +2,7 @@
 
 import { multiaddr } from '@multiformats/multiaddr'
 import { newestHostRecord } from '../../../protocols/directory/host-record.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { parsePipelineStats, parseProcessReply } from '../../../protocols/pipeline/messages.ts'
 import { readRateEntry } from '../../../protocols/rate-limits/codec.ts'
 import { decodeCommand, encodeCommand } from '../../../src/consensus/core/state/command.ts'

@@ -10,7 +10,7 @@ export const consensus: readonly Mutant[] = [
     guarantee,
     scenario: 'consensus-late-disks',
     seed: 1,
-    file: 'src/consensus/replica/persistence.ts',
+    file: 'src/consensus/replica/store/persistence.ts',
     find: 'const pending = { number: write?.number, messages, snapshot',
     replace:
       'for (const message of messages) this.#components.send(message)\n    const pending = { number: write?.number, messages: [], snapshot'
@@ -20,7 +20,7 @@ export const consensus: readonly Mutant[] = [
     guarantee,
     scenario,
     seed: 8,
-    file: 'src/consensus/replica/persistence.ts',
+    file: 'src/consensus/replica/store/persistence.ts',
     find: 'const made = write === undefined || !write.sync',
     replace: 'const made = true'
   },
@@ -29,7 +29,7 @@ export const consensus: readonly Mutant[] = [
     guarantee,
     scenario,
     seed: 3,
-    file: 'src/consensus/replica/raft-store.ts',
+    file: 'src/consensus/replica/store/raft-store.ts',
     find: 'if (!isNews()) return false\n    const parts',
     replace: `if (!isNews()) return false
     const gone = this.#kept.filter((last) => last <= snapshot.index).length
@@ -130,7 +130,7 @@ export const consensus: readonly Mutant[] = [
     guarantee,
     scenario,
     seed: 12,
-    file: 'src/consensus/replica/applier.ts',
+    file: 'src/consensus/replica/apply/applier.ts',
     find: 'this.history.restart(index + 1)',
     replace: ''
   },
@@ -148,7 +148,7 @@ export const consensus: readonly Mutant[] = [
     guarantee,
     scenario,
     seed: 36,
-    file: 'src/consensus/replica/raft-store.ts',
+    file: 'src/consensus/replica/store/raft-store.ts',
     find: 'const value = encodeLogRecord({ hardState, entries }, writer)',
     replace: 'const value = encodeLogRecord({ hardState: entries.length > 0 ? hardState : undefined, entries }, writer)'
   }

@@ -8,7 +8,7 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'a running clone is never detected',
-    file: 'src/membership/core/identity-conflict.ts',
+    file: 'src/membership/core/view/identity-conflict.ts',
     find: 'const proven = theirs !== undefined &&',
     replace: 'const proven = theirs === -1 &&'
   },
@@ -16,14 +16,14 @@ export const dataFaults: readonly Mutant[] = [
     ...common,
     name: 'an earlier process is taken for a running clone',
     soon: true,
-    file: 'src/membership/core/identity-conflict.ts',
+    file: 'src/membership/core/view/identity-conflict.ts',
     find: 'const isNews = proven &&',
     replace: 'const isNews ='
   },
   {
     ...common,
     name: 'a restored sender believes every duplicate answer',
-    file: 'src/delivery/sender/collisions.ts',
+    file: 'src/delivery/sender/sends/collisions.ts',
     find: 'if (claim === undefined || send.gone)',
     replace: 'if (claim !== null)'
   },
@@ -58,7 +58,7 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'repair does not report what it dropped',
-    file: 'src/storage/integrity.ts',
+    file: 'src/storage/folder/integrity.ts',
     find: 'return repaired',
     replace: 'return []'
   },

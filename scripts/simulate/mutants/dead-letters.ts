@@ -22,7 +22,7 @@ export const deadLetters: readonly Mutant[] = [
     name: 'a new dead letter overwrites one from before a restart',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/dead-letter-store.ts',
+    file: 'src/delivery/sender/dead-letters/dead-letter-store.ts',
     find: 'this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))',
     replace: ''
   },
@@ -31,7 +31,7 @@ export const deadLetters: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
-    file: 'src/delivery/sender/dead-letter-store.ts',
+    file: 'src/delivery/sender/dead-letters/dead-letter-store.ts',
     find: 'changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })',
     replace: 'changes.push(...others)'
   },
@@ -39,7 +39,7 @@ export const deadLetters: readonly Mutant[] = [
     name: 'a message leaves the outbox before its dead letter is stored',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/dead-letters.ts',
+    file: 'src/delivery/sender/dead-letters/dead-letters.ts',
     find: "const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]",
     replace:
       "if (record !== '') await this.#components.store().write([{ key: record, value: undefined }])\n      const others: Change[] = []"
@@ -48,7 +48,7 @@ export const deadLetters: readonly Mutant[] = [
     name: 'a replay deletes the dead letter before the message is stored',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/dead-letters.ts',
+    file: 'src/delivery/sender/dead-letters/dead-letters.ts',
     find: 'if (template.durable) {',
     replace: 'if (template.durable === null) {'
   },

@@ -37,7 +37,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a sender picks a new epoch at each restart',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/producer-sequences.ts',
+    file: 'src/delivery/sender/sends/producer-sequences.ts',
     find: 'if (known === undefined) {',
     replace: 'if (known === undefined || known.length > 0) {'
   },
@@ -53,7 +53,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a message that may have been handled is sent to another instance',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/tracked-send.ts',
+    file: 'src/delivery/sender/sends/tracked-send.ts',
     find: "|| !sent || coordinated !== '') return undefined",
     replace: '|| this.attempts < 1e9) return undefined'
   },
@@ -78,7 +78,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a commit does not check the versions of its reads',
     guarantee,
     scenario,
-    file: 'src/agent/state-backend.ts',
+    file: 'src/agent/state/state-backend.ts',
     find: 'if (this.#store.version(key) !== version)',
     replace: 'if (this.#store.version(key) < 0)'
   },

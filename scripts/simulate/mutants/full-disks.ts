@@ -74,7 +74,7 @@ export const fullDisks: readonly Mutant[] = [
   {
     ...DISKS,
     name: 'a store compacts only once its disk is full',
-    file: 'src/storage/compaction.ts',
+    file: 'src/storage/store/compaction.ts',
     find: 'if (isTight && this.#isUrgent(oldest)) return true',
     replace: ''
   },

@@ -36,21 +36,21 @@ const idleWorkers: readonly Mutant[] = [
   {
     ...ENGINE,
     name: 'a backlog reserves at one worker at a time',
-    file: 'src/delivery/sender/pool-backlogs.ts',
+    file: 'src/delivery/sender/pools/pool-backlogs.ts',
     find: 'else if (budget > 0 && this.#reserve(target))',
     replace: 'else if (this.#reservations.size === 0 && this.#reserve(target))'
   },
   {
     ...ENGINE,
     name: 'a new worker does not wake the jobs that wait for one',
-    file: 'src/delivery/sender/stalled-items.ts',
+    file: 'src/delivery/sender/pools/stalled-items.ts',
     find: 'const stalls = [...(this.#stalls.get(agent)?.values() ?? [])]',
     replace: 'const stalls = []'
   },
   {
     ...ENGINE,
     name: 'a postponed job waits three times its delay',
-    file: 'src/delivery/sender/attempt-runner.ts',
+    file: 'src/delivery/sender/attempts/attempt-runner.ts',
     find: 'Math.min(requested, MAX_RETRY_AFTER)',
     replace: 'Math.min(3 * requested, MAX_RETRY_AFTER)'
   }
@@ -77,7 +77,7 @@ const lostBacklogs: readonly Mutant[] = [
   {
     ...OUTCOMES,
     name: 'a probe that succeeds does not release the other jobs',
-    file: 'src/delivery/sender/held-items.ts',
+    file: 'src/delivery/sender/pools/held-items.ts',
     find: 'if (!router.isFailing(template, now))',
     replace: 'if (false)'
   },

@@ -35,7 +35,7 @@ export const keyOrder: readonly Mutant[] = [
     name: 'outbox keys are not padded, so they sort incorrectly',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/outbox-store.ts',
+    file: 'src/delivery/sender/outbox/outbox-store.ts',
     find: 'String.fromCharCode(...codes)',
     replace: 'PREFIX + n.toString(16)'
   },
@@ -44,7 +44,7 @@ export const keyOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
-    file: 'src/delivery/sender/tracked-send-factory.ts',
+    file: 'src/delivery/sender/sends/tracked-send-factory.ts',
     find: 'const { key } = draft.extra ?? {}',
     replace: 'const key = undefined'
   },

@@ -10,7 +10,7 @@ export const messageLoss: readonly Mutant[] = [
     guarantee,
     scenario: 'durable',
     soon: true,
-    file: 'src/storage/segment-log.ts',
+    file: 'src/storage/log/segment-log.ts',
     find: 'await file.write(bytes, at)\n  await file.sync()',
     replace: 'await file.write(bytes, at)\n  file.sync().catch(() => {})'
   },
@@ -18,7 +18,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'a failed fdatasync counts as successful',
     guarantee,
     scenario: 'durable',
-    file: 'src/storage/segment-log.ts',
+    file: 'src/storage/log/segment-log.ts',
     find: 'await file.write(bytes, at)\n  await file.sync()',
     replace: 'await file.write(bytes, at)\n  await file.sync().catch(() => {})'
   },
@@ -27,7 +27,7 @@ export const messageLoss: readonly Mutant[] = [
     guarantee,
     scenario: 'durable',
     soon: true,
-    file: 'src/storage/segment.ts',
+    file: 'src/storage/log/segment.ts',
     find: 'await disk.rename(name + NEW, name)\n    await disk.sync()',
     replace: 'await disk.rename(name + NEW, name)'
   },
@@ -35,7 +35,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'recovery drops the records that no later record confirms as synced',
     guarantee,
     scenario: 'durable',
-    file: 'src/storage/recovery.ts',
+    file: 'src/storage/log/recovery.ts',
     find: 'return { synced: this.#synced, tail, doubtful }',
     replace: 'return { synced: this.#synced, tail: [], doubtful }'
   },
@@ -43,7 +43,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'a message is reported as stored before it is written',
     guarantee,
     scenario: 'durable',
-    file: 'src/delivery/sender/write-ahead.ts',
+    file: 'src/delivery/sender/outbox/write-ahead.ts',
     find: 'send.copy.writes++\n',
     replace: 'send.copy.writes++\n    this.#owner.stored(writing)\n'
   },
@@ -68,7 +68,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'the outbox reuses its keys after a restart',
     guarantee,
     scenario: 'durable',
-    file: 'src/delivery/sender/outbox-store.ts',
+    file: 'src/delivery/sender/outbox/outbox-store.ts',
     find: 'this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))',
     replace: ''
   },
@@ -93,7 +93,7 @@ export const messageLoss: readonly Mutant[] = [
     guarantee,
     scenario: 'durable',
     soon: true,
-    file: 'src/delivery/sender/producer-sequences.ts',
+    file: 'src/delivery/sender/sends/producer-sequences.ts',
     find: 'changes.push({ key: PREFIX + peer, value: numeral(bound) })',
     replace: ''
   },

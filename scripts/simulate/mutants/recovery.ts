@@ -20,7 +20,7 @@ export const recovery: readonly Mutant[] = [
     name: "a restart ends a restored voter's abstention",
     guarantee,
     scenario,
-    file: 'src/consensus/replica/load.ts',
+    file: 'src/consensus/replica/store/load.ts',
     find: 'restored: record.restored || newlyRestored',
     replace: 'restored: newlyRestored'
   },
@@ -100,7 +100,7 @@ export const recovery: readonly Mutant[] = [
     name: "the members' store ids are not stored",
     guarantee,
     scenario: 'consensus-voter-disks',
-    file: 'src/consensus/replica/load.ts',
+    file: 'src/consensus/replica/store/load.ts',
     find: 'const known = await store.get(keys.stores)',
     replace: 'const known = undefined'
   },
@@ -124,7 +124,7 @@ export const recovery: readonly Mutant[] = [
     name: 'a failed write is taken for written',
     guarantee,
     scenario: 'consensus-voter-disks',
-    file: 'src/consensus/replica/write-queue.ts',
+    file: 'src/consensus/replica/store/write-queue.ts',
     find: 'if (!waiting.inFlight) this.#start(waiting)',
     replace: 'if (!waiting.inFlight) this.#succeeded(waiting)'
   }

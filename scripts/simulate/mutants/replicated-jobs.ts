@@ -16,7 +16,7 @@ const losses: readonly Mutant[] = [
   {
     ...JOBS,
     name: 'a voter with a truncated log keeps voting',
-    file: 'src/storage/folder-check.ts',
+    file: 'src/storage/folder/folder-check.ts',
     find: 'log.size < (listed.syncedBytes ?? 0)',
     replace: 'false'
   },

@@ -46,7 +46,7 @@ export const totalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     soon: true,
-    file: 'src/delivery/sender/sequencer-client.ts',
+    file: 'src/delivery/sender/sends/sequencer-client.ts',
     find: 'settled: Math.min(known, extra.sequence - 1)',
     replace: 'settled: extra.sequence - 1'
   },
@@ -54,7 +54,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'a sender requests the same number again after it was skipped',
     guarantee,
     scenario,
-    file: 'src/delivery/sender/sequencer-client.ts',
+    file: 'src/delivery/sender/sends/sequencer-client.ts',
     find: "voids === 0 ? ''",
     replace: "voids >= 0 ? ''"
   },

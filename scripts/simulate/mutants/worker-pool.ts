@@ -9,28 +9,28 @@ export const workerPool: readonly Mutant[] = [
     ...POOL,
     name: 'a freed slot is not offered',
     soon: true,
-    file: 'src/agent/handler-queue.ts',
+    file: 'src/agent/handlers/handler-queue.ts',
     find: 'if (this.reservations.length > 0) this.#host.offers.offer(this)',
     replace: ''
   },
   {
     ...POOL,
     name: 'jobs that wait for their key use up free slots',
-    file: 'src/agent/handler-queue.ts',
+    file: 'src/agent/handlers/handler-queue.ts',
     find: '(this.length - this.blocked)',
     replace: 'this.length'
   },
   {
     ...POOL,
     name: 'a cancelled run frees its slot before the handler returns',
-    file: 'src/agent/receivers.ts',
+    file: 'src/agent/handlers/receivers.ts',
     find: '&& this.unusedSlots > 0 &&',
     replace: '&& this.unusedSlots + this.abandoned > 0 &&'
   },
   {
     ...POOL,
     name: 'a lease limits the handler like an explicit timeout',
-    file: 'src/agent/receivers.ts',
+    file: 'src/agent/handlers/receivers.ts',
     find: 'context.message.guarantee?.lease === true ? undefined : context.inbound.timeout',
     replace: 'context.inbound.timeout'
   },
@@ -51,7 +51,7 @@ export const workerPool: readonly Mutant[] = [
   {
     ...POOL,
     name: 'a job that waited for its key is dropped',
-    file: 'src/agent/receivers.ts',
+    file: 'src/agent/handlers/receivers.ts',
     find: 'if (next !== undefined) this.#next.push(next)',
     replace: ''
   },
@@ -72,14 +72,14 @@ export const workerPool: readonly Mutant[] = [
   {
     ...POOL,
     name: 'a draining worker keeps its queue',
-    file: 'src/agent/handler-queue.ts',
+    file: 'src/agent/handlers/handler-queue.ts',
     find: 'for (const item of this.extractAll((item) => this.#goesElsewhere(item))) this.#sendElsewhere(item)',
     replace: ''
   },
   {
     ...POOL,
     name: 'a drain does not wait for running handlers',
-    file: 'src/agent/inbox.ts',
+    file: 'src/agent/handlers/inbox.ts',
     find: 'return this.active > 0 || ',
     replace: 'return '
   }

@@ -1,6 +1,6 @@
 /** A subscriber that checks the publications it receives against those it should receive. */
 
-import type { SecurityContext } from '../../../protocols/envelope/message.ts'
+import type { SecurityContext } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
 import type { Node } from '../../../src/node/node.ts'

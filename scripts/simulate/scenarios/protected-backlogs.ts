@@ -3,7 +3,7 @@
  * every publication whose key is not revoked, and `ERR_GAP` in place of the others.
  */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../../src/agent/agent.ts'
 import { declaredProtection, type ProtectionOptions, protectionOf } from '../../../src/base/core/protection.ts'

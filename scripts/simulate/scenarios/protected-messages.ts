@@ -3,7 +3,7 @@
  * with its protection and true sender.
  */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
 import { isAccepted } from './durable.ts'
 import { DurableWorkload, type Note, type SentMessage } from './durable-workload.ts'

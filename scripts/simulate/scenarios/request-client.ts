@@ -1,6 +1,6 @@
 /** The client of the request-response scenario. It records each call's outcome. */
 
-import type { Latency } from '../../../protocols/envelope/message.ts'
+import type { Latency } from '../../../protocols/envelope/message/message.ts'
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { RequestOptions } from '../../../src/messaging/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'

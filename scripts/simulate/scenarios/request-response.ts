@@ -1,4 +1,4 @@
-import type { Latency } from '../../../protocols/envelope/message.ts'
+import type { Latency } from '../../../protocols/envelope/message/message.ts'
 import { CIRCUIT } from '../../../src/routing/core/circuit-breaker.ts'
 import type { Mesh, MeshOptions } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'

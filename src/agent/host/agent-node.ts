@@ -1,7 +1,7 @@
 /** Implements `AgentNode` on the node's services, adding authorization and protection to publish and subscribe. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import { protectionOf } from '../../base/core/protection.ts'

@@ -1,8 +1,8 @@
 /** Load shedding based on event-loop lag. */
 
-import type { Priority } from '../../../protocols/envelope/message.ts'
+import type { Priority } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { OVERLOAD, OverloadDetector } from '../../base/core/overload.ts'
+import { OVERLOAD, OverloadDetector } from '../../base/core/flow/overload.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'

@@ -1,8 +1,8 @@
 /** Reports agents whose state is local to this node although another node hosts them too. */
 
-import { BoundedSet } from '../../base/core/bounded-map.ts'
+import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import type { AgentEvent } from '../events.ts'
-import type { AgentStateStore } from '../state.ts'
+import type { AgentStateStore } from '../state/state.ts'
 
 const MAX_REPORTED = 16_384
 

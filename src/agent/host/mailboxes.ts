@@ -1,14 +1,14 @@
 /** Connects mailboxes to the node's counters, events, spill folders and forwarder. */
 
-import { OVERFLOW_RULES } from '../../base/core/overflow.ts'
+import { OVERFLOW_RULES } from '../../base/core/flow/overflow.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
+import { type LossComponents, lost } from '../../delivery/sender/dead-letters/losses.ts'
 import type { Forwarder } from '../../delivery/sender/forwarder.ts'
-import { type LossComponents, lost } from '../../delivery/sender/losses.ts'
-import type { Inbound } from '../../messaging/inbound.ts'
+import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { noDataDirError } from '../../storage/errors.ts'
-import type { SpillFolders } from '../../storage/spill-folders.ts'
+import type { SpillFolders } from '../../storage/spill/spill-folders.ts'
 import type { AgentEvent } from '../events.ts'
-import type { MailboxHost } from '../mailbox.ts'
+import type { MailboxHost } from '../mailbox/mailbox.ts'
 
 export interface MailboxComponents extends LossComponents {
   emit: (event: AgentEvent | DeliveryEvent) => void

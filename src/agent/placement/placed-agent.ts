@@ -5,7 +5,7 @@ import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import { MEMBERS, type PlacementRecord, recordOf } from '../../consensus/placement-record.ts'
-import type { Inbox } from '../inbox.ts'
+import type { Inbox } from '../handlers/inbox.ts'
 
 export interface PlacedAgentComponents {
   readonly name: string

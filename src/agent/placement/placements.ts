@@ -1,6 +1,6 @@
 /** Implements `node.placement` as commands and queries on a consensus group. */
 
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
 import { sleep } from '../../base/deadline.ts'
@@ -10,7 +10,7 @@ import type { ConsensusGroups } from '../../consensus/groups.ts'
 import { peerOf } from '../../consensus/options.ts'
 import type { Placed } from '../../consensus/placement-record.ts'
 import { MEMBERS, type PlacementRecord, placedOf, recordOf } from '../../consensus/placement-record.ts'
-import { checkWait } from '../../messaging/options.ts'
+import { checkWait } from '../../messaging/options/options.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './types.ts'
 

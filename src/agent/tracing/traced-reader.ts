@@ -1,6 +1,6 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { Span, Tracer } from '../../telemetry/types.ts'
-import { attributesOf, isTraced } from '../recorder.ts'
+import { attributesOf, isTraced } from '../handlers/recorder.ts'
 
 /** Traces a loop over a subscription. A publication's span lasts until the loop reads the next one or ends. */
 export class TracedReader {

@@ -1,6 +1,6 @@
 /** Exponential backoff, and the retry delays of unacknowledged messages. */
 
-import type { RetryStrategy } from '../../../protocols/envelope/message.ts'
+import type { RetryStrategy } from '../../../protocols/envelope/message/message.ts'
 import type { Random } from './machine.ts'
 
 /** Keeps the factor finite, so that a base of 0 never gives NaN. */

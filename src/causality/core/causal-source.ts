@@ -1,6 +1,6 @@
 import type { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeardDependency } from '../../../protocols/causality/messages.ts'
-import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 
 /**
  * Receiver-side causal state for one producer, epoch and delivery path. Every message up to `passed` was delivered or

@@ -2,7 +2,7 @@
 
 import type { DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
-import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
+import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
 
 /**
  * A dependency in the causal history. `historyIndex` ≥ 0 while it is in the history, and `slot` ≥ 0 once a

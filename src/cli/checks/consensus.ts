@@ -2,7 +2,7 @@
 
 import { shellWord } from '../../base/shell-word.ts'
 import type { ControlPlaneStatus } from '../../consensus/types.ts'
-import type { GroupStatus } from '../consensus-operations.ts'
+import type { GroupStatus } from '../operations/consensus-operations.ts'
 import { askRunningNode } from './running-node.ts'
 import { type Check, type Finding, ok, warning } from './types.ts'
 

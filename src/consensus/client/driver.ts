@@ -10,7 +10,7 @@ import {
 import { CONSENSUS, Kind, MAX_WAITING } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Call } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { IdTable } from '../../base/core/id-table.ts'
+import { IdTable } from '../../base/core/collections/id-table.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'

@@ -2,9 +2,9 @@
 
 import { FOLLOW_BYTES } from '../../../protocols/consensus/constants.ts'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
-import { cloneData } from '../../../protocols/envelope/clone.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
-import { checkReadable } from '../../../protocols/envelope/reader-support.ts'
+import { checkReadable } from '../../../protocols/envelope/header/reader-support.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Timer } from '../../base/ports.ts'
 import { members as membersOf } from '../core/raft/configuration.ts'

@@ -1,8 +1,8 @@
 /** Strong, session and eventual reads of one group. */
 
 import type { Done } from '../../../protocols/consensus/messages.ts'
-import { cloneData } from '../../../protocols/envelope/clone.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 import { type MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
 import { aborted } from '../../base/deadline.ts'
 import type { Replica } from '../replica/replica.ts'

@@ -2,7 +2,7 @@
 
 import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { CallBody } from '../../../protocols/consensus/messages.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Replica } from '../replica/replica.ts'
 import { tooManyWaiters } from './long-polls.ts'

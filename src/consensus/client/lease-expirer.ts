@@ -1,7 +1,7 @@
 /** Expires lock leases on the leader. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Due } from '../../base/core/deadline-heap.ts'
+import type { Due } from '../../base/core/collections/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
 import { encodeCommand } from '../core/state/command.ts'

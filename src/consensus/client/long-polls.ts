@@ -2,9 +2,9 @@
 
 import { FOLLOW_BYTES, POLL } from '../../../protocols/consensus/constants.ts'
 import type { CallBody, FollowedEntry } from '../../../protocols/consensus/messages.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Due } from '../../base/core/deadline-heap.ts'
+import type { Due } from '../../base/core/collections/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
 import { lockChanged, lockOfQuery } from '../core/state/lock-changes.ts'

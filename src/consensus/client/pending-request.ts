@@ -4,8 +4,8 @@ import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { Call, CallBody, Done, Failed } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
-import type { HasId } from '../../base/core/id-table.ts'
-import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
+import type { HasId } from '../../base/core/collections/id-table.ts'
+import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
 import { backoff } from '../../base/core/retry.ts'
 
 /** Silence after which the request goes to another replica. Far longer than a commit takes. */

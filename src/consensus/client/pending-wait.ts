@@ -1,7 +1,7 @@
 /** A promise with a timeout and abort signal, using a shared timer queue. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { Due } from '../../base/core/deadline-heap.ts'
+import type { Due } from '../../base/core/collections/deadline-heap.ts'
 import { aborted } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'

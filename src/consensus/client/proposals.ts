@@ -1,7 +1,7 @@
 /** Sends this node's proposals within a client session. */
 
 import type { Done, ProposeValue } from '../../../protocols/consensus/messages.ts'
-import { unpack } from '../../../protocols/envelope/messagepack.ts'
+import { unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
 import { MAX_COMMAND_BYTES } from '../../../protocols/raft/constants.ts'
 import { encodeCommand } from '../core/state/command.ts'

@@ -3,7 +3,7 @@
 import { FRAME_BYTES, MAX_BATCH } from '../../../protocols/consensus/constants.ts'
 import type { Call, Failed } from '../../../protocols/consensus/messages.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
-import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
+import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { LeaderSearch } from '../core/raft/leader-search.ts'
 import type { PendingRequest, RequestRoute } from './pending-request.ts'

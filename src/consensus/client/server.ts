@@ -2,7 +2,7 @@
 
 import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Call, CallBody } from '../../../protocols/consensus/messages.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import { members } from '../core/raft/configuration.ts'

@@ -6,8 +6,8 @@ import {
   CONFIGURED_ID,
   parseAnnouncement
 } from '../../../protocols/consensus/announcement.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Member } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import { groupEntry } from '../total-order/sequences.ts'

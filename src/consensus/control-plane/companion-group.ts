@@ -2,7 +2,7 @@
 
 import type { CompanionAnnouncement } from '../../../protocols/consensus/announcement.ts'
 import { FOUNDERS } from '../../../protocols/consensus/messages.ts'
-import { lenient } from '../../../protocols/envelope/fields.ts'
+import { lenient } from '../../../protocols/envelope/control/fields.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Companion, CompanionState } from '../companion-types.ts'

@@ -1,6 +1,6 @@
 /** The stored record of a node that holds a companion group or has offered to. */
 
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 

@@ -1,11 +1,11 @@
 /** Stores which control plane a node has accepted or joined. */
 
 import { CONFIGURED_ID } from '../../../protocols/consensus/announcement.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import type { Disk } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import type { FormationRecord } from '../core/control-plane/formation.ts'
-import { inspect } from '../replica/load.ts'
+import { inspect } from '../replica/store/load.ts'
 import { CONTROL_PLANE } from './names.ts'
 
 export type JoinedRecord = FormationRecord & { readonly id: string; readonly voters: readonly string[] }

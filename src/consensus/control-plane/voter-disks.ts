@@ -2,7 +2,7 @@
 
 import type { DiskReport } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { fitsShare } from '../../base/core/fair-share.ts'
+import { fitsShare } from '../../base/core/flow/fair-share.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Store } from '../../storage/types.ts'
 import {

@@ -12,7 +12,7 @@ import {
 import { FRAME_BYTES, Kind } from '../../../protocols/paged-groups/constants.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import type { AnyCall, CallProtocol, PagesCall, Reply } from '../../../protocols/paged-groups/messages.ts'
-import { Shares } from '../../base/core/fair-share.ts'
+import { Shares } from '../../base/core/flow/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { PendingCalls } from '../../links/pending-calls.ts'

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { AnyCall } from '../../../protocols/paged-groups/messages.ts'
-import { RemovableQueue } from '../../base/core/removable-queue.ts'
+import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from './leader-client.ts'

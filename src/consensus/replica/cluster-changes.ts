@@ -2,8 +2,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { isJoint, type TargetConfiguration } from '../core/raft/configuration.ts'
 import type { Status } from '../core/raft/raft.ts'
 import type { Entry } from '../core/raft/types.ts'
+import { lostError } from './apply/proposals.ts'
 import type { CatchUp } from './catch-up.ts'
-import { lostError } from './proposals.ts'
 
 /** Tracks a leader's pending membership change and leadership transfer. */
 export class ClusterChanges {

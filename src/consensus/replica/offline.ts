@@ -1,10 +1,10 @@
 import { FileDisk } from '../../storage/file-disk.ts'
-import { FolderFiles } from '../../storage/folder-files.ts'
-import { lockFolder } from '../../storage/folder-lock.ts'
-import { openFolder } from '../../storage/open-folder.ts'
+import { FolderFiles } from '../../storage/folder/folder-files.ts'
+import { lockFolder } from '../../storage/folder/folder-lock.ts'
+import { openFolder } from '../../storage/folder/open-folder.ts'
 import { systemRng } from '../../system/random.ts'
 import { type PagedStates, planRecovery, type RecoveryPlan } from './recovery-plan.ts'
-import { markRestored } from './restore-marker.ts'
+import { markRestored } from './store/restore-marker.ts'
 
 /** Locks a data folder while `use` decides on a recovery. Rejects with `ERR_CONFIG` if a node runs on the folder. */
 export async function withRecoveryPlan(

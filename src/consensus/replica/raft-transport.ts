@@ -1,6 +1,6 @@
 /** Sends the Raft messages of all groups over links. */
 
-import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import {
   encodeHeartbeatReplies,

@@ -9,10 +9,10 @@ import { COMPANIONS, CONTROL_PLANE, companionGroup } from '../control-plane/name
 import { members } from '../core/raft/configuration.ts'
 import { withFormerMembers } from '../core/raft/recovery-guard.ts'
 import type { PagedState, PagedStateComponents } from '../paged/paged-state.ts'
-import { inspect } from './load.ts'
 import { checkGroup } from './members.ts'
-import { Keys } from './raft-store.ts'
-import { encodeRecovery } from './records.ts'
+import { inspect } from './store/load.ts'
+import { Keys } from './store/raft-store.ts'
+import { encodeRecovery } from './store/records.ts'
 
 export interface RecoverySummary {
   readonly group: string

@@ -12,10 +12,10 @@ import { stoppedError } from '../../base/stopped-error.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Message } from '../core/raft/types.ts'
-import { loadReplica } from './load.ts'
 import { checkGroup, checkMembers } from './members.ts'
 import { RaftTransport } from './raft-transport.ts'
 import { Replica } from './replica.ts'
+import { loadReplica } from './store/load.ts'
 import { type ConsensusEvent, DEFAULT_OPTIONS, type ReplicaOptions, type Replicated } from './types.ts'
 
 export interface ReplicaManagerComponents {

@@ -2,7 +2,7 @@
 
 import zlib from 'node:zlib'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
-import { unpack } from '../../../protocols/envelope/messagepack.ts'
+import { unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { type First, lastOf } from '../core/state/sequences.ts'
 import { type Missing, SequenceCursor } from './core/sequence-cursor.ts'

@@ -1,11 +1,11 @@
 /** Wraps a totally ordered incoming message to report when its handling ends. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
-import type { PausedSenders } from '../../messaging/paused-senders.ts'
+import type { CommitRetry, Inbound, Lease } from '../../messaging/point-to-point/inbound.ts'
+import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
 import type { SequencedItem } from './core/hold-back.ts'
 
 /** `over` is true if the message will not be retried under this number. */

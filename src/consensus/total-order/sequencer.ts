@@ -1,10 +1,10 @@
 /** Delivers totally ordered messages to agents in sequence, by driving the hold-back queue. */
 
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import { Wakeup } from '../../base/wakeup.ts'
-import type { Deliver, Inbound } from '../../messaging/inbound.ts'
+import type { Deliver, Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { HoldBack, type HoldBackEffect } from './core/hold-back.ts'
 import { SequencedInbound } from './sequenced-inbound.ts'
 import { parseQueueKey, queueKeyOf } from './sequences.ts'

@@ -1,7 +1,7 @@
 /** Names of total-order sequences and their hold-back queues. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { Extra } from '../../../protocols/envelope/outgoing.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { Extra } from '../../../protocols/envelope/header/outgoing.ts'
 
 /** The membership key announced by nodes that have opened the group. */
 export function groupEntry(group: string): string {

@@ -3,7 +3,7 @@
  * it as any value, and export some rules that they do not enforce.
  */
 
-import { toJson } from '../../../protocols/envelope/json.ts'
+import { toJson } from '../../../protocols/envelope/json/json.ts'
 import type { JsonSchema } from '../types.ts'
 import { OPTIONAL, type Tag, taggedForm } from './tagged-forms.ts'
 

@@ -1,7 +1,7 @@
 /** The receiver's duplicate detection for one sender, based on epochs and sequence numbers. */
 
-import { type HasId, IdTable } from '../../base/core/id-table.ts'
-import { RangeSet } from '../../base/core/range-set.ts'
+import { type HasId, IdTable } from '../../base/core/collections/id-table.ts'
+import { RangeSet } from '../../base/core/collections/range-set.ts'
 
 /** A message's position in its sender's sequence. See `protocols/point-to-point`. */
 export interface DedupStatus extends HasId {

@@ -1,6 +1,6 @@
 /** Keeps a sender's messages in FIFO order per key. */
 
-import { type QueueMember, RemovableQueue } from '../../base/core/removable-queue.ts'
+import { type QueueMember, RemovableQueue } from '../../base/core/collections/removable-queue.ts'
 
 /** Items with the same `order` are sent one at a time. */
 export interface Ordered extends QueueMember {

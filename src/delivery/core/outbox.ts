@@ -1,6 +1,6 @@
 /** The life cycle of acknowledged messages: their state, their attempt count, and when they are due or expire. */
 
-import { DeadlineHeap } from '../../base/core/deadline-heap.ts'
+import { DeadlineHeap } from '../../base/core/collections/deadline-heap.ts'
 
 /** The part of a message that `Outbox` owns. */
 export interface OutboxEntry {

@@ -1,14 +1,14 @@
 /** Picks the next tracked message to send, with per-key order and a window for each destination and type. */
 
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
+import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
 import {
   AdaptiveWindow,
   isLongPath,
   MESSAGE_OVERHEAD_BYTES,
   MinRoundTrip,
   WindowBudget
-} from '../../base/core/adaptive-window.ts'
-import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
-import { RemovableQueue } from '../../base/core/removable-queue.ts'
+} from '../../base/core/flow/adaptive-window.ts'
 import { MAX_RANGES } from './dedup-window.ts'
 import { KeyOrder, type Ordered } from './key-order.ts'
 

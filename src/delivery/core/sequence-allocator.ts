@@ -1,6 +1,6 @@
 /** Allocates the sequence numbers by which one receiver detects duplicates. */
 
-import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 
 /** Numbers reserved per disk write. A crash leaves the rest of a reservation unused. */
 export const BLOCK = 1_024

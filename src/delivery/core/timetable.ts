@@ -1,6 +1,6 @@
 /** The queue of due times for scheduled sends. */
 
-import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 
 /** A reading of both clocks, in ms. */
 export interface ClockReading {

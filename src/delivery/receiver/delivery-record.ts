@@ -1,6 +1,6 @@
 /** The stored record of which sequence numbers from one sender have been handled. */
 
-import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
+import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'

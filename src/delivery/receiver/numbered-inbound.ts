@@ -1,10 +1,10 @@
 /** Wraps an incoming numbered message so that it is recorded before it is acknowledged. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
-import type { PausedSenders } from '../../messaging/paused-senders.ts'
+import type { CommitRetry, Inbound, Lease } from '../../messaging/point-to-point/inbound.ts'
+import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
 import type { DedupEntry } from '../core/dedup-window.ts'
 
 const MAX_FREE_COPIES = 4

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
-import type { CommitRetry, Deliver, Inbound } from '../../messaging/inbound.ts'
+import type { CommitRetry, Deliver, Inbound } from '../../messaging/point-to-point/inbound.ts'
 import type { Store } from '../../storage/types.ts'
 import { isRetryableWrite } from '../../storage/write-retry.ts'
 import type { DedupWindow } from '../core/dedup-window.ts'

@@ -1,10 +1,10 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
+import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
-import type { Requester } from '../../messaging/client-call.ts'
-import { LocalCall } from '../../messaging/local-call.ts'
-import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
-import type { Serve } from '../../messaging/served-call.ts'
+import type { Requester } from '../../messaging/calls/client-call.ts'
+import { LocalCall } from '../../messaging/calls/local-call.ts'
+import type { Serve } from '../../messaging/calls/served-call.ts'
+import { Draft, type MessageBuilder } from '../../messaging/outgoing/message-builder.ts'
 import { type CallerComponents, isUnshared, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
 /** Sends and times out the requests that use no link: those to local agents and to external hosts. */

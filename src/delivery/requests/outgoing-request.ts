@@ -2,18 +2,18 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cancellable } from '../../base/cancellation.ts'
-import type { MessageOverrides } from '../../messaging/message-builder.ts'
-import type { PartReader } from '../../messaging/part-reader.ts'
-import type { RequestResponse } from '../../messaging/request-response.ts'
-import type { SentLog } from '../../messaging/sent-log.ts'
-import type { Serve } from '../../messaging/served-call.ts'
-import type { Template } from '../../messaging/templates.ts'
+import type { PartReader } from '../../messaging/calls/part-reader.ts'
+import type { RequestResponse } from '../../messaging/calls/request-response.ts'
+import type { Serve } from '../../messaging/calls/served-call.ts'
+import type { Template } from '../../messaging/options/templates.ts'
+import type { MessageOverrides } from '../../messaging/outgoing/message-builder.ts'
+import type { SentLog } from '../../messaging/outgoing/sent-log.ts'
 import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import type { Charges } from '../core/failure-policy.ts'
-import type { SendingComponents } from '../sender/send-policy.ts'
+import type { SendingComponents } from '../sender/sends/send-policy.ts'
 
 export interface CallerComponents extends SendingComponents {
   requests: RequestResponse

@@ -1,13 +1,13 @@
 /** Adds tracing spans to outgoing requests. */
 
-import { isSampled } from '../../../protocols/envelope/trace.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import { isSampled } from '../../../protocols/envelope/message/trace.ts'
 import { propertyOf, wasThrown } from '../../../protocols/errors.ts'
+import type { Template } from '../../messaging/options/templates.ts'
 import { authorOf } from '../../messaging/source.ts'
-import type { Template } from '../../messaging/templates.ts'
 import type { Operation, Tracer } from '../../telemetry/types.ts'
 import { withSpan } from '../../telemetry/with-span.ts'
-import { NO_OVERRIDES } from '../sender/send-policy.ts'
+import { NO_OVERRIDES } from '../sender/sends/send-policy.ts'
 import type { CallerComponents, CallOptions, OutgoingRequest } from './outgoing-request.ts'
 
 type TransportTo = (peer: string) => string

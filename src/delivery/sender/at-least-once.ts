@@ -1,16 +1,16 @@
 /** The fast send path for at-least-once messages without durability, a key, an id or deduplication. */
 
 import { withDeadline } from '../../base/deadline.ts'
-import { Draft } from '../../messaging/message-builder.ts'
-import { SettledReceipt } from '../../messaging/receipt.ts'
-import type { Template } from '../../messaging/templates.ts'
+import type { Template } from '../../messaging/options/templates.ts'
+import { Draft } from '../../messaging/outgoing/message-builder.ts'
+import { SettledReceipt } from '../../messaging/outgoing/receipt.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import { cancelled } from '../failures.ts'
-import type { Attempt } from './attempt.ts'
-import { AttemptRunner, type AttemptRunnerOwner } from './attempt-runner.ts'
-import type { Undelivered } from './dead-letters.ts'
-import { PendingSend } from './pending-send.ts'
-import type { SendingComponents, SendOverrides } from './send-policy.ts'
+import { AttemptRunner, type AttemptRunnerOwner } from './attempts/attempt-runner.ts'
+import type { Undelivered } from './dead-letters/dead-letters.ts'
+import type { Attempt } from './sends/attempt.ts'
+import { PendingSend } from './sends/pending-send.ts'
+import type { SendingComponents, SendOverrides } from './sends/send-policy.ts'
 
 /** Stores a dead letter. Resolves once it is stored or cannot be, with false if the node stopped first. */
 export type DeadLetterSink = (lost: Undelivered, code: string, error: unknown) => Promise<boolean>

@@ -3,12 +3,12 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { withDeadline } from '../../base/deadline.ts'
-import type { Deliver } from '../../messaging/inbound.ts'
-import { LocalInbound } from '../../messaging/local-inbound.ts'
-import { LocalWindow } from '../../messaging/local-window.ts'
-import { Draft } from '../../messaging/message-builder.ts'
-import { SettledReceipt } from '../../messaging/receipt.ts'
-import type { Template } from '../../messaging/templates.ts'
+import type { Template } from '../../messaging/options/templates.ts'
+import { Draft } from '../../messaging/outgoing/message-builder.ts'
+import { SettledReceipt } from '../../messaging/outgoing/receipt.ts'
+import type { Deliver } from '../../messaging/point-to-point/inbound.ts'
+import { LocalInbound } from '../../messaging/point-to-point/local-inbound.ts'
+import { LocalWindow } from '../../messaging/point-to-point/local-window.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import {
   checkWithin,
@@ -17,7 +17,7 @@ import {
   laneFor,
   type SendingComponents,
   type SendOverrides
-} from './send-policy.ts'
+} from './sends/send-policy.ts'
 
 /** Maximum messages in flight to local agents: a default link queue's worth at 256 bytes each. */
 const LOCAL_MESSAGES = 32_768

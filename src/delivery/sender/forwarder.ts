@@ -1,22 +1,22 @@
 /** Forwards messages from full mailboxes, for `overflow: 'redirect'`. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { wasThrown } from '../../../protocols/errors.ts'
 import { flowOf } from '../../../protocols/point-to-point/codec.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { optionsFor } from '../../base/core/protection.ts'
-import type { Inbound } from '../../messaging/inbound.ts'
-import type { Tracked } from '../../messaging/link-state.ts'
-import { LocalInbound } from '../../messaging/local-inbound.ts'
-import type { Draft } from '../../messaging/message-builder.ts'
+import type { Protect } from '../../messaging/options/templates.ts'
+import type { Draft } from '../../messaging/outgoing/message-builder.ts'
+import { markVerified, toOutgoing } from '../../messaging/outgoing/to-outgoing.ts'
+import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
+import type { Tracked } from '../../messaging/point-to-point/link-state.ts'
+import { LocalInbound } from '../../messaging/point-to-point/local-inbound.ts'
 import { originOf, sourceOf } from '../../messaging/source.ts'
-import type { Protect } from '../../messaging/templates.ts'
-import { markVerified, toOutgoing } from '../../messaging/to-outgoing.ts'
 import type { MailboxRedirect } from '../../messaging/types.ts'
 import { callOutcomeOf } from '../../routing/core/outcome.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import { laneFor, type SendingComponents } from './send-policy.ts'
+import { laneFor, type SendingComponents } from './sends/send-policy.ts'
 
 export interface ForwarderComponents extends SendingComponents {
   readonly protect: Protect

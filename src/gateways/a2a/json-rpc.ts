@@ -6,7 +6,7 @@ import { A2A_ERROR_CODE, A2AError, RequestMalformedError } from '@a2a-js/sdk/err
 import { type A2ARequestHandler, JsonRpcTransportHandler, ServerCallContext, validateVersion } from '@a2a-js/sdk/server'
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { ResponseWriter } from './response-writer.ts'
-import type { Session } from './task-store.ts'
+import type { Session } from './tasks/task-store.ts'
 import { checkParts } from './wire-json.ts'
 
 export const LEGACY_VERSION = '0.3'

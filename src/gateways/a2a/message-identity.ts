@@ -2,7 +2,7 @@
 
 import { hash } from 'node:crypto'
 import { Message, Role, type Task } from '@a2a-js/sdk'
-import { sortedCopy } from '../../delivery/sender/canonical-data.ts'
+import { sortedCopy } from '../../delivery/sender/ids/canonical-data.ts'
 
 /** Clients that use one message id for everything still get a task for each different message. */
 export function digestOf({ messageId, parts, metadata, referenceTaskIds }: Message): string {

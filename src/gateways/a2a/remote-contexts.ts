@@ -6,9 +6,9 @@ import { sleep } from '../../base/deadline.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { ReplicatedTasks } from '../tasks/replicated-tasks.ts'
 import { MAX_OPENING_MS } from './conventions.ts'
-import { JobTasks } from './job-tasks.ts'
 import { derivedId, mirroredId } from './message-identity.ts'
-import type { Feed, Session, TaskStore } from './task-store.ts'
+import { JobTasks } from './tasks/job-tasks.ts'
+import type { Feed, Session, TaskStore } from './tasks/task-store.ts'
 
 /** After this many tasks have failed to open a context, only the relay's memory has its id. */
 const MAX_CLAIMS = 32

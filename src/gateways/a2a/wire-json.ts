@@ -2,9 +2,9 @@
 
 import { RequestMalformedError } from '@a2a-js/sdk/errors'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import { parsePlain, parseText } from '../../../protocols/envelope/json.ts'
-import { Kind, survey } from '../../../protocols/envelope/kinds.ts'
-import { checkDepth } from '../../../protocols/envelope/tags.ts'
+import { parsePlain, parseText } from '../../../protocols/envelope/json/json.ts'
+import { Kind, survey } from '../../../protocols/envelope/values/kinds.ts'
+import { checkDepth } from '../../../protocols/envelope/values/tags.ts'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { jsonAsUtf8 } from '../../../protocols/http2/charsets.ts'
 import { isJsonObject, mapBigints, toJsonValue } from '../json-values.ts'

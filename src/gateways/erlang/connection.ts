@@ -14,7 +14,7 @@ import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
 import type { Pid } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { Flushable, FlushScheduler } from '../../links/flush-scheduler.ts'
+import type { Flushable, FlushScheduler } from '../../links/flow/flush-scheduler.ts'
 import { FragmentAssembler } from './core/fragment-assembler.ts'
 
 export interface ErlangConnectionOptions {

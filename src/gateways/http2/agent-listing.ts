@@ -2,9 +2,9 @@
 
 import { Media } from '../../../protocols/http2/constants.ts'
 import type { Timer } from '../../base/ports.ts'
-import { digestOf } from '../../delivery/sender/digest.ts'
+import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import type { GatewayComponents } from '../gateway.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 import { preferencesOf } from './options.ts'
 
 /** How often the list is checked for changes while a client waits. */

@@ -1,6 +1,6 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { isLoopback } from '../listener-config.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 import type { PublicUrl } from './public-url.ts'
 
 type GuardedRequest = Pick<HttpExchange, 'authority' | 'headers'>

@@ -1,7 +1,7 @@
 /** Parses HTTP requests into mesh calls. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
-import { receivedTrace } from '../../../protocols/envelope/trace.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
+import { receivedTrace } from '../../../protocols/envelope/message/trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { USER_AGENT } from '../../../protocols/http2/constants.ts'
 import { fromBinary, fromHttp } from '../../../protocols/http2/events.ts'
@@ -10,7 +10,7 @@ import { fromPlain, isPlainCall, plainTypeOf } from '../../../protocols/http2/pl
 import { asksReplication, PARAMETERS, parseQuery, parseTime } from '../../../protocols/http2/query.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { RequestOptions, SendOptions } from '../../messaging/types.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 import { preferencesOf, publishOptionsOf, requestOptionsOf, sendOptionsOf } from './options.ts'
 
 export interface CallRoute {

@@ -1,6 +1,6 @@
 /** Cross-origin resource sharing for the origins that the listener names. */
 
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 
 /**
  * Adds the CORS headers to whichever response the exchange gets, and answers a preflight request, which has no token.

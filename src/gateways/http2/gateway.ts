@@ -10,11 +10,11 @@ import { RefusalReporter } from '../refusal-reporter.ts'
 import { Http2Peer } from './client/peer.ts'
 import { type Http2Config, hasCredentials } from './config.ts'
 import { HttpHandler } from './http-handler.ts'
+import { HttpServer } from './listener/server.ts'
 import type { HttpMount } from './mount.ts'
 import type { ProtectedResource } from './oauth/protected-resource.ts'
 import { PublicUrl } from './public-url.ts'
 import { RemoteHostMonitor } from './remote-host-monitor.ts'
-import { HttpServer } from './server.ts'
 
 /** Time that requests in flight get to finish when the node stops. */
 const STOP_GRACE_MS = 1_000

@@ -1,4 +1,4 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { following } from '../../messaging/trace-context.ts'
 
 /** Runs a function in an event's trace context, so that its synchronous sends continue the trace. */

@@ -4,7 +4,7 @@ import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { GatewayComponents } from '../gateway.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 
 /** The authenticated client of a request. */
 export interface HttpCaller {

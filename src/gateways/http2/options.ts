@@ -1,6 +1,6 @@
 /** Maps an HTTP request's CloudEvent and `Prefer` header to send, request and publish options. */
 
-import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message.ts'
+import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message/message.ts'
 import type { Headers } from '../../../protocols/http2/events.ts'
 import type { RequestOptions, SendOptions, Target } from '../../messaging/types.ts'
 

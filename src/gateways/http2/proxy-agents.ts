@@ -1,7 +1,7 @@
 /** Bounded cache of the proxy agents that send on behalf of HTTP callers. */
 
 import type { Agent } from '../../agent/agent.ts'
-import { FairMap } from '../../base/core/bounded-map.ts'
+import { FairMap } from '../../base/core/collections/bounded-map.ts'
 import type { GatewayComponents } from '../gateway.ts'
 
 const MAX_PROXIES = 1_024

@@ -3,7 +3,7 @@
 import { isIPv6 } from 'node:net'
 import { isLoopback } from '../listener-config.ts'
 import { type Http2Config, hasCredentials } from './config.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 
 type AddressedRequest = Pick<HttpExchange, 'authority' | 'headers' | 'session'>
 

@@ -4,7 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { EVENT_STREAM_HEADERS } from '../../../protocols/http2/event-stream.ts'
 import { type Problem, problemOf } from '../../../protocols/http2/problem.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 
 const ADVICE: Record<number, object> = { 401: { 'www-authenticate': 'Bearer' }, 503: { 'retry-after': '1' } }
 

@@ -14,7 +14,7 @@ import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Subscription } from '../../pubsub/common/types.ts'
 import type { GatewayComponents } from '../gateway.ts'
-import type { HttpExchange } from './exchange.ts'
+import type { HttpExchange } from './listener/exchange.ts'
 import { SseCursor } from './sse-cursor.ts'
 
 /** Queue limit per client. The backlog stays in the publishers' logs. */

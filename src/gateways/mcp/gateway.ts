@@ -1,7 +1,7 @@
 import type { RandomSource } from '../../base/ports.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
 import type { McpOptions } from './config.ts'
-import { Supervisor } from './supervisor.ts'
+import { Supervisor } from './host/supervisor.ts'
 
 export interface McpHostOptions {
   readonly servers: NonNullable<McpOptions['servers']>

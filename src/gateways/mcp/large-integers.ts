@@ -1,6 +1,6 @@
 /** Keeps the digits of integers that a double cannot hold on their way through the SDK, which uses plain JSON. */
 
-import { Kind, survey } from '../../../protocols/envelope/kinds.ts'
+import { Kind, survey } from '../../../protocols/envelope/values/kinds.ts'
 import { mapBigints } from '../json-values.ts'
 
 const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown }

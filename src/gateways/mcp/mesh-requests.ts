@@ -1,8 +1,8 @@
 /** Traces, retries and error mapping for the mesh requests that serve an MCP request. */
 
 import { ProtocolError, ProtocolErrorCode, type ServerContext } from '@modelcontextprotocol/server'
-import type { TraceContext } from '../../../protocols/envelope/message.ts'
-import { receivedTrace } from '../../../protocols/envelope/trace.ts'
+import type { TraceContext } from '../../../protocols/envelope/message/message.ts'
+import { receivedTrace } from '../../../protocols/envelope/message/trace.ts'
 import { propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
 
 const MAX_ATTEMPTS = 3

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { MeshError } from '../../../protocols/errors.ts'
-import { Authenticator } from '../http2/authenticator.ts'
+import { Authenticator } from '../http2/listener/authenticator.ts'
 import { type ListenOptions, listen, urlOf } from '../listen.ts'
 
 export interface PageServerOptions extends ListenOptions {

@@ -1,6 +1,6 @@
 /** Makes room in a gateway's table of local tasks. */
 
-import { Shares } from '../../base/core/fair-share.ts'
+import { Shares } from '../../base/core/flow/fair-share.ts'
 
 export interface EvictableTasks<E> {
   entries(): Iterable<E>

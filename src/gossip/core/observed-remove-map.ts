@@ -2,9 +2,9 @@
 
 import { BUCKETS, MAX_KEYS, MAX_MAP_BYTES, MAX_SIBLINGS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapCensus, MapChange, MapDigest, Seen } from '../../../protocols/gossip/messages.ts'
+import { RangeSet } from '../../base/core/collections/range-set.ts'
 import { fingerprint, withMember, withoutMember } from '../../base/core/fingerprint.ts'
 import { LastWriterWins } from '../../base/core/last-writer-wins.ts'
-import { RangeSet } from '../../base/core/range-set.ts'
 import { SeenWrites } from './seen-writes.ts'
 
 /** The writes seen from one writer, and how many of them are still live. */

@@ -2,8 +2,8 @@
 
 import { MAX_LIVES, MAX_RANGES } from '../../../protocols/gossip/constants.ts'
 import type { Digest, LifeDigest, Packet, Relayed, SealedPacket } from '../../../protocols/gossip/messages.ts'
+import { RangeSet } from '../../base/core/collections/range-set.ts'
 import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
-import { RangeSet } from '../../base/core/range-set.ts'
 
 /** An unexpired packet. */
 export interface LiveRumour {

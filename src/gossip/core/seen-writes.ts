@@ -1,7 +1,7 @@
 /** A set of write numbers, stored as ranges. */
 
 import { MAX_GAPS } from '../../../protocols/gossip/constants.ts'
-import { RangeSet } from '../../base/core/range-set.ts'
+import { RangeSet } from '../../base/core/collections/range-set.ts'
 
 /** The buffer is merged once it exceeds a fixed number of ranges plus a fraction of the main set. */
 const MIN_BUFFERED_RANGES = 512

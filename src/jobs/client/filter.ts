@@ -1,9 +1,9 @@
 /** Validates the filter of `list()`, `failures()` and the bulk calls. */
 
-import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
+import { MAX_ID_BYTES } from '../../../protocols/envelope/header/header-layout.ts'
 import { SCAN_STATES, type Scan, type WireFilter } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption, optionError } from '../../base/core/option-errors.ts'
-import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
+import { checkWait, checkWaitKeys } from '../../messaging/options/options.ts'
 import type { JobFilter } from '../types.ts'
 
 const TEXTS = ['agent', 'type', 'errorCode', 'idPrefix'] as const

@@ -10,7 +10,7 @@ import {
   RECORD_OVERHEAD
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Command, SubmittedJob, Update, WireState } from '../../../protocols/replicated-jobs/messages.ts'
-import { fitsShare, Shares } from '../../base/core/fair-share.ts'
+import { fitsShare, Shares } from '../../base/core/flow/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
 import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'

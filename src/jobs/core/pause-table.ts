@@ -2,7 +2,7 @@
 
 import { MAX_PAUSES, PauseResult } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Pause, PauseChange } from '../../../protocols/replicated-jobs/messages.ts'
-import { Shares } from '../../base/core/fair-share.ts'
+import { Shares } from '../../base/core/flow/fair-share.ts'
 
 /** A pause is independent of the agent's jobs and workers. Its owner pays for it, and has no other right to it. */
 export class PauseTable {

@@ -1,9 +1,9 @@
 /** Admits submitted jobs. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { MAX_ID_BYTES } from '../../../protocols/envelope/header-layout.ts'
-import { DataCode } from '../../../protocols/envelope/outgoing.ts'
-import { checkPayload } from '../../../protocols/envelope/read-data.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import { MAX_ID_BYTES } from '../../../protocols/envelope/header/header-layout.ts'
+import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
+import { checkPayload } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { EMPTY, malformed } from '../../../protocols/paged-groups/fields.ts'
 import { decodeBatch, sizeOf } from '../../../protocols/replicated-jobs/batch-codec.ts'

@@ -12,11 +12,11 @@ import type {
   UpdateKind,
   Value
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
+import { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
 import { hasCode } from '../../delivery/failures.ts'
-import type { Attempt } from '../../delivery/sender/attempt.ts'
-import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempt-runner.ts'
+import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempts/attempt-runner.ts'
+import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
 import { aliasOf } from '../core/id-index.ts'
 import { MAY_HAVE_COMMITTED } from '../records.ts'
 import type { StoredJob } from '../replica/job-state.ts'

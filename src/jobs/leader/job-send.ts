@@ -1,8 +1,8 @@
 /** The leader's state for a job that it has loaded, and the message that carries the job to a worker. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { isoTime } from '../../../protocols/envelope/iso-time.ts'
-import { traceOf } from '../../../protocols/envelope/message-trace.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import { isoTime } from '../../../protocols/envelope/message/iso-time.ts'
+import { traceOf } from '../../../protocols/envelope/message/message-trace.ts'
 import type { RemoteErrorShape } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import type {
@@ -14,10 +14,10 @@ import type {
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import { Charges } from '../../delivery/core/failure-policy.ts'
-import { PendingSend, Setbacks } from '../../delivery/sender/pending-send.ts'
-import { Draft } from '../../messaging/message-builder.ts'
+import { PendingSend, Setbacks } from '../../delivery/sender/sends/pending-send.ts'
+import { storedTemplate, type Template } from '../../messaging/options/templates.ts'
+import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { agentOf, sourceOf } from '../../messaging/source.ts'
-import { storedTemplate, type Template } from '../../messaging/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { Term } from './term.ts'

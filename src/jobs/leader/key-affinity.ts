@@ -1,8 +1,8 @@
 /** Decides whether a job may leave the instance that owns its key, when that instance is busy and has returned it. */
 
 import { MAX_FLOWS } from '../../../protocols/replicated-jobs/constants.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
-import type { Template } from '../../messaging/templates.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import type { Template } from '../../messaging/options/templates.ts'
 import type { Router } from '../../routing/core/router.ts'
 
 /**

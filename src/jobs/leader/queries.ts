@@ -1,6 +1,6 @@
 /** Answers the calls that read jobs. */
 
-import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
+import { rootTrace } from '../../../protocols/envelope/message/message-trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'

@@ -1,11 +1,11 @@
 /** Applies the reports of workers. */
 
-import { DataCode } from '../../../protocols/envelope/outgoing.ts'
+import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MAX_STEP_BYTES, RECORD_OVERHEAD, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { ReportHeader, ReportReply, RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import { keyFingerprint } from '../core/id-index.ts'

@@ -1,6 +1,6 @@
 /** Moves a portable run to the gateway that its outside worker has reached. */
 
-import { encodeAttributes } from '../../../protocols/envelope/attributes.ts'
+import { encodeAttributes } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { CallOf, TakeoverReply } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Dispatching } from './job-dispatcher.ts'

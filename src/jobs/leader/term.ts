@@ -5,7 +5,7 @@ import type { Call, CommandLimits } from '../../../protocols/replicated-jobs/mes
 import type { Clock } from '../../base/ports.ts'
 import type { CallChannel } from '../../consensus/paged/call-channel.ts'
 import type { PagedTerm } from '../../consensus/paged/paged-replica.ts'
-import type { SendingComponents } from '../../delivery/sender/send-policy.ts'
+import type { SendingComponents } from '../../delivery/sender/sends/send-policy.ts'
 import type { JobAccess } from '../access.ts'
 import type { JobEvent } from '../events.ts'
 import type { JobState } from '../replica/job-state.ts'

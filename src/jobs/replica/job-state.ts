@@ -1,6 +1,6 @@
 /** The state machine of the jobs group, as Raft sees it. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'

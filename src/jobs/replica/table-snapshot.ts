@@ -1,7 +1,7 @@
 /** The snapshot format of the job table. */
 
-import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
-import { writeVarint } from '../../../protocols/envelope/varint.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
+import { writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 import {
   COMMAND_VERSION,
   MAX_FLOWS,
@@ -9,7 +9,7 @@ import {
   MAX_TEXT_BYTES
 } from '../../../protocols/replicated-jobs/constants.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
-import { RESERVE } from '../../base/core/fair-share.ts'
+import { RESERVE } from '../../base/core/flow/fair-share.ts'
 import { readOrFail, type TableSnapshot } from '../../consensus/paged/paged-state.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
 import { Progress } from '../core/progress.ts'

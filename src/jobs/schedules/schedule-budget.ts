@@ -2,7 +2,7 @@
 
 import { MAX_SCHEDULE_TABLE_BYTES, MAX_SCHEDULES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { ScheduleDefinition } from '../../../protocols/replicated-jobs/messages.ts'
-import { fitsShare, Shares } from '../../base/core/fair-share.ts'
+import { fitsShare, Shares } from '../../base/core/flow/fair-share.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
 import { attributesOf } from './scheduled-job.ts'
 

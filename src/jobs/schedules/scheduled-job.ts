@@ -1,8 +1,8 @@
 /** The job that a schedule stores: a batch of one, whose id and time each tick fills in. */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { MAX_SCHEDULE_BYTES } from '../../../protocols/replicated-jobs/constants.ts'

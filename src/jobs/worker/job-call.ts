@@ -1,12 +1,12 @@
 /** Presents a replicated job to a `handle` handler as a request. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { CANCELLED } from '../../agent/active-handlers.ts'
+import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { JobOutput } from '../../messaging/inbound.ts'
-import type { JobControl, ServedCall } from '../../messaging/served-call.ts'
+import type { JobControl, ServedCall } from '../../messaging/calls/served-call.ts'
+import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import type { JobRun } from './job-run.ts'
 
 /** The reply is the job's result, and the parts of a stream are its progress. */

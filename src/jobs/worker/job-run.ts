@@ -1,6 +1,6 @@
 /** One attempt of a replicated job on its worker. */
 
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { toAnswerShape } from '../../../protocols/error-details.ts'
 import { isQuestion, MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
@@ -8,13 +8,13 @@ import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type { Portable, RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
-import { CANCELLED } from '../../agent/active-handlers.ts'
+import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import { ATTEMPT_OVER, INTERRUPTED, RETURNED } from '../../agent/work-item.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
-import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/inbound.ts'
-import type { PausedSenders } from '../../messaging/paused-senders.ts'
+import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/point-to-point/inbound.ts'
+import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
 import type { RunSlot, StepRunner } from '../../messaging/step.ts'
 import { encodeValue } from '../values.ts'
 import {

@@ -1,11 +1,11 @@
 /** Runs the steps of one attempt, and waits for its children. */
 
-import { readDataCopy } from '../../../protocols/envelope/read-data.ts'
+import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Parent, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
-import { DEFAULT_MAX_DURATION_MS } from '../../agent/handler-queue.ts'
-import { keyOf } from '../../agent/steps.ts'
+import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
+import { keyOf } from '../../agent/handlers/steps.ts'
 import { ATTEMPT_OVER } from '../../agent/work-item.ts'
 import { abortable } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'

@@ -1,8 +1,8 @@
 /** The worker's side of replicated jobs: takes them from the leader and keeps them until their outcome is committed. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { msOf } from '../../../protocols/envelope/iso-time.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import { msOf } from '../../../protocols/envelope/message/iso-time.ts'
 import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
 import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type {
@@ -13,19 +13,19 @@ import type {
   StepsReply,
   TakeoverReply
 } from '../../../protocols/replicated-jobs/messages.ts'
-import type { ActiveHandlers } from '../../agent/active-handlers.ts'
-import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../../agent/delivery-lock.ts'
-import { jobDeliveryName } from '../../agent/delivery-names.ts'
+import type { ActiveHandlers } from '../../agent/handlers/active-handlers.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
+import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../../agent/state/delivery-lock.ts'
+import { jobDeliveryName } from '../../agent/state/delivery-names.ts'
 import { RETURNED } from '../../agent/work-item.ts'
-import { BoundedSet } from '../../base/core/bounded-map.ts'
-import { ShortLivedMap } from '../../base/core/short-lived-map.ts'
+import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import type { CompanionLocator } from '../../consensus/companion-types.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
-import type { Inbound } from '../../messaging/inbound.ts'
+import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import type { Step } from '../../messaging/step.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { Store } from '../../storage/types.ts'

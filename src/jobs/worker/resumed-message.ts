@@ -1,10 +1,10 @@
 /** Stands in for the leader's message when a gateway takes over a portable run. */
 
-import { decodeAttributes } from '../../../protocols/envelope/attributes.ts'
-import { isoTime } from '../../../protocols/envelope/iso-time.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import { decodeAttributes } from '../../../protocols/envelope/header/attributes.ts'
+import { isoTime } from '../../../protocols/envelope/message/iso-time.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MovedRun } from '../../../protocols/replicated-jobs/messages.ts'
-import type { Inbound } from '../../messaging/inbound.ts'
+import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 
 const ignore = (): void => {}
 

@@ -1,6 +1,6 @@
 /** Keeps the order of a handler's calls the same in every attempt. */
 
-import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 
 /**

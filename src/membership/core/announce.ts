@@ -3,9 +3,9 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../../protocols/overlay/constants.ts'
 import { toDeltas } from './chunks.ts'
-import { utf8Length } from './encoded-size.ts'
-import { sizeOf } from './log.ts'
-import type { MembershipView } from './view.ts'
+import { utf8Length } from './view/encoded-size.ts'
+import { sizeOf } from './view/log.ts'
+import type { MembershipView } from './view/view.ts'
 
 /**
  * Capacity that keys containing a slash (`agent/…`) may not use. It is reserved for per-node entries such as `load`,

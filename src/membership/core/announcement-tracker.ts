@@ -1,5 +1,5 @@
 import type { DialScheduler } from './dial-scheduler.ts'
-import type { MembershipView } from './view.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** Tracks how much of this node's state its peers have acknowledged. Joining, registering and leaving wait on it. */
 export class AnnouncementTracker {

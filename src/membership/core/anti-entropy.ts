@@ -3,7 +3,7 @@
 import { backoff } from '../../base/core/retry.ts'
 import { askFor } from './dissemination.ts'
 import { hashOf } from './exchange.ts'
-import type { MembershipView } from './view.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** The digest retry delay doubles this many times, up to 8 exchange intervals. */
 const MAX_DOUBLINGS = 3

@@ -2,12 +2,12 @@
 
 import { MAX_REFUTATION } from '../../../protocols/overlay/constants.ts'
 import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
-import { isLive, outranks } from './claim.ts'
 import { digestAbout } from './exchange.ts'
 import { syncsDirectly } from './liveness.ts'
-import type { MemberEntry } from './member-entry.ts'
 import { applyClaim } from './status.ts'
-import type { MembershipView } from './view.ts'
+import { isLive, outranks } from './view/claim.ts'
+import type { MemberEntry } from './view/member-entry.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** Applies what the peer `from` reports about one member. */
 export function applyItem(view: MembershipView, item: DeltaItem, from: string): void {

@@ -2,8 +2,8 @@
 
 import { CHUNK_BYTES, MAX_DELTA_ENTRIES, MAX_DELTA_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
-import { sizeOf } from './log.ts'
-import type { MemberEntry } from './member-entry.ts'
+import { sizeOf } from './view/log.ts'
+import type { MemberEntry } from './view/member-entry.ts'
 
 /** Selects what a delta carries about one member. */
 export interface Part {

@@ -1,10 +1,10 @@
 /** Decides which members and bootstrap addresses to dial, and when. */
 
-import { BoundedMap, BoundedSet } from '../../base/core/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { watch } from './liveness.ts'
-import type { MemberEntry } from './member-entry.ts'
-import type { MembershipView } from './view.ts'
+import type { MemberEntry } from './view/member-entry.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** Past peers kept for redialling after all connections are lost. */
 const MAX_REMEMBERED = 128

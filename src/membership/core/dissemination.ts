@@ -3,9 +3,9 @@
 import type { Ack, Delta, Digest, OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
-import type { Contact } from './contact.ts'
 import { answer, digestOf, hashOf } from './exchange.ts'
-import type { MembershipView } from './view.ts'
+import type { Contact } from './view/contact.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** Forwarding rounds that may follow each other at once. The sustained rate is one per exchange interval. */
 const FORWARD_BURST = 6

@@ -4,9 +4,9 @@ import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, Digest, DigestItem } from '../../../protocols/overlay/messages.ts'
 import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
 import { type Part, toDeltas } from './chunks.ts'
-import { isLive, outranks, rankOf } from './claim.ts'
-import type { MemberEntry } from './member-entry.ts'
-import type { MembershipView } from './view.ts'
+import { isLive, outranks, rankOf } from './view/claim.ts'
+import type { MemberEntry } from './view/member-entry.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** A digest of the whole view. Live members come first, so only dead ones are cut off at the frame limit. */
 export function digestOf(view: MembershipView, reply: boolean): Digest {

@@ -1,7 +1,7 @@
 /** Measures how long a member has been silent, and decides whether this node must watch it. */
 
-import type { MemberEntry } from './member-entry.ts'
-import type { MembershipView } from './view.ts'
+import type { MemberEntry } from './view/member-entry.ts'
+import type { MembershipView } from './view/view.ts'
 
 /**
  * Stages of failure detection, as fractions of the failure timeout. Indirect probes start at `probe` and suspicion at

@@ -6,13 +6,13 @@ import { AntiEntropy } from './anti-entropy.ts'
 import { DialScheduler } from './dial-scheduler.ts'
 import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
 import type { MembershipEffect, MembershipInput } from './effects.ts'
-import { FailureDetector } from './failure-detector.ts'
-import { expectHeartbeat, Heartbeats } from './heartbeats.ts'
+import { FailureDetector } from './failures/failure-detector.ts'
+import { expectHeartbeat, Heartbeats } from './failures/heartbeats.ts'
+import { LocalHealth } from './failures/local-health.ts'
 import { hasDirectContact, met, watch } from './liveness.ts'
-import { LocalHealth } from './local-health.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
 import type { Member } from './types.ts'
-import { MembershipView } from './view.ts'
+import { MembershipView } from './view/view.ts'
 
 /**
  * The membership state machine of one node. It combines the view, dissemination, failure detection and dial scheduling.

@@ -1,11 +1,11 @@
 /** SWIM status transitions: raising, confirming, refuting and expiring suspicions. */
 
 import type { Claim } from '../../../protocols/overlay/messages.ts'
-import { isLive, outranks } from './claim.ts'
 import { answered, hasDirectContact, STAGE } from './liveness.ts'
-import type { MemberEntry } from './member-entry.ts'
 import { suspicionTimeout } from './suspicion.ts'
-import type { MembershipView } from './view.ts'
+import { isLive, outranks } from './view/claim.ts'
+import type { MemberEntry } from './view/member-entry.ts'
+import type { MembershipView } from './view/view.ts'
 
 /** Additional accusers needed to reach the shortest suspicion timeout (memberlist: multiplier 4, minus 2). */
 const CONFIRMATIONS = 2

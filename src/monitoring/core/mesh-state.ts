@@ -2,7 +2,7 @@
 
 import { ControlType, MAX_INTERVAL_MS, ReportType } from '../../../protocols/monitoring/constants.ts'
 import type { ControlReport, LogReport, MetricReport, Report } from '../../../protocols/monitoring/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { sourceOf } from './recent-logs.ts'
 import type { NodeState, NodeView } from './views.ts'
 

@@ -1,5 +1,5 @@
 import type { LogReport } from '../../../protocols/monitoring/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 
 const MAX_SOURCES = 32
 

@@ -1,5 +1,5 @@
 import type { SpanReport } from '../../../protocols/monitoring/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobRecord, Jobs } from '../../jobs/types.ts'
 import { RateCap } from '../../telemetry/core/rate-cap.ts'

@@ -1,11 +1,11 @@
 /** Performs the calls of observers on this node. */
 
-import { parseTraceparent } from '../../../protocols/envelope/trace.ts'
+import { parseTraceparent } from '../../../protocols/envelope/message/trace.ts'
 import { MAX_REASON_CHARS } from '../../../protocols/monitoring/constants.ts'
 import type { DeadLetterReport, JobReport, JobSelection, Operation } from '../../../protocols/monitoring/messages.ts'
 import { atMost } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { DeadLetter, DeadLetterQueue } from '../../delivery/sender/dead-letters.ts'
+import type { DeadLetter, DeadLetterQueue } from '../../delivery/sender/dead-letters/dead-letters.ts'
 import type { NodeTracer } from '../../telemetry/node-tracer.ts'
 
 /** A replayed job can run for minutes, so its caller is told after this long that it is pending. */

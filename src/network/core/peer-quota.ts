@@ -1,6 +1,6 @@
 /** Per-peer token buckets, which stop one peer from exhausting a shared resource. */
 
-import { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
+import { KeyedBuckets } from '../../base/core/flow/keyed-buckets.ts'
 
 export interface Rate {
   /** Bucket capacity. */

@@ -1,4 +1,4 @@
-import { AdaptiveWindow, isLongPath, MinRoundTrip, type WindowBudget } from '../../base/core/adaptive-window.ts'
+import { AdaptiveWindow, isLongPath, MinRoundTrip, type WindowBudget } from '../../base/core/flow/adaptive-window.ts'
 
 /** The window with which every Yamux stream starts, in both directions. */
 export const INITIAL_WINDOW_BYTES = 2 ** 18

@@ -10,7 +10,7 @@ import { ConnectionAdmission, type Subnet } from '../core/connection-admission.t
 import { MISBEHAVIOUR_DEFAULTS, type MisbehaviourLimits, MisbehaviourTracker } from '../core/misbehaviour-tracker.ts'
 import { ADMISSION_DEFAULTS, type AdmissionLimits, OPEN_GATE } from '../core/options.ts'
 import { PeerQuota } from '../core/peer-quota.ts'
-import { parsePeer } from '../dialer.ts'
+import { parsePeer } from '../dialing/dialer.ts'
 import { filterAccepts } from '../patches/accept-filter.ts'
 import { watchStreams } from '../patches/stream-guard.ts'
 import { filteredLookup } from './lookup.ts'

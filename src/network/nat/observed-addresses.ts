@@ -3,8 +3,8 @@
 import { isPrivate } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { ConnectionTransport } from '../../base/ports.ts'
+import { transportOf } from '../dialing/transports.ts'
 import { localPortOf } from '../patches/internals.ts'
-import { transportOf } from '../transports.ts'
 import type { NatComponents } from './components.ts'
 
 export interface ObservedAddress {

@@ -4,7 +4,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import type { Connection, Listener, PeerId, Transport } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
-import { transportOf } from '../transports.ts'
+import { transportOf } from '../dialing/transports.ts'
 import type { NatComponents } from './components.ts'
 import { hostOf, type ObservedAddress } from './observed-addresses.ts'
 

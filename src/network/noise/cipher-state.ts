@@ -2,7 +2,7 @@ import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } fro
 import { ChaCha20Poly1305, newInstance } from '@chainsafe/as-chacha20poly1305'
 import { MeshError } from '../../../protocols/errors.ts'
 import { releaseBuffer } from '../../base/release-buffer.ts'
-import { ALGORITHM, MIN_NATIVE_BYTES, OPTIONS, TAG_BYTES } from '../cipher.ts'
+import { ALGORITHM, MIN_NATIVE_BYTES, OPTIONS, TAG_BYTES } from '../crypto/cipher.ts'
 
 const NO_DATA = new Uint8Array(0)
 /** A small message is decrypted in place only if its plaintext then keeps no more than this alive. */

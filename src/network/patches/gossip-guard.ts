@@ -3,7 +3,7 @@
 import type { GossipSub } from '@libp2p/gossipsub'
 import type { PeerId } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { Cursor } from '../../../protocols/envelope/bytes/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { GOSSIP_LIMITS } from '../../../protocols/publish-subscribe/constants.ts'
 import { systemClock } from '../../system/clock.ts'

@@ -2,7 +2,7 @@
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { PeerInfo, PeerStore } from '@libp2p/interface'
-import { GenerationalCache } from '../../base/core/generational-cache.ts'
+import { GenerationalCache } from '../../base/core/collections/generational-cache.ts'
 import { systemClock } from '../../system/clock.ts'
 
 const MIN_TTL_MS = 1_000

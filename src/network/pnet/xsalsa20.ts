@@ -1,6 +1,6 @@
 /** The XSalsa20 stream cipher of libsodium. Node.js has none, and WebAssembly takes several times as long. */
 
-import { loadSodium } from '../sodium.ts'
+import { loadSodium } from '../crypto/sodium.ts'
 
 /** Encrypts or decrypts in place. Each call continues the key stream. */
 export type StreamCipher = (bytes: Uint8Array) => void

@@ -13,7 +13,7 @@ import {
 import { AbstractStreamMuxer } from '@libp2p/utils'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { WindowBudget } from '../../base/core/adaptive-window.ts'
+import type { WindowBudget } from '../../base/core/flow/adaptive-window.ts'
 import { chunksOf, readDirectly } from '../chunks.ts'
 import { NoiseStream } from '../noise/stream.ts'
 import { AckBacklog, MAX_ACK_BACKLOG } from './ack-backlog.ts'

@@ -1,7 +1,7 @@
 import type { Logger } from '@libp2p/interface'
 import { AbstractStream, type SendResult } from '@libp2p/utils'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import type { WindowBudget } from '../../base/core/adaptive-window.ts'
+import type { WindowBudget } from '../../base/core/flow/adaptive-window.ts'
 import { type DirectSource, isFlowing, type OnChunk } from '../chunks.ts'
 import { INITIAL_WINDOW_BYTES, ReceiveWindow } from '../core/receive-window.ts'
 import { Flag, FrameType, HEADER_BYTES } from './frames.ts'

@@ -2,7 +2,7 @@
 
 import { isMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
-import { expandHostPort } from '../../network/host-port.ts'
+import { expandHostPort } from '../../network/dialing/host-port.ts'
 import type { Libp2pModules } from '../../network/modules.ts'
 import { listenable, parses } from './transports.ts'
 

@@ -1,6 +1,6 @@
 /** Explains whether the access rules allow a message or publication. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { RouteSync } from '../../routing/route-sync.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'

@@ -1,14 +1,20 @@
 /** Builds the `node.explain()` result for a message or request to an agent. */
 
-import type { Characteristics, Message, Ordering, Pattern, Priority } from '../../../protocols/envelope/message.ts'
-import { characteristicsOf } from '../../../protocols/envelope/taxonomy.ts'
+import type {
+  Characteristics,
+  Message,
+  Ordering,
+  Pattern,
+  Priority
+} from '../../../protocols/envelope/message/message.ts'
+import { characteristicsOf } from '../../../protocols/envelope/message/taxonomy.ts'
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import { declaredProtection } from '../../base/core/protection.ts'
-import { BULK_BYTES } from '../../delivery/sender/send-policy.ts'
-import { partsOf } from '../../messaging/options.ts'
-import { orderingOf } from '../../messaging/ordering.ts'
-import { laneOf } from '../../messaging/templates.ts'
+import { BULK_BYTES } from '../../delivery/sender/sends/send-policy.ts'
+import { partsOf } from '../../messaging/options/options.ts'
+import { orderingOf } from '../../messaging/options/ordering.ts'
+import { laneOf } from '../../messaging/options/templates.ts'
 import type { Target } from '../../messaging/types.ts'
 import type { CandidateExplanation } from '../../routing/core/explain.ts'
 import { authorityOf } from './authority.ts'

@@ -1,6 +1,6 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { SettledReceipt } from '../../messaging/receipt.ts'
+import { SettledReceipt } from '../../messaging/outgoing/receipt.ts'
 import type { Target } from '../../messaging/types.ts'
 import type { Node } from '../node.ts'
 import type { Services } from '../services.ts'

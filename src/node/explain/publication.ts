@@ -1,6 +1,6 @@
 /** Builds the `node.explain()` result for a publication. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { PublishPath } from '../../base/core/topic.ts'

@@ -1,7 +1,7 @@
 /** Measures the local agents for a metric report. */
 
 import type { AgentReport } from '../../../protocols/monitoring/messages.ts'
-import type { ActiveHandlers } from '../../agent/active-handlers.ts'
+import type { ActiveHandlers } from '../../agent/handlers/active-handlers.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
 import { overdueAfter } from '../../monitoring/core/overdue.ts'
 import { RecentDurations } from '../../telemetry/core/recent-durations.ts'

@@ -1,16 +1,16 @@
 /** Lists the ordinary jobs that this node runs or holds until a due time. It reads only memory, and only on request. */
 
-import type { TraceContext } from '../../../protocols/envelope/message.ts'
-import { isSampled } from '../../../protocols/envelope/trace.ts'
+import type { TraceContext } from '../../../protocols/envelope/message/message.ts'
+import { isSampled } from '../../../protocols/envelope/message/trace.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import { MAX_REASON_CHARS, MAX_TEXT_CHARS } from '../../../protocols/monitoring/constants.ts'
 import type { JobReport, JobSelection } from '../../../protocols/monitoring/messages.ts'
-import type { ActiveHandlers } from '../../agent/active-handlers.ts'
-import type { ReceiveContext } from '../../agent/context.ts'
+import type { ActiveHandlers } from '../../agent/handlers/active-handlers.ts'
+import type { ReceiveContext } from '../../agent/handlers/context.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { DeliveryService } from '../../delivery/sender/delivery-service.ts'
-import type { PendingSend } from '../../delivery/sender/pending-send.ts'
-import type { ScheduledSend } from '../../delivery/sender/scheduled-send.ts'
+import type { ScheduledSend } from '../../delivery/sender/scheduled/scheduled-send.ts'
+import type { PendingSend } from '../../delivery/sender/sends/pending-send.ts'
 import { traceIdOf } from '../../telemetry/buffered-span.ts'
 
 /** The entries of each queue that one call examines. A sender may hold a million. */

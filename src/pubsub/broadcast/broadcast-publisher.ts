@@ -1,7 +1,7 @@
 /** Publishes over broadcast channels (gossipsub or Plumtree). */
 
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
-import { joinedLength } from '../../../protocols/envelope/head.ts'
+import { joinedLength } from '../../../protocols/envelope/header/head.ts'
 import {
   BatchWriter,
   encodeSkip,

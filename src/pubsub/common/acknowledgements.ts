@@ -1,6 +1,6 @@
 /** Matches acknowledgement frames to the requests that await them. */
 
-import { type HasId, IdTable } from '../../base/core/id-table.ts'
+import { type HasId, IdTable } from '../../base/core/collections/id-table.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 
 interface Awaited extends HasId {

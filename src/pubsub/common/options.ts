@@ -1,13 +1,13 @@
 /** Validates the options of `publish()` and `subscribe()`. */
 
 import { isDate } from 'node:util/types'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MAX_PEER_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
+import { OVERFLOW_STRATEGIES } from '../../base/core/flow/overflow.ts'
+import { queueLimitsOf } from '../../base/core/flow/queue-options.ts'
+import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { optionError } from '../../base/core/option-errors.ts'
-import { OVERFLOW_STRATEGIES } from '../../base/core/overflow.ts'
-import { queueLimitsOf } from '../../base/core/queue-options.ts'
-import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../../base/core/watermarks.ts'
-import { MESSAGE_OPTIONS } from '../../messaging/options.ts'
+import { MESSAGE_OPTIONS } from '../../messaging/options/options.ts'
 import type { LogOffset, SubscribeOptions } from './types.ts'
 
 const SUBSCRIBE_KEYS = new Set([

@@ -1,7 +1,7 @@
 /** A publication on its way through the publisher. */
 
-import { copyFrom } from '../../../protocols/envelope/copy.ts'
-import { type Head, join, joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
+import { copyFrom } from '../../../protocols/envelope/bytes/copy.ts'
+import { type Head, join, joinedLength, type SplitMessage } from '../../../protocols/envelope/header/head.ts'
 import type { PublishResult } from '../../messaging/types.ts'
 
 /** The ways that take publications. `reliable-local` serves at-least-once subscriptions on the publishing node. */

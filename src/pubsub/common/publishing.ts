@@ -1,22 +1,27 @@
 /** Builds, encodes and decodes published messages. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { Head } from '../../../protocols/envelope/head.ts'
-import type { Message, TraceContext } from '../../../protocols/envelope/message.ts'
-import { encodeSplit, encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
-import { characteristicsOf } from '../../../protocols/envelope/taxonomy.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { Head } from '../../../protocols/envelope/header/head.ts'
+import { encodeSplit, encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/header/standalone.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { Message, TraceContext } from '../../../protocols/envelope/message/message.ts'
+import { characteristicsOf } from '../../../protocols/envelope/message/taxonomy.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { WorkingSetCache } from '../../base/core/collections/working-set-cache.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { validateTopic } from '../../base/core/topic.ts'
-import { WorkingSetCache } from '../../base/core/working-set-cache.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
-import { Draft, localEnvelope, type MessageBuilder, type MessageOverrides } from '../../messaging/message-builder.ts'
-import { copyOptions, NO_OPTIONS, sameOptions } from '../../messaging/options-cache.ts'
-import { type GroupFor, orderingOf } from '../../messaging/ordering.ts'
+import { copyOptions, NO_OPTIONS, sameOptions } from '../../messaging/options/options-cache.ts'
+import { type GroupFor, orderingOf } from '../../messaging/options/ordering.ts'
+import { checkAttributes, qosOf } from '../../messaging/options/templates.ts'
+import {
+  Draft,
+  localEnvelope,
+  type MessageBuilder,
+  type MessageOverrides
+} from '../../messaging/outgoing/message-builder.ts'
 import { sourceOf } from '../../messaging/source.ts'
-import { checkAttributes, qosOf } from '../../messaging/templates.ts'
 import type { MessageOptions, SendOptions } from '../../messaging/types.ts'
 import type { MessageCodec } from './types.ts'
 

@@ -1,4 +1,4 @@
-import type { Head } from '../../../protocols/envelope/head.ts'
+import type { Head } from '../../../protocols/envelope/header/head.ts'
 
 /** An encoded publication in a subscription's queue. */
 export interface QueuedPublication {

@@ -1,4 +1,4 @@
-import type { Head } from '../../../protocols/envelope/head.ts'
+import type { Head } from '../../../protocols/envelope/header/head.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 
 /** The access checks that pubsub applies to remote publishers and subscribers. */

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 
 /** Bounded FIFO cache of per-topic results. An entry is valid only for the generation in which it was computed. */
 export class TopicCache<T> {

@@ -1,7 +1,7 @@
 /** Parses and indexes the subscriptions that peers announce. */
 
 import { CHANNELS } from '../../../protocols/publish-subscribe/constants.ts'
-import { PatternTrie } from '../../base/core/pattern-trie.ts'
+import { PatternTrie } from '../../base/core/collections/pattern-trie.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 
 /** The announcement of one pattern, stored under `subscription/<id>` in the membership view. */

@@ -1,4 +1,4 @@
-import { BoundedSet } from '../../base/core/bounded-map.ts'
+import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 
 /** Covers a restart every 4 s during the two minutes for which a relayed packet is valid. */
 const MAX_REPLACED = 32

@@ -1,7 +1,7 @@
 /** The direct way: at-most-once batches over the link to each subscribed peer. */
 
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
-import { joinedLength, type SplitMessage } from '../../../protocols/envelope/head.ts'
+import { joinedLength, type SplitMessage } from '../../../protocols/envelope/header/head.ts'
 import { BATCH_BYTES } from '../../../protocols/framing/constants.ts'
 import { BatchWriter, SAME_STAMP } from '../../../protocols/publish-subscribe/batch.ts'
 import { decodeAsked, encodeAcknowledgement, encodeAsked } from '../../../protocols/publish-subscribe/codec.ts'

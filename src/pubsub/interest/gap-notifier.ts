@@ -2,7 +2,7 @@
 
 import { FRAME, GAP_NOTICES_KEY } from '../../../protocols/publish-subscribe/constants.ts'
 import { encodeMissed, type Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
 

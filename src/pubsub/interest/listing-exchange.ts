@@ -11,7 +11,7 @@ import {
 } from '../../../protocols/subscriber-listings/codec.ts'
 import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
 import type { ListingId, SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { Link } from '../../links/types.ts'
 import type { PubSubComponents } from '../common/types.ts'

@@ -1,6 +1,6 @@
 /** Persists the cursors of durable subscriptions. */
 
-import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import { readHistory, writeHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Change } from '../../base/core/change.ts'

@@ -5,7 +5,7 @@ import { ANY_PUBLISHER } from '../../../protocols/publish-subscribe/constants.ts
 import type { DepartedLog, DepartedLogs } from '../../../protocols/publish-subscribe/messages.ts'
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 import type { Departure } from '../../membership/core/types.ts'
-import { WriteBehind } from '../../storage/write-behind.ts'
+import { WriteBehind } from '../../storage/store/write-behind.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogOffset, PubSubEvent } from '../common/types.ts'
 import type { FetchCapacity } from '../core/fetch-capacity.ts'

@@ -1,6 +1,6 @@
 import type { Disk } from '../../base/ports.ts'
-import { readCheckedFile, writeCheckedFile } from '../../storage/checked-file.ts'
 import { corruptError, pathOf, storageError } from '../../storage/errors.ts'
+import { readCheckedFile, writeCheckedFile } from '../../storage/folder/checked-file.ts'
 
 const NAME = 'epoch'
 const BYTES = 8

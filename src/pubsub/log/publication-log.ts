@@ -1,12 +1,12 @@
 /** The append-only log of this node's publications. */
 
-import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
+import { type Head, joinedLength } from '../../../protocols/envelope/header/head.ts'
 import { decodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
-import { openLog } from '../../storage/open-log.ts'
-import { HEADER_BYTES } from '../../storage/record.ts'
-import type { SegmentLog } from '../../storage/segment-log.ts'
+import { openLog } from '../../storage/log/open-log.ts'
+import { HEADER_BYTES } from '../../storage/log/record.ts'
+import type { SegmentLog } from '../../storage/log/segment-log.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
 import { LogTail } from './core/log-tail.ts'

@@ -1,11 +1,11 @@
 /** Writes and reads the records of a log on disk. The records of a burst share their heads. */
 
-import { Head, headLength, join } from '../../../protocols/envelope/head.ts'
+import { Head, headLength, join } from '../../../protocols/envelope/header/head.ts'
 import { MAX_RECORD_DISTANCE } from '../../../protocols/publish-subscribe/constants.ts'
 import { decodeRecord, encodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry, LogRecord } from '../../../protocols/publish-subscribe/messages.ts'
-import { HEADER_BYTES, SHARED_HEADS_FORMAT } from '../../storage/record.ts'
-import type { SegmentLog } from '../../storage/segment-log.ts'
+import { HEADER_BYTES, SHARED_HEADS_FORMAT } from '../../storage/log/record.ts'
+import type { SegmentLog } from '../../storage/log/segment-log.ts'
 
 /**
  * Sharing starts once a write holds this many records. A node that publishes more slowly gains little from it, and

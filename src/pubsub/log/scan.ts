@@ -1,7 +1,7 @@
 /** Sequential scans of a publication log, in memory and on disk. */
 
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
-import type { SegmentLog } from '../../storage/segment-log.ts'
+import type { SegmentLog } from '../../storage/log/segment-log.ts'
 import type { LogTail } from './core/log-tail.ts'
 import { readEntries } from './records.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'

@@ -1,6 +1,6 @@
 /** In-memory replica of the latest batches from a publisher's at-least-once stream. */
 
-import { ByteReader } from '../../../protocols/envelope/bytes.ts'
+import { ByteReader } from '../../../protocols/envelope/bytes/bytes.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import type { LogEntry, NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { LogTailLimits } from './core/log-tail.ts'

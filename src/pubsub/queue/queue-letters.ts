@@ -1,11 +1,11 @@
 /** Turns the publications that a queue group gives up on into dead letters, and replays them. */
 
-import { encodeStandalone } from '../../../protocols/envelope/standalone.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { encodeStandalone } from '../../../protocols/envelope/header/standalone.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { plural } from '../../base/plural.ts'
 import type { Charges } from '../../delivery/core/failure-policy.ts'
-import type { LetterReader } from '../../delivery/sender/dead-letter-record.ts'
+import type { LetterReader } from '../../delivery/sender/dead-letters/dead-letter-record.ts'
 import { authorOf } from '../../messaging/source.ts'
 import type { PubSubEvent } from '../common/types.ts'
 import type { Settled } from '../core/queue-types.ts'

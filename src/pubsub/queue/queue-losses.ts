@@ -2,7 +2,7 @@
 
 import { MAX_MISSED_TOPICS } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { QueueMember } from './core/queue-group.ts'
 
 /** Returns false if the peer cannot read the notice, or if no member on this node takes it. */

@@ -1,6 +1,6 @@
 /** The subscription returned for the `queue` option. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { QueueAssignment, QueueOutcome, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'

@@ -1,6 +1,6 @@
 /** The queue way: a publication waits in a backlog at its publisher until an idle member of the group pulls it. */
 
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME, QUEUE_GROUPS_SINCE, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'

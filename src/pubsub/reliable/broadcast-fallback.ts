@@ -1,6 +1,6 @@
 /** Gives at-least-once subscriptions the broadcasts of a publisher that cannot open a stream to this node. */
 
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { channelOfPattern } from '../../base/core/topic.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'

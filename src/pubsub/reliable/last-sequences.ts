@@ -1,4 +1,4 @@
-import { ByteReader } from '../../../protocols/envelope/bytes.ts'
+import { ByteReader } from '../../../protocols/envelope/bytes/bytes.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import type { Numbered } from './core/retained-stream.ts'
 

@@ -1,7 +1,7 @@
 /** Publisher side of at-least-once delivery. */
 
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
-import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
 import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'

@@ -10,7 +10,7 @@ import {
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { covers } from '../../base/core/topic-pattern.ts'
 import type { Link } from '../../links/types.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'

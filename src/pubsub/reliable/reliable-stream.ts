@@ -3,7 +3,7 @@
 import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME, LARGE_WINDOWS_FEATURE, MAX_WINDOW_GROWTH } from '../../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
-import { AdaptiveWindow, MinRoundTrip } from '../../base/core/adaptive-window.ts'
+import { AdaptiveWindow, MinRoundTrip } from '../../base/core/flow/adaptive-window.ts'
 import { backoff } from '../../base/core/retry.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { PublicationLog } from '../log/publication-log.ts'

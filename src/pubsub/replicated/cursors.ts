@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import type { SequenceMark } from '../../consensus/total-order/sequence-reader.ts'
 import { type CursorStorage, readFinished, writeFinished } from '../log/cursor-store.ts'
 import type { Finished } from '../subscription/core/finished-entries.ts'

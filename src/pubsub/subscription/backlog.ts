@@ -1,4 +1,4 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 
 /** The `backlogSince` of a message that was read from a log or a disk, and may be of any age. */
 export const STORED = Number.NEGATIVE_INFINITY

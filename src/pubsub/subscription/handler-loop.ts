@@ -1,6 +1,6 @@
 /** What a subscription offers to the handler form of `subscribe()`, and what it needs for it. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cursor } from '../../../protocols/replicated-topics/messages.ts'
 import type { Outcome } from '../../delivery/core/failure-policy.ts'

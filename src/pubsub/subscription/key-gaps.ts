@@ -1,6 +1,6 @@
 /** Turns the publications that a subscription cannot open for lack of keys into `ERR_GAP` errors. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import { authorOf } from '../../messaging/source.ts'

@@ -1,7 +1,7 @@
 /** Index from topics to local subscriptions. */
 
-import { type Head, join } from '../../../protocols/envelope/head.ts'
-import { PatternTrie } from '../../base/core/pattern-trie.ts'
+import { type Head, join } from '../../../protocols/envelope/header/head.ts'
+import { PatternTrie } from '../../base/core/collections/pattern-trie.ts'
 import { TopicCache } from '../core/cache.ts'
 import { RunCopier } from './run-copier.ts'
 

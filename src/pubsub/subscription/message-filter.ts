@@ -1,4 +1,4 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'

@@ -1,8 +1,8 @@
 /** What the subscriptions of all ways have in common. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { QueueLimits } from '../../base/core/watermarks.ts'
+import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
 import { type GapReason, missingFor } from '../common/gaps.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'

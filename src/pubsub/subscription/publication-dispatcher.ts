@@ -3,7 +3,7 @@
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { DeliveryPath, deliveryPathOf, isDualPath } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
-import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
+import { type Head, joinedLength } from '../../../protocols/envelope/header/head.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { isSameStamp, readSplitBatch, type VisitSplit } from '../../../protocols/publish-subscribe/batch.ts'
 import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'

@@ -1,9 +1,9 @@
 /** An at-least-once subscription, fed by publishers' streams or by logs. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { describeThrown, MeshError } from '../../../protocols/errors.ts'
-import { BoundedSet } from '../../base/core/bounded-map.ts'
-import type { QueueLimits } from '../../base/core/watermarks.ts'
+import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
+import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { plural } from '../../base/plural.ts'
 import type { Timer } from '../../base/ports.ts'
 import { missing, missingFor } from '../common/gaps.ts'

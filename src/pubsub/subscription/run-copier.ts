@@ -1,7 +1,7 @@
 /** Copies received publications out of their read buffer. */
 
-import { dataOffset, type Head } from '../../../protocols/envelope/head.ts'
-import { Slab } from '../../../protocols/envelope/slab.ts'
+import { Slab } from '../../../protocols/envelope/bytes/slab.ts'
+import { dataOffset, type Head } from '../../../protocols/envelope/header/head.ts'
 
 const MAX_CHUNK_BYTES = 16_384
 

@@ -1,17 +1,17 @@
 /** Connects the `spill-to-disk` and `redirect` overflow strategies of subscriptions to storage and delivery. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { optionsFor } from '../../base/core/protection.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { AtMostOnce } from '../../delivery/sender/at-most-once.ts'
-import type { SendOverrides } from '../../delivery/sender/send-policy.ts'
+import type { SendOverrides } from '../../delivery/sender/sends/send-policy.ts'
+import { type Protect, Templates } from '../../messaging/options/templates.ts'
 import { authorOf, sourceOf } from '../../messaging/source.ts'
-import { type Protect, Templates } from '../../messaging/templates.ts'
 import type { Unsealer } from '../../security/sealed/unsealer.ts'
 import { noDataDirError } from '../../storage/errors.ts'
-import type { SpillFolders } from '../../storage/spill-folders.ts'
+import type { SpillFolders } from '../../storage/spill/spill-folders.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
 import type { RedirectTarget, SubscriptionOverflow } from '../common/types.ts'
 

@@ -1,9 +1,9 @@
 /** The disk queue of a subscription with `overflow: 'spill-to-disk'`. */
 
-import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
-import { join, joinedLength } from '../../../protocols/envelope/head.ts'
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
+import { join, joinedLength } from '../../../protocols/envelope/header/head.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import type { Spill } from '../../storage/chained-spill-queue.ts'
+import type { Spill } from '../../storage/spill/chained-spill-queue.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { SubscriptionOverflow } from '../common/types.ts'
 import type { SubscribeRequest } from './open-subscription.ts'

@@ -1,9 +1,9 @@
 /** An at-most-once subscription with a bounded queue. */
 
-import { type Head, joinedLength } from '../../../protocols/envelope/head.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
-import { BoundedQueue } from '../../base/core/bounded-queue.ts'
-import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/overflow.ts'
+import { type Head, joinedLength } from '../../../protocols/envelope/header/head.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
+import { BoundedQueue } from '../../base/core/flow/bounded-queue.ts'
+import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/flow/overflow.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { SubscribeOptions, SubscriptionOverflow } from '../common/types.ts'
 import { type BacklogIterator, STORED } from './backlog.ts'

@@ -1,7 +1,7 @@
 /** Options, inputs and effects of the rate-limit state machine. */
 
 import type { Quota, RateMessage } from '../../../protocols/rate-limits/messages.ts'
-import type { RateDefinition } from '../../base/core/token-bucket.ts'
+import type { RateDefinition } from '../../base/core/flow/token-bucket.ts'
 import type { Request } from './token-demand.ts'
 
 export interface LeaseBucketOptions {

@@ -1,6 +1,6 @@
 import { PROMISE, RETRY, TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Call, Pledge, Quota } from '../../../protocols/rate-limits/messages.ts'
-import type { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
+import type { KeyedBuckets } from '../../base/core/flow/keyed-buckets.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import type { LeaseEffect } from './lease-types.ts'
 import type { LimitParticipants } from './limit-participants.ts'

@@ -1,7 +1,7 @@
 /** The owner's queue of token requests for a distributed rate limit. */
 
 import type { Ask } from '../../../protocols/rate-limits/messages.ts'
-import type { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
+import type { KeyedBuckets } from '../../base/core/flow/keyed-buckets.ts'
 
 interface Waiting {
   from: string

@@ -1,6 +1,6 @@
 /** The failures of a pool since its last success, and the probes that follow them. Part of `OutlierDetector`. */
 
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { backoff, DEFAULT_MAX_RETRIES } from '../../base/core/retry.ts'
 
 /** The time between probes doubles to this limit, so that a few bad items in a row cost a healthy pool little. */

@@ -1,7 +1,7 @@
 /** The routing table: chooses the agent instance for each message. */
 
 import type { Operation } from '../../../protocols/jobs/messages.ts'
-import { BoundedMap, BoundedSet } from '../../base/core/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { internalize } from '../../base/core/internalize.ts'
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'

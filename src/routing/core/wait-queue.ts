@@ -1,6 +1,6 @@
 /** A round-robin queue of callers that wait for a concurrency slot. */
 
-import { RemovableQueue } from '../../base/core/removable-queue.ts'
+import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
 
 /** How long a slot is kept for a `late` waiter. It normally claims the slot in the same event-loop iteration. */
 const CLAIM_TIMEOUT_MS = 5

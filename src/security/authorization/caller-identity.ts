@@ -1,4 +1,4 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { isOAuthName } from '../../base/core/oauth-name.ts'
 import { authorOf, isForeign } from '../../messaging/source.ts'
 import type { Authorizer } from './authorizer.ts'

@@ -5,7 +5,7 @@ import { MAX_NAME_BYTES } from '../../../protocols/delegation/constants.ts'
 import type { Grant, Holder } from '../../../protocols/delegation/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
-import { isDuration } from '../../messaging/options.ts'
+import { isDuration } from '../../messaging/options/options.ts'
 
 /** The agent that receives the permission. */
 export interface DelegateHolder {

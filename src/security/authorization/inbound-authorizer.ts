@@ -1,8 +1,8 @@
 /** Authorizes messages and requests before they reach local agents. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { pipelineOf } from '../../../protocols/pipeline/constants.ts'
 import { CONTROL_PLANE } from '../../base/core/control-plane.ts'

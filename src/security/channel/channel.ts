@@ -1,6 +1,6 @@
 /** An agent-to-agent secure channel, layered on a channel between their hosts. */
 
-import { writeVarint } from '../../../protocols/envelope/varint.ts'
+import { writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { encodeRefusal } from '../../../protocols/secure-channel/codec.ts'

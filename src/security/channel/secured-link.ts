@@ -1,7 +1,7 @@
 /** Connects a link to its secure channel, and tracks whether the channel's keys are still valid. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { isForged } from '../../../protocols/envelope/source.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import { isForged } from '../../../protocols/envelope/message/source.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { HASH_BYTES } from '../../../protocols/proof/constants.ts'
 import { MAC_BYTES, MAX_SIGNATURE, Protection, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'

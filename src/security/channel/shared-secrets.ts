@@ -1,6 +1,6 @@
 /** Caches the shared secret of each pair of agents, so that their channels need one key agreement per hour. */
 
-import { WorkingSetCache } from '../../base/core/working-set-cache.ts'
+import { WorkingSetCache } from '../../base/core/collections/working-set-cache.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
 import type { KeyCertificate, OwnKey } from '../keys/types.ts'

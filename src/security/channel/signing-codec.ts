@@ -1,10 +1,10 @@
 /** Message header codecs for secure links. */
 
-import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
-import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
-import { HeaderEncoder } from '../../../protocols/envelope/header-encoder.ts'
-import type { Outgoing } from '../../../protocols/envelope/outgoing.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import { HeaderDecoder } from '../../../protocols/envelope/header/header-decoder.ts'
+import { HeaderEncoder } from '../../../protocols/envelope/header/header-encoder.ts'
+import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { leafText } from '../../../protocols/proof/leaf.ts'
 import type { VerifiedRecord } from './verified-record.ts'
 

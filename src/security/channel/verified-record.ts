@@ -1,7 +1,7 @@
 /** A verified secure channel record. Supplies the security context and proof of each message in it. */
 
-import type { SecurityContext } from '../../../protocols/envelope/message.ts'
-import type { Proven, WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { Proven, WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { SecurityContext } from '../../../protocols/envelope/message/message.ts'
 import { branchOf, encodeProof, HASH_BYTES, leafOfMessage, statementOf } from '../../../protocols/proof/index.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { Session } from './session.ts'

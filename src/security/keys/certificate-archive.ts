@@ -3,7 +3,7 @@
 import { readCertificate } from '../../../protocols/keys/signed.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
-import { RetryingWriter } from '../../storage/retrying-writer.ts'
+import { RetryingWriter } from '../../storage/store/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
 import { reopenCertificate } from './certificate.ts'
 import type { KeyCertificate } from './types.ts'

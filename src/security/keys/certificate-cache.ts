@@ -1,6 +1,6 @@
 /** Cache of remote agents' verified certificates. */
 
-import { GenerationalCache } from '../../base/core/generational-cache.ts'
+import { GenerationalCache } from '../../base/core/collections/generational-cache.ts'
 import type { Clock } from '../../base/ports.ts'
 import { reopenCertificate } from './certificate.ts'
 import type { KeyCertificate } from './types.ts'

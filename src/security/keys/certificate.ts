@@ -1,7 +1,7 @@
 /** Parses and verifies agent key certificates, which are signed by the agent's host. */
 
 import nodeCrypto, { createPublicKey, type KeyObject, verify } from 'node:crypto'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Certificate, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import { readCertificate } from '../../../protocols/keys/signed.ts'

@@ -6,7 +6,7 @@ import { readRevocation, signRevocation } from '../../../protocols/keys/signed.t
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
-import { RetryingWriter } from '../../storage/retrying-writer.ts'
+import { RetryingWriter } from '../../storage/store/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
 import { expiryOf, RevocationList, type SignedRevocation } from './core/revocations.ts'
 import { type HostKey, isSignedBy } from './host-key.ts'

@@ -1,11 +1,11 @@
 /** Stores agents' private keys, encrypted with a secret derived from the host identity. */
 
 import { createCipheriv, createDecipheriv } from 'node:crypto'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
-import { RetryingWriter } from '../../storage/retrying-writer.ts'
+import { RetryingWriter } from '../../storage/store/retrying-writer.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Validity } from './core/key-ring.ts'
 import type { HostKey } from './host-key.ts'

@@ -1,6 +1,6 @@
 /** Finds the proofs of peers that this node knows only through others. */
 
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Clock, Host, RandomSource } from '../../base/ports.ts'
 import type { ProofExchange } from './exchange.ts'
 

@@ -1,4 +1,4 @@
-import { cipher } from '../../network/cipher.ts'
+import { cipher } from '../../network/crypto/cipher.ts'
 
 /** ChaCha20-Poly1305 (RFC 8439) for sealed messages. `covered` is associated data of at most 32 bytes. */
 export function encrypt(key: Uint8Array, nonce: Uint8Array, plain: Uint8Array, covered: Uint8Array): Uint8Array {

@@ -13,8 +13,8 @@ import type {
   SealedMessage,
   Who
 } from '../../../protocols/sealed/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
-import { Shares } from '../../base/core/fair-share.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { Shares } from '../../base/core/flow/fair-share.ts'
 import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'

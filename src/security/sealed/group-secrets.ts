@@ -1,12 +1,12 @@
 /** Derives group keys, grants them to authorized readers, and fetches other publishers' keys. */
 
 import nodeCrypto, { hkdfSync } from 'node:crypto'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { ID_PREFIX_LENGTH } from '../../../protocols/keys/constants.ts'
 import { GROUP_ID_BYTES, KEY_BYTES, MAX_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
 import type { Group, KeyAsk, Leave } from '../../../protocols/sealed/messages.ts'
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'

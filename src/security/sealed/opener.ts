@@ -1,10 +1,10 @@
 /** Verifies and decrypts messages that a `Sealer` has protected. */
 
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
-import type { SecurityContext } from '../../../protocols/envelope/message.ts'
-import type { Outgoing } from '../../../protocols/envelope/outgoing.ts'
-import { readData, readDataWithin } from '../../../protocols/envelope/read-data.ts'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
+import { readData, readDataWithin } from '../../../protocols/envelope/header/read-data.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { SecurityContext } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { encodeProof, signingInput } from '../../../protocols/proof/codec.ts'
 import { leafOfMessage, statementOf } from '../../../protocols/proof/leaf.ts'

@@ -1,4 +1,4 @@
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 
 /** Bounded FIFO cache of promises. Rejected promises are evicted. */
 export class PromiseCache<V> {

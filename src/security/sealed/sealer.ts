@@ -1,6 +1,6 @@
 /** Signs and encrypts publications and rumours, which other hosts store and forward. */
 
-import { DataCode } from '../../../protocols/envelope/outgoing.ts'
+import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { signingInput } from '../../../protocols/proof/codec.ts'
 import { leafOfMessage, leafText } from '../../../protocols/proof/leaf.ts'
 import { branchIn, levelsOf } from '../../../protocols/proof/tree.ts'
@@ -10,7 +10,7 @@ import { contextOf, encodeProtection, nonceOf } from '../../../protocols/sealed/
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { Clock } from '../../base/ports.ts'
 import { unpooled } from '../../base/unpooled.ts'
-import type { Draft } from '../../messaging/message-builder.ts'
+import type { Draft } from '../../messaging/outgoing/message-builder.ts'
 import type { PublicationKeys } from '../keys/types.ts'
 import { encrypt } from './aead.ts'
 import type { GroupSecrets } from './group-secrets.ts'

@@ -1,5 +1,5 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
-import { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeProtection } from '../../../protocols/sealed/protection.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'

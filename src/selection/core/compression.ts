@@ -1,7 +1,7 @@
 /** Decides whether to compress a payload, and with which algorithm. */
 
 import { MAX_COMPRESSIBLE } from '../../../protocols/envelope/constants.ts'
-import type { Compression } from '../../../protocols/envelope/message.ts'
+import type { Compression } from '../../../protocols/envelope/message/message.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { Distance } from './distance.ts'
 

@@ -1,6 +1,6 @@
 /** A bounded log of transport changes and their reasons, so that `explain` can answer for earlier messages. */
 
-import { BoundedMap } from '../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Selection } from './selector.ts'
 
 /** A healthy path has fewer changes than this in an hour. */

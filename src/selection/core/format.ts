@@ -1,6 +1,6 @@
 /** Chooses the serialisation format of a payload. */
 
-import type { Format } from '../../../protocols/envelope/message.ts'
+import type { Format } from '../../../protocols/envelope/message/message.ts'
 import type { Choice } from '../../base/core/choice.ts'
 
 /**

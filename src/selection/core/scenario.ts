@@ -1,6 +1,6 @@
 /** The selection matrix: candidate transports by kind of traffic and network path. */
 
-import type { Consistency } from '../../../protocols/envelope/message.ts'
+import type { Consistency } from '../../../protocols/envelope/message/message.ts'
 import type { Distance } from './distance.ts'
 
 export type Transport = 'tcp' | 'quic' | 'datagram'

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { checkData } from '../../../protocols/envelope/decoded-size/check.ts'
-import { lower } from '../../../protocols/envelope/tags.ts'
+import { lower } from '../../../protocols/envelope/values/tags.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
 import { LineReader } from './line-reader.ts'

@@ -1,4 +1,4 @@
-import { parseText } from '../../../protocols/envelope/json.ts'
+import { parseText } from '../../../protocols/envelope/json/json.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 
 const NEWLINE = 0x0a

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { Inbox } from '../../../src/agent/inbox.ts'
-import type { Inbound } from '../../../src/messaging/inbound.ts'
+import type { Inbox } from '../../../src/agent/handlers/inbox.ts'
+import type { Inbound } from '../../../src/messaging/point-to-point/inbound.ts'
 import { openRegistry } from './fixtures.ts'
 
 /** Instances with the given loads, which count their messages and load queries. */

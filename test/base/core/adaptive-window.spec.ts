@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { AdaptiveWindow, MinRoundTrip, WindowBudget } from '../../../src/base/core/adaptive-window.ts'
+import { AdaptiveWindow, MinRoundTrip, WindowBudget } from '../../../src/base/core/flow/adaptive-window.ts'
 
 const RANGE = { min: 64, max: 32_768, cost: 2 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { BoundedMap, BoundedSet } from '../../../src/base/core/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../../src/base/core/collections/bounded-map.ts'
 
 describe('bounded collections', () => {
   it('evict in insertion order, and not when a key is overwritten', () => {

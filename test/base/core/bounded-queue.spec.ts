@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { BoundedQueue, type Overflow } from '../../../src/base/core/bounded-queue.ts'
-import type { QueueLimits } from '../../../src/base/core/watermarks.ts'
+import { BoundedQueue, type Overflow } from '../../../src/base/core/flow/bounded-queue.ts'
+import type { QueueLimits } from '../../../src/base/core/flow/watermarks.ts'
 
 interface Item {
   id: number

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { DeadlineHeap, type Due } from '../../../src/base/core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../../../src/base/core/collections/deadline-heap.ts'
 
 type Step = { do: 'add'; at: number } | { do: 'remove'; pick: number } | { do: 'take'; now: number }
 

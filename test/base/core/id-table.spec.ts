@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { type HasId, IdTable } from '../../../src/base/core/id-table.ts'
+import { type HasId, IdTable } from '../../../src/base/core/collections/id-table.ts'
 
 const numbers = fc.oneof(
   fc.nat(40),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { IntrusiveSet } from '../../../src/base/core/intrusive-set.ts'
+import { IntrusiveSet } from '../../../src/base/core/collections/intrusive-set.ts'
 
 describe('IntrusiveSet', () => {
   it('matches a Set', () => {

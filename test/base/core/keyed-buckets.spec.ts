@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { KeyedBuckets } from '../../../src/base/core/keyed-buckets.ts'
+import { KeyedBuckets } from '../../../src/base/core/flow/keyed-buckets.ts'
 
 const definition = { capacity: 10, refillRate: 10, burst: 5 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import { OverloadDetector } from '../../../src/base/core/overload.ts'
+import { OverloadDetector } from '../../../src/base/core/flow/overload.ts'
 
 const SETTINGS = { target: 100, interval: 500 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { PatternTrie } from '../../../src/base/core/pattern-trie.ts'
+import { PatternTrie } from '../../../src/base/core/collections/pattern-trie.ts'
 
 /** A direct reference implementation. */
 function matches(pattern: string, topic: string): boolean {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { RangeSet } from '../../../src/base/core/range-set.ts'
+import { RangeSet } from '../../../src/base/core/collections/range-set.ts'
 
 const number = fc.integer({ min: 1, max: 40 })
 const steps = fc.array(fc.record({ deed: fc.constantFrom('add', 'add', 'add', 'delete', 'dropBelow'), number }), {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { RemovableQueue } from '../../../src/base/core/removable-queue.ts'
+import { RemovableQueue } from '../../../src/base/core/collections/removable-queue.ts'
 
 interface Person {
   name: number

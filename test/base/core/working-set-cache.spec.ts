@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { WorkingSetCache } from '../../../src/base/core/working-set-cache.ts'
+import { WorkingSetCache } from '../../../src/base/core/collections/working-set-cache.ts'
 
 /** Cycles through the keys and returns how many are cached afterwards. */
 function cachedAfter(rounds: number, length: number): number {

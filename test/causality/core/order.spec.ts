@@ -3,7 +3,7 @@ import { BlockDecoder, decodeStamp } from '../../../protocols/causality/block-de
 import { BlockEncoder, encodeStamp } from '../../../protocols/causality/block-encoder.ts'
 import { DeliveryPath, DestinationKind, MAX_ENTRIES, publicationKind } from '../../../protocols/causality/constants.ts'
 import type { OutgoingStamp } from '../../../protocols/causality/messages.ts'
-import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { Cursor } from '../../../protocols/envelope/bytes/varint.ts'
 import { type CausalHost, CausalOrder } from '../../../src/causality/core/order.ts'
 import type { CausalEffect } from '../../../src/causality/core/types.ts'
 

@@ -11,7 +11,7 @@ import {
   MAX_ENTRIES
 } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../../protocols/causality/messages.ts'
-import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { Cursor } from '../../../protocols/envelope/bytes/varint.ts'
 import { EventSchedule } from '../../../scripts/simulate/event-schedule.ts'
 import type { Mark } from '../../../src/causality/core/destination.ts'
 import { type CausalInput, CausalOrder, type PublicationSource } from '../../../src/causality/core/order.ts'

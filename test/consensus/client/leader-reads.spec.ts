@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { LeaderReads } from '../../../src/consensus/client/leader-reads.ts'
 import type { LocalReplica } from '../../../src/consensus/client/types.ts'
 import { systemClock } from '../../../src/system/clock.ts'

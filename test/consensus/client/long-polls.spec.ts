@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { LongPolls } from '../../../src/consensus/client/long-polls.ts'
 import type { LocalReplica } from '../../../src/consensus/client/types.ts'
 import { DeliveryLog, lockOf } from '../../../src/consensus/core/state/delivery-log.ts'

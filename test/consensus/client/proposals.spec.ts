@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Done } from '../../../protocols/consensus/messages.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { PendingRequest } from '../../../src/consensus/client/pending-request.ts'
 import { ClientProposals, type Proposal } from '../../../src/consensus/client/proposals.ts'
 import type { ProposalReply } from '../../../src/consensus/client/types.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { decodeAnswers } from '../../../protocols/consensus/codec.ts'
 import type { Answer, Call } from '../../../protocols/consensus/messages.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { PeerRequester } from '../../../src/consensus/client/peer-requester.ts'
 import { ConsensusServer } from '../../../src/consensus/client/server.ts'
 import type { LocalReplica } from '../../../src/consensus/client/types.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { VoterReport } from '../../../protocols/consensus/messages.ts'
 import { Cluster } from '../../../scripts/simulate/scenarios/control-plane/cluster.ts'
 import { CatchUpGate, SEARCH_MS, shortfallWithout } from '../../../src/consensus/core/control-plane/voter-rule.ts'
-import { markRestored } from '../../../src/consensus/replica/restore-marker.ts'
+import { markRestored } from '../../../src/consensus/replica/store/restore-marker.ts'
 import type { StopSafety } from '../../../src/index.ts'
 import { offline } from './offline.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Cluster, type ClusterNode } from '../../../scripts/simulate/scenarios/control-plane/cluster.ts'
 import { planRecovery } from '../../../src/consensus/replica/recovery-plan.ts'
-import { markRestored } from '../../../src/consensus/replica/restore-marker.ts'
+import { markRestored } from '../../../src/consensus/replica/store/restore-marker.ts'
 import { offline } from './offline.ts'
 
 async function configured(cluster: Cluster, labels: string[]): Promise<{ controlPlane: { voters: string[] } }> {

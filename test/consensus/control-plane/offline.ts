@@ -1,7 +1,7 @@
 import type { Cluster } from '../../../scripts/simulate/scenarios/control-plane/cluster.ts'
-import { markRestored } from '../../../src/consensus/replica/restore-marker.ts'
-import { FolderFiles } from '../../../src/storage/folder-files.ts'
-import { type OpenFolder, openFolder } from '../../../src/storage/open-folder.ts'
+import { markRestored } from '../../../src/consensus/replica/store/restore-marker.ts'
+import { FolderFiles } from '../../../src/storage/folder/folder-files.ts'
+import { type OpenFolder, openFolder } from '../../../src/storage/folder/open-folder.ts'
 import { seededRng } from '../../../src/testing/random.ts'
 
 /** Opens the data folder of a crashed node. */

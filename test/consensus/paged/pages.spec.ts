@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { Fragment } from '../../../protocols/paged-groups/constants.ts'
 import { PageRepair, supplyPages } from '../../../src/consensus/paged/page-repair.ts'
 import { PagedState } from '../../../src/consensus/paged/paged-state.ts'
-import { createMemoryStore } from '../../../src/storage/memory-store.ts'
+import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 
 const FORMAT = {
   prefix: 'page/',

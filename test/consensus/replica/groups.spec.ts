@@ -6,7 +6,7 @@ import type { Message } from '../../../src/consensus/core/raft/types.ts'
 import { RaftTransport } from '../../../src/consensus/replica/raft-transport.ts'
 import { ReplicaManager } from '../../../src/consensus/replica/replica-manager.ts'
 import type { Link, LinkHandler, Links } from '../../../src/links/types.ts'
-import { createMemoryStore } from '../../../src/storage/memory-store.ts'
+import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 import { Cluster } from './group.ts'
 import { Ledger } from './ledger.ts'
 

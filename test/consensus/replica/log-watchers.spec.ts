@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Clock } from '../../../src/base/ports.ts'
-import type { AppliedHistory } from '../../../src/consensus/replica/applied-history.ts'
-import { LogWatchers } from '../../../src/consensus/replica/log-watchers.ts'
+import type { AppliedHistory } from '../../../src/consensus/replica/apply/applied-history.ts'
+import { LogWatchers } from '../../../src/consensus/replica/apply/log-watchers.ts'
 
 describe('log watchers', () => {
   it('get one snapshot per turn, and retained entries immediately', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { Write } from '../../../src/consensus/core/raft/ready.ts'
 import type { Message, Snapshot } from '../../../src/consensus/core/raft/types.ts'
-import { RaftPersistence } from '../../../src/consensus/replica/persistence.ts'
-import type { RaftStore } from '../../../src/consensus/replica/raft-store.ts'
+import { RaftPersistence } from '../../../src/consensus/replica/store/persistence.ts'
+import type { RaftStore } from '../../../src/consensus/replica/store/raft-store.ts'
 
 const message = (round: number): Message => ({ kind: 'heartbeat-reply', round, from: 'a', to: 'b', term: 1 })
 const write = (number: number, sync = true, snapshot?: Snapshot): Write => ({

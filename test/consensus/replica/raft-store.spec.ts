@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { Write } from '../../../src/consensus/core/raft/ready.ts'
 import type { Entry, HardState, Snapshot } from '../../../src/consensus/core/raft/types.ts'
-import { type LoadedReplica, loadReplica } from '../../../src/consensus/replica/load.ts'
-import { createMemoryStore } from '../../../src/storage/memory-store.ts'
+import { type LoadedReplica, loadReplica } from '../../../src/consensus/replica/store/load.ts'
+import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 import type { Store } from '../../../src/storage/types.ts'
 
 const GROUP = 'stock/ü'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { WindowBudget } from '../../../src/base/core/adaptive-window.ts'
+import { WindowBudget } from '../../../src/base/core/flow/adaptive-window.ts'
 import { MAX_RANGES } from '../../../src/delivery/core/dedup-window.ts'
 import { type ScheduledSend, SendScheduler } from '../../../src/delivery/core/send-scheduler.ts'
 import { seededRng } from '../../../src/testing/random.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { type DedupEntry, DedupWindow } from '../../../src/delivery/core/dedup-window.ts'
 import { DeliveryRecord } from '../../../src/delivery/receiver/delivery-record.ts'
-import { createMemoryStore } from '../../../src/storage/memory-store.ts'
+import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 
 const ENTROPY = 3
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../../src/base/core/change.ts'
 import { IdempotentReceiver } from '../../../src/delivery/receiver/idempotent-receiver.ts'
-import type { Flushable } from '../../../src/links/flush-scheduler.ts'
-import type { Inbound } from '../../../src/messaging/inbound.ts'
-import { createMemoryStore } from '../../../src/storage/memory-store.ts'
+import type { Flushable } from '../../../src/links/flow/flush-scheduler.ts'
+import type { Inbound } from '../../../src/messaging/point-to-point/inbound.ts'
+import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 import type { Store } from '../../../src/storage/types.ts'
 
 const EPOCH = 1_700_000_000_000

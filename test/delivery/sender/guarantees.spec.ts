@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { DeadLetter } from '../../../src/index.ts'
-import { START_REPORTS } from '../../../src/messaging/link-state.ts'
+import { START_REPORTS } from '../../../src/messaging/point-to-point/link-state.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 import { eventsOf, withMesh } from '../../agent/fixtures.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { OutboxStore } from '../../../src/delivery/sender/outbox-store.ts'
+import { OutboxStore } from '../../../src/delivery/sender/outbox/outbox-store.ts'
 
 describe('OutboxStore', () => {
   it('numbers its keys consecutively, with 14 hexadecimal digits', () => {

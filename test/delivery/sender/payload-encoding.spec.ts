@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { Message } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 

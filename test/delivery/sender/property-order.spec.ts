@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { encodeData } from '../../../protocols/envelope/data.ts'
-import { DataCode } from '../../../protocols/envelope/outgoing.ts'
-import { canonicalData } from '../../../src/delivery/sender/canonical-data.ts'
+import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
+import { canonicalData } from '../../../src/delivery/sender/ids/canonical-data.ts'
 import type { Agent, MeshError, SendOptions } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 

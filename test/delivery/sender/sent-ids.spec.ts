@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { digestOf } from '../../../src/delivery/sender/digest.ts'
-import { SentIds } from '../../../src/delivery/sender/sent-ids.ts'
+import { digestOf } from '../../../src/delivery/sender/ids/digest.ts'
+import { SentIds } from '../../../src/delivery/sender/ids/sent-ids.ts'
 import type { NodeEventBody } from '../../../src/node/events.ts'
-import { createMemoryStore } from '../../../src/storage/memory-store.ts'
+import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 
 /** Sent IDs on a persistent store, with a manual clock. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { OrderingGroups } from '../../../src/consensus/total-order/types.ts'
-import { SequencerClient } from '../../../src/delivery/sender/sequencer-client.ts'
-import type { Draft } from '../../../src/messaging/message-builder.ts'
+import { SequencerClient } from '../../../src/delivery/sender/sends/sequencer-client.ts'
+import type { Draft } from '../../../src/messaging/outgoing/message-builder.ts'
 
 const attributes = { source: 'me', routing: { target: 'ledger' }, guarantee: { group: 'bank' } }
 const template = { group: 'bank', attributes, timeout: 1_000 }

@@ -1,7 +1,7 @@
 /** A plain JSON-RPC client for version 1.0 of A2A. */
 
 import { randomUUID } from 'node:crypto'
-import type { Payload } from '../../../protocols/envelope/message.ts'
+import type { Payload } from '../../../protocols/envelope/message/message.ts'
 
 export const TOKENS = { alice: 'alice-0123456789abcdef', bob: 'bob-0123456789abcdef' }
 

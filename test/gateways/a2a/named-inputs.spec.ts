@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import type { Payload } from '../../../protocols/envelope/message.ts'
+import type { Payload } from '../../../protocols/envelope/message/message.ts'
 import { createNode, defineAgent, type Message } from '../../../src/index.ts'
 import { RpcClient, stateOf, TOKENS } from './kit.ts'
 

@@ -21,7 +21,7 @@ import {
 import { AgentEvent, type AgentExecutor, DefaultRequestHandler, InMemoryTaskStore } from '@a2a-js/sdk/server'
 import { agentCardHandler, jsonRpcHandler, restHandler, UserBuilder } from '@a2a-js/sdk/server/express'
 import * as legacy from 'a2a-sdk-v03/client'
-import type { Payload } from '../../../protocols/envelope/message.ts'
+import type { Payload } from '../../../protocols/envelope/message/message.ts'
 import { createNode, type MeshError, type Node } from '../../../src/index.ts'
 import { until } from '../../kit/until.ts'
 import { eventsOf, messageOf, RpcClient, stateOf } from './kit.ts'

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { AgentCard } from '@a2a-js/sdk'
 import FakeTimers from '@sinonjs/fake-timers'
-import type { Message, Payload } from '../../../protocols/envelope/message.ts'
+import type { Message, Payload } from '../../../protocols/envelope/message/message.ts'
 import type { Context } from '../../../src/agent/types.ts'
 import type { Clock } from '../../../src/base/ports.ts'
-import { RemoteCalls } from '../../../src/gateways/a2a/remote-calls.ts'
+import { RemoteCalls } from '../../../src/gateways/a2a/remote/remote-calls.ts'
 
 interface Request {
   readonly signal: AbortSignal

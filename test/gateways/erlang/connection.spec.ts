@@ -7,7 +7,7 @@ import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { Atom, Pid, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 import type { Clock } from '../../../src/base/ports.ts'
 import { ErlangConnection } from '../../../src/gateways/erlang/connection.ts'
-import { FlushScheduler } from '../../../src/links/flush-scheduler.ts'
+import { FlushScheduler } from '../../../src/links/flow/flush-scheduler.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { until } from '../../kit/until.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { Authenticator } from '../../../src/gateways/http2/authenticator.ts'
+import { Authenticator } from '../../../src/gateways/http2/listener/authenticator.ts'
 
 const NOBODY = { authorized: false, getPeerX509Certificate: () => undefined }
 

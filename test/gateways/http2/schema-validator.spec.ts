@@ -6,7 +6,7 @@ import { toStandardJsonSchema } from '@valibot/to-json-schema'
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { toJson } from '../../../protocols/envelope/json.ts'
+import { toJson } from '../../../protocols/envelope/json/json.ts'
 import { inputSchemaOf, replySchemaOf } from '../../../src/contracts/json-schema/export.ts'
 import { schemaValidator } from '../../../src/gateways/http2/workers/schema-validator.ts'
 

@@ -5,8 +5,8 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { readerFor } from '../../../protocols/http2/parts.ts'
 import { DecodeBudget } from '../../../src/base/decode-budget.ts'
-import type { HttpExchangeHost } from '../../../src/gateways/http2/exchange.ts'
-import { Http2Exchange } from '../../../src/gateways/http2/http2-exchange.ts'
+import type { HttpExchangeHost } from '../../../src/gateways/http2/listener/exchange.ts'
+import { Http2Exchange } from '../../../src/gateways/http2/listener/http2-exchange.ts'
 import { until } from '../../kit/until.ts'
 
 const CRUMBS = 40_000

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Client, ClientOptions } from '@modelcontextprotocol/client'
 import { APPS, APPS_EXTENSION } from '../../../src/gateways/mcp/apps.ts'
-import { publicUri, qualify, unqualify } from '../../../src/gateways/mcp/resource-owners.ts'
+import { publicUri, qualify, unqualify } from '../../../src/gateways/mcp/catalog/resource-owners.ts'
 import type { Node, NodeOptions } from '../../../src/index.ts'
 import { until } from '../../kit/until.ts'
 import { HTTP, MODERN, Scope, toolNames, urlOf } from './kit.ts'

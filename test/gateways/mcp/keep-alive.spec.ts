@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import { createMcpHandler } from '@modelcontextprotocol/server'
-import { withKeepAlive } from '../../../src/gateways/mcp/keep-alive.ts'
+import { withKeepAlive } from '../../../src/gateways/mcp/serve/keep-alive.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { fixtureServer } from './fixture-server.ts'
 import { INFO, MODERN } from './kit.ts'

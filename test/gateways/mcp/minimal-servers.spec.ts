@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
-import { Pinger } from '../../../src/gateways/mcp/pinger.ts'
+import { Pinger } from '../../../src/gateways/mcp/host/pinger.ts'
 import { until } from '../../kit/until.ts'
 import { HTTP, INFO, Scope, toolNames, urlOf } from './kit.ts'
 import { type ScriptedRequest, ScriptedServer } from './scripted-server.ts'

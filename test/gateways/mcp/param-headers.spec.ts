@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import fc from 'fast-check'
-import { headerMismatch, paramHeaders, withValidHeaderParams } from '../../../src/gateways/mcp/param-headers.ts'
+import { headerMismatch, paramHeaders, withValidHeaderParams } from '../../../src/gateways/mcp/catalog/param-headers.ts'
 import { codePoint } from '../../kit/code-points.ts'
 import { fixtureThroughMesh } from './conformance.ts'
 import { INFO, MODERN, Scope } from './kit.ts'

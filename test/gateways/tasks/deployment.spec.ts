@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Payload } from '../../../protocols/envelope/message.ts'
+import type { Payload } from '../../../protocols/envelope/message/message.ts'
 import { merge } from '../../../src/contracts/core/descriptions.ts'
 import { type Context, defineAgent, MeshError, type Message, type Node, type NodeEvent } from '../../../src/index.ts'
 import { until } from '../../kit/until.ts'

@@ -1,4 +1,4 @@
-import { writeVarint } from '../../../protocols/envelope/varint.ts'
+import { writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 
 export function field(number: number, bytes: Uint8Array): Uint8Array {
   return Buffer.concat([Buffer.of((number << 3) | 2), behindLength(bytes)])

@@ -4,7 +4,7 @@ import { applyItem } from '../../../src/membership/core/apply.ts'
 import type { MembershipEffect } from '../../../src/membership/core/effects.ts'
 import { hashOf } from '../../../src/membership/core/exchange.ts'
 import { withDefaults } from '../../../src/membership/core/options.ts'
-import { MembershipView } from '../../../src/membership/core/view.ts'
+import { MembershipView } from '../../../src/membership/core/view/view.ts'
 
 function record(peer: string, incarnation: number, region?: string, zone?: string): SignedRecord {
   const place = { name: peer, region, zone, addresses: [] }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { DeltaItem } from '../../../protocols/overlay/messages.ts'
-import { LocalHealth } from '../../../src/membership/core/local-health.ts'
+import { LocalHealth } from '../../../src/membership/core/failures/local-health.ts'
 import { seeded } from '../../base/core/seeded.ts'
 import { Network, type NetworkOptions } from './network.ts'
 import { assertConverges, eachSeed, names, someOf } from './seeds.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { WindowBudget } from '../../../src/base/core/adaptive-window.ts'
+import { WindowBudget } from '../../../src/base/core/flow/adaptive-window.ts'
 import { INITIAL_WINDOW_BYTES, ReceiveWindow } from '../../../src/network/core/receive-window.ts'
 
 const MIB = 2 ** 20

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { multiaddr } from '@multiformats/multiaddr'
-import { loadIdentity } from '../../../src/network/identity.ts'
+import { loadIdentity } from '../../../src/network/crypto/identity.ts'
 import type { NatComponents } from '../../../src/network/nat/components.ts'
 import { Pinhole } from '../../../src/network/nat/pinhole.ts'
 

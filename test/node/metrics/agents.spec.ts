@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Inbox } from '../../../src/agent/inbox.ts'
+import type { Inbox } from '../../../src/agent/handlers/inbox.ts'
 import { agentMetrics } from '../../../src/node/metrics/agents.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { AgentMetrics } from '../../../src/telemetry/agent-metrics.ts'

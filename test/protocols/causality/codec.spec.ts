@@ -5,7 +5,7 @@ import { BlockEncoder, encodeStamp } from '../../../protocols/causality/block-en
 import * as codec from '../../../protocols/causality/codec.ts'
 import { type DeliveryPath, type DestinationKind, MAX_SLOTS } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
-import { Cursor, writeVarint } from '../../../protocols/envelope/varint.ts'
+import { Cursor, writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 
 const plain = { noNullPrototype: true }
 const name = fc.string({ minLength: 1, maxLength: 40, unit: 'grapheme' }).filter((text) => text.isWellFormed())

@@ -10,7 +10,7 @@ import {
 } from '../../../protocols/consensus/codec.ts'
 import { MAX_BATCH, Op } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Call, CallBody } from '../../../protocols/consensus/messages.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 
 const bytes = fc.uint8Array({ maxLength: 40 })
 const number = fc.maxSafeNat()

@@ -4,7 +4,7 @@ import { decodeAnswers, decodeCalls, encodeAnswers, encodeCalls } from '../../..
 import { Op } from '../../../protocols/consensus/constants.ts'
 import { decodeAnswersFast, decodeCallsFast } from '../../../protocols/consensus/fast-codec.ts'
 import type { Answer, Call } from '../../../protocols/consensus/messages.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 40 }),

@@ -11,8 +11,8 @@ import {
   writeHeader
 } from '../../../protocols/datagram/codec.ts'
 import { HEADER_BYTES, MAX_ACK_BYTES } from '../../../protocols/datagram/constants.ts'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
-import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { Cursor } from '../../../protocols/envelope/bytes/varint.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 
 const PLAIN = { noNullPrototype: true }
 const session = fc.nat({ max: 2 ** 32 - 1 })

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { codePoint } from '../../kit/code-points.ts'
 
 /** Ordinary and hostile text, with `$` tags, prototype keys, numbers and every Unicode plane. */

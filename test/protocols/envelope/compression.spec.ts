@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { brotliCompressSync, gzipSync, zstdCompressSync } from 'node:zlib'
 import fc from 'fast-check'
-import { compress, inflate, inflatedLength } from '../../../protocols/envelope/compression.ts'
+import { writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 import { MAX_COMPRESSIBLE, MAX_RATIO } from '../../../protocols/envelope/constants.ts'
-import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
-import { HeaderEncoder } from '../../../protocols/envelope/header-encoder.ts'
-import { CompressionCode, DataCode } from '../../../protocols/envelope/outgoing.ts'
-import { writeVarint } from '../../../protocols/envelope/varint.ts'
+import { compress, inflate, inflatedLength } from '../../../protocols/envelope/header/compression.ts'
+import { HeaderDecoder } from '../../../protocols/envelope/header/header-decoder.ts'
+import { HeaderEncoder } from '../../../protocols/envelope/header/header-encoder.ts'
+import { CompressionCode, DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 
 const ALL = ['gzip', 'brotli', 'zstd'] as const

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { cloneData } from '../../../protocols/envelope/clone.ts'
-import { copyFrom } from '../../../protocols/envelope/copy.ts'
+import { copyFrom } from '../../../protocols/envelope/bytes/copy.ts'
+import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 
 describe('small copies', () => {
   const ways = {

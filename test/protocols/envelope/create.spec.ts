@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { createMessage, type MessageAttributes } from '../../../protocols/envelope/create.ts'
+import { createMessage, type MessageAttributes } from '../../../protocols/envelope/message/create.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 
 describe('envelope: createMessage', () => {

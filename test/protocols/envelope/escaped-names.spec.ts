@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { parseText } from '../../../protocols/envelope/json.ts'
+import { parseText } from '../../../protocols/envelope/json/json.ts'
 
 /** Easily confused keys: backslashes, escapes and placeholder lookalikes. */
 const name = fc

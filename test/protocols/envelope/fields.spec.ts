@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import * as b from '../../../protocols/envelope/binary-fields.ts'
-import { codecOf, frameCodecOf } from '../../../protocols/envelope/field-codecs.ts'
-import * as f from '../../../protocols/envelope/fields.ts'
-import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import * as b from '../../../protocols/envelope/control/binary-fields.ts'
+import { codecOf, frameCodecOf } from '../../../protocols/envelope/control/field-codecs.ts'
+import * as f from '../../../protocols/envelope/control/fields.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 
 const MALFORMED = { code: 'ERR_MALFORMED' }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { formatId, IdSource, newId, parseId } from '../../../protocols/envelope/id.ts'
+import { formatId, IdSource, newId, parseId } from '../../../protocols/envelope/message/id.ts'
 
 const entropy = (n: number) => Uint8Array.from({ length: 8 }, (_, i) => (n * 31 + i * 7) & 0xff)
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { runInNewContext } from 'node:vm'
-import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { decode, encode } from '../../../protocols/envelope/codec.ts'
-import { createMessage } from '../../../protocols/envelope/create.ts'
 import { decodeData, encodeData } from '../../../protocols/envelope/data.ts'
-import { parseText, toPlainText } from '../../../protocols/envelope/json.ts'
-import { parseTracestate } from '../../../protocols/envelope/trace.ts'
+import { parseText, toPlainText } from '../../../protocols/envelope/json/json.ts'
+import { createMessage } from '../../../protocols/envelope/message/create.ts'
+import { parseTracestate } from '../../../protocols/envelope/message/trace.ts'
+import { cloneData } from '../../../protocols/envelope/values/clone.ts'
 
 const PATHS: Record<string, (value: unknown) => unknown> = { 'a local copy': cloneData }
 for (const format of ['messagepack', 'json', 'protobuf', 'erlang-term'] as const) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { isLastTime, isoTime, msOf } from '../../../protocols/envelope/iso-time.ts'
+import { isLastTime, isoTime, msOf } from '../../../protocols/envelope/message/iso-time.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
 

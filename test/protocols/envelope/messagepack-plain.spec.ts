@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { pack, packInto, unpack, unpackCopy } from '../../../protocols/envelope/messagepack.ts'
+import { pack, packInto, unpack, unpackCopy } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { codePoint } from '../../kit/code-points.ts'
 import { data } from './arbitraries.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { CloudEvent } from 'cloudevents'
 import fc from 'fast-check'
-import { isMediaType, isTimestamp, isUri, isUriReference } from '../../../protocols/envelope/syntax.ts'
+import { isMediaType, isTimestamp, isUri, isUriReference } from '../../../protocols/envelope/message/syntax.ts'
 
 const sdkTakes = (attributes: object): boolean => {
   try {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { Characteristics } from '../../../protocols/envelope/message.ts'
-import { characteristicsOf, messageTypes } from '../../../protocols/envelope/taxonomy.ts'
+import type { Characteristics } from '../../../protocols/envelope/message/message.ts'
+import { characteristicsOf, messageTypes } from '../../../protocols/envelope/message/taxonomy.ts'
 
 const PLAIN: Characteristics = {
   priority: 'normal',

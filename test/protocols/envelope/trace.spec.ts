@@ -9,7 +9,7 @@ import {
   receivedTrace,
   TraceFlag,
   withState
-} from '../../../protocols/envelope/trace.ts'
+} from '../../../protocols/envelope/message/trace.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
 const SPAN = 'b7ad6b7169203331'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { type Comparison, type VectorClock, vectorClock } from '../../../protocols/envelope/vector-clock.ts'
+import { type Comparison, type VectorClock, vectorClock } from '../../../protocols/envelope/message/vector-clock.ts'
 
 const PRODUCERS = ['a', 'b', 'c', '__proto__', 'constructor']
 const counters = fc.uniqueArray(fc.tuple(fc.constantFrom(...PRODUCERS), fc.nat(3)), { selector: ([name]) => name })

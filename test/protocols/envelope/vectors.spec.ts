@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { decode, encode } from '../../../protocols/envelope/codec.ts'
 import { decodeData, encodeData } from '../../../protocols/envelope/data.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 
 /**

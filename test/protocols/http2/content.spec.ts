@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { fromCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
-import { createMessage } from '../../../protocols/envelope/create.ts'
+import { createMessage } from '../../../protocols/envelope/message/create.ts'
 import { fromHttp, toHttp } from '../../../protocols/http2/events.ts'
 
 const EVENT = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/a', 'ce-type': 't' }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { createMessage } from '../../../protocols/envelope/create.ts'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import { createMessage } from '../../../protocols/envelope/message/create.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { type EventContent, fromHttp, replyToHttp, toHttp } from '../../../protocols/http2/events.ts'
 import { fromHeaderValue, toHeaderValue } from '../../../protocols/http2/header-values.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeHyParView, encodeHyParView } from '../../../protocols/hyparview/codec.ts'
 import { FRAME, MAX_PEERS, MAX_WALK } from '../../../protocols/hyparview/constants.ts'
 import type { HyParViewMessage } from '../../../protocols/hyparview/messages.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { Cursor } from '../../../protocols/envelope/bytes/varint.ts'
 import {
   MAX_PLACE_BYTES,
   readProducerSequence,

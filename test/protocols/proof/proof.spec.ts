@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import fc from 'fast-check'
 import { encodeData } from '../../../protocols/envelope/data.ts'
-import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
-import { HeaderEncoder } from '../../../protocols/envelope/header-encoder.ts'
-import { IdSource } from '../../../protocols/envelope/id.ts'
-import { DataCode, type Outgoing } from '../../../protocols/envelope/outgoing.ts'
+import { HeaderDecoder } from '../../../protocols/envelope/header/header-decoder.ts'
+import { HeaderEncoder } from '../../../protocols/envelope/header/header-encoder.ts'
+import { DataCode, type Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
+import { IdSource } from '../../../protocols/envelope/message/id.ts'
 import {
   branchOf,
   decodeProof,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
-import { Head } from '../../../protocols/envelope/head.ts'
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
+import { Head } from '../../../protocols/envelope/header/head.ts'
 import {
   BatchWriter,
   convertBatch,

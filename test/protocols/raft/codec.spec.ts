@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import {
   decodeMessages,
   encodeHeartbeatReplies,

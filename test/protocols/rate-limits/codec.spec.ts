@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { pack } from '../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeRateMessage, encodeRateMessage, readRateEntry } from '../../../protocols/rate-limits/codec.ts'
 import { Kind, MAX_FRAME_BYTES, MAX_NEEDS, MAX_TOKENS } from '../../../protocols/rate-limits/constants.ts'
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'

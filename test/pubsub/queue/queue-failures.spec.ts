@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { Agent, Node } from '../../../src/index.ts'
 import type { NodeEvent } from '../../../src/node/events.ts'
 import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { WindowBudget } from '../../../src/base/core/adaptive-window.ts'
+import { WindowBudget } from '../../../src/base/core/flow/adaptive-window.ts'
 import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
 import { ReliableStream, type ReliableStreamComponents } from '../../../src/pubsub/reliable/reliable-stream.ts'
 import { linkHosts } from '../../links/fixtures.ts'

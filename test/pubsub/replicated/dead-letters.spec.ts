@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import type { DeadLetterHeader } from '../../../src/delivery/sender/dead-letter-record.ts'
+import type { DeadLetterHeader } from '../../../src/delivery/sender/dead-letters/dead-letter-record.ts'
 import type { MeshError, Message, Node } from '../../../src/index.ts'
 import { LetterIndex } from '../../../src/pubsub/replicated/leader/letter-index.ts'
 import { REPLICATED, range, SHARED, sorted, topicsMesh } from './kit.ts'

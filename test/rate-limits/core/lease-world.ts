@@ -1,6 +1,6 @@
 import { PROMISE } from '../../../protocols/rate-limits/constants.ts'
-import { DeadlineHeap, type Due } from '../../../src/base/core/deadline-heap.ts'
-import type { RateDefinition } from '../../../src/base/core/token-bucket.ts'
+import { DeadlineHeap, type Due } from '../../../src/base/core/collections/deadline-heap.ts'
+import type { RateDefinition } from '../../../src/base/core/flow/token-bucket.ts'
 import { LeaseBucket } from '../../../src/rate-limits/core/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput, Participation } from '../../../src/rate-limits/core/lease-types.ts'
 

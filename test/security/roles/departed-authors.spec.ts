@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { createNode, type Node, type NodeOptions } from '../../../src/index.ts'
-import { loadIdentity } from '../../../src/network/identity.ts'
+import { loadIdentity } from '../../../src/network/crypto/identity.ts'
 import { collect, record } from '../../kit/record.ts'
 import { issueRoles, type RoleIssuer } from '../../kit/roles.ts'
 import { until } from '../../kit/until.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { Unsealer } from '../../../src/security/sealed/unsealer.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 

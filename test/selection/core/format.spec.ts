@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Format } from '../../../protocols/envelope/message.ts'
+import type { Format } from '../../../protocols/envelope/message/message.ts'
 import { chooseFormat, type FormatInput } from '../../../src/selection/core/format.ts'
 
 const all: Format[] = ['messagepack', 'protobuf', 'json', 'erlang-term']

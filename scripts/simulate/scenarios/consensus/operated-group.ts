@@ -2,10 +2,10 @@
 
 import type { Disk } from '../../../../src/base/ports.ts'
 import { planRecovery } from '../../../../src/consensus/replica/recovery-plan.ts'
-import { markRestored } from '../../../../src/consensus/replica/restore-marker.ts'
+import { markRestored } from '../../../../src/consensus/replica/store/restore-marker.ts'
 import type { KeyValueGroup, NodeEvent } from '../../../../src/index.ts'
-import { FolderFiles } from '../../../../src/storage/folder-files.ts'
-import { openFolder } from '../../../../src/storage/open-folder.ts'
+import { FolderFiles } from '../../../../src/storage/folder/folder-files.ts'
+import { openFolder } from '../../../../src/storage/folder/open-folder.ts'
 import type { Store } from '../../../../src/storage/types.ts'
 import type { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { Mesh } from '../../../../src/testing/mesh.ts'

@@ -4,7 +4,7 @@ import { type JobAction, routeOf } from '../../../../protocols/http2/resources.t
 import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import { CallsInFlight } from '../../../../src/gateways/calls-in-flight.ts'
 import type { Gateway, GatewayComponents } from '../../../../src/gateways/gateway.ts'
-import type { HttpExchange } from '../../../../src/gateways/http2/exchange.ts'
+import type { HttpExchange } from '../../../../src/gateways/http2/listener/exchange.ts'
 import { WorkerRoutes } from '../../../../src/gateways/http2/workers/worker-routes.ts'
 import type { Agent, Node } from '../../../../src/index.ts'
 import type { Platform } from '../../../../src/node/platform.ts'

@@ -1,13 +1,13 @@
 /** Production nodes with a control plane, on simulated disks, network and time. */
 
 import type { Disk } from '../../../../src/base/ports.ts'
-import { markRestored } from '../../../../src/consensus/replica/restore-marker.ts'
+import { markRestored } from '../../../../src/consensus/replica/store/restore-marker.ts'
 import type { ReplicaOptions } from '../../../../src/consensus/replica/types.ts'
 import type { Node, NodeOptions } from '../../../../src/index.ts'
 import { assemble } from '../../../../src/node/assemble.ts'
 import type { Platform } from '../../../../src/node/platform.ts'
-import { FolderFiles } from '../../../../src/storage/folder-files.ts'
-import { openFolder, repairFolder } from '../../../../src/storage/open-folder.ts'
+import { FolderFiles } from '../../../../src/storage/folder/folder-files.ts'
+import { openFolder, repairFolder } from '../../../../src/storage/folder/open-folder.ts'
 import type { Store } from '../../../../src/storage/types.ts'
 import type { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'

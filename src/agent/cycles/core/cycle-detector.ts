@@ -1,7 +1,7 @@
 /** Decides what a node announces about its waiting handlers, and which deadlocks it reports and breaks. */
 
 import type { Hash, Wait, WaitingHandler, WaitReport } from '../../../../protocols/waits/messages.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { agentsOnCycles, type Deadlock, findDeadlocks, type Instance } from './wait-graph.ts'
 
 /** A cycle is reported again only after it was absent this long. Retries would otherwise repeat the warning. */

@@ -1,6 +1,6 @@
 /** Encoding of the commands in a consensus log. */
 
-import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../../protocols/envelope/messagepack/messagepack.ts'
 import { withOwnBytes } from './copy-bytes.ts'
 import { malformed } from './validation.ts'
 

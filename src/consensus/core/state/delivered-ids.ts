@@ -1,6 +1,6 @@
 /** Bounded set of delivered message IDs, for deduplication across hosts. */
 
-import { parseId } from '../../../../protocols/envelope/id.ts'
+import { parseId } from '../../../../protocols/envelope/message/id.ts'
 import { DeliverySource } from './delivery-source.ts'
 import { LruList } from './lru-list.ts'
 import { NamedTable } from './named-table.ts'

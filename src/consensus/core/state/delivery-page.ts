@@ -1,6 +1,6 @@
 /** Deduplication record for coordinated delivery: one sender's message IDs in one time window, as counter ranges. */
 
-import { RangeSet } from '../../../base/core/range-set.ts'
+import { RangeSet } from '../../../base/core/collections/range-set.ts'
 import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /** The fields of a generated message ID. */

@@ -1,6 +1,6 @@
 /** Command outcomes, and how client sessions store them for deduplication. */
 
-import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../../protocols/envelope/messagepack/messagepack.ts'
 import { toRemoteShape } from '../../../../protocols/errors.ts'
 import type { Outcome } from './types.ts'
 import { malformed } from './validation.ts'

@@ -1,6 +1,6 @@
 /** The table of client sessions that deduplicates commands (thesis 6.3). */
 
-import { IdTable } from '../../../base/core/id-table.ts'
+import { IdTable } from '../../../base/core/collections/id-table.ts'
 import { LruList } from './lru-list.ts'
 import { NamedTable } from './named-table.ts'
 import { ClientSession } from './session.ts'

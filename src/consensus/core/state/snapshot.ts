@@ -1,4 +1,4 @@
-import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
+import { pack, unpack } from '../../../../protocols/envelope/messagepack/messagepack.ts'
 import { withOwnBytes } from './copy-bytes.ts'
 import { integerOf, listOf, malformed, textOf } from './validation.ts'
 

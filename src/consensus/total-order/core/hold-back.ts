@@ -1,6 +1,6 @@
 /** Hold-back queue that delivers point-to-point messages in total order. */
 
-import { DeadlineHeap, type Due } from '../../../base/core/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../../../base/core/collections/deadline-heap.ts'
 
 /** An item with a position in a sequence. */
 export interface SequencedItem {

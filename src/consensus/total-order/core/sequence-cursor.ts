@@ -1,6 +1,6 @@
 /** Tracks a reader's position in a group's log and detects gaps in its sequences. */
 
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 
 /** The last number of a sequence and its log index. */
 export interface LastOf {

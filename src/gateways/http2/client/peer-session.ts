@@ -7,7 +7,7 @@ import { MAX_FRAME_BYTES, MAX_STREAMS, PROTOCOLS } from '../../../../protocols/h
 import type { Gatekeeper } from '../../../base/ports.ts'
 import { gatedConnect } from '../../../system/gated-connect.ts'
 import type { TlsCertificates } from '../../../system/tls/certificates.ts'
-import { SESSION_WINDOW, STREAM_WINDOW } from '../owned-stream.ts'
+import { SESSION_WINDOW, STREAM_WINDOW } from '../listener/owned-stream.ts'
 
 export interface PeerSessionOptions {
   /** `https://host:port` */

@@ -1,8 +1,8 @@
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { readBody } from '../../bounded-body.ts'
-import { BodyReader } from '../body-reader.ts'
-import { own, receive, resume } from '../owned-stream.ts'
+import { BodyReader } from '../listener/body-reader.ts'
+import { own, receive, resume } from '../listener/owned-stream.ts'
 
 /** An HTTP/2 response whose body can be buffered or streamed. */
 export class HttpResponse {

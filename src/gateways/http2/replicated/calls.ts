@@ -1,9 +1,9 @@
 /** Runs messages and requests as replicated jobs, so that a retry at any gateway finds the first call. */
 
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Agent } from '../../../agent/agent.ts'
-import { digestOf } from '../../../delivery/sender/digest.ts'
+import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { describeJob, hasResult, isFinished } from '../../../jobs/records.ts'
 import { sourceOf } from '../../../messaging/source.ts'
 import { noAgentError } from '../../../routing/errors.ts'

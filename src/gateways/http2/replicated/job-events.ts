@@ -1,6 +1,6 @@
 /** Streams the progress and state of one replicated job as server-sent events. */
 
-import { toPlainText } from '../../../../protocols/envelope/json.ts'
+import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import { propertyOf } from '../../../../protocols/errors.ts'
 import {
   EVENT_STREAM_HEADERS,
@@ -15,7 +15,7 @@ import type { Clock } from '../../../base/ports.ts'
 import { isFinished } from '../../../jobs/records.ts'
 import type { JobUpdate } from '../../../jobs/types.ts'
 import { every } from '../../timers.ts'
-import type { HttpExchange } from '../exchange.ts'
+import type { HttpExchange } from '../listener/exchange.ts'
 
 /** Progress is stored by the control plane, so a slow client only delays its own next read. */
 export async function streamJobEvents(

@@ -1,6 +1,6 @@
 /** The HTTP routes that read and control replicated jobs and their schedules. */
 
-import { toPlainText } from '../../../../protocols/envelope/json.ts'
+import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import { toPlain } from '../../../../protocols/http2/plain.ts'
@@ -29,7 +29,7 @@ import {
 } from '../../../jobs/records.ts'
 import type { JobRecord, JobState, Jobs, ScheduleOptions } from '../../../jobs/types.ts'
 import type { GatewayComponents } from '../../gateway.ts'
-import type { HttpExchange } from '../exchange.ts'
+import type { HttpExchange } from '../listener/exchange.ts'
 import { pollTimeOf } from '../options.ts'
 import type { PublicUrl } from '../public-url.ts'
 import { refuse } from '../refuse.ts'

@@ -20,7 +20,7 @@ import {
   record,
   ref,
   STRING
-} from '../openapi-parts.ts'
+} from '../openapi/openapi-parts.ts'
 
 const TIME = { type: 'number', description: 'ms since 1970' }
 const FAILURE = { agent: STRING, type: STRING, code: STRING, message: STRING }

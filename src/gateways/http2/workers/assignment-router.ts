@@ -9,7 +9,7 @@ import {
   type WorkerCall
 } from '../../../../protocols/http2/jobs.ts'
 import { routeOf } from '../../../../protocols/http2/resources.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
 import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
 import { SLOW_BYTES_PER_MS } from '../../../consensus/paged/leader-client.ts'

@@ -1,18 +1,18 @@
 /** Tracks a message or request that is leased to an HTTP worker. */
 
 import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
-import { toPlainText } from '../../../../protocols/envelope/json.ts'
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
-import { CallContext, type ReceiveContext } from '../../../agent/context.ts'
-import { type StepHost, Steps } from '../../../agent/steps.ts'
+import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
+import { type StepHost, Steps } from '../../../agent/handlers/steps.ts'
 import { INTERRUPTED, RETURNED, type WorkItem } from '../../../agent/work-item.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
-import { digestOf } from '../../../delivery/sender/digest.ts'
-import type { PortableRun } from '../../../messaging/inbound.ts'
+import { digestOf } from '../../../delivery/sender/ids/digest.ts'
+import type { PortableRun } from '../../../messaging/point-to-point/inbound.ts'
 import { LeasedSteps } from './leased-steps.ts'
 
 /** How long a request waits for the voters. */

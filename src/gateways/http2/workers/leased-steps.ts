@@ -1,7 +1,7 @@
 /** Runs the steps and children of an HTTP worker's assignment, each of which spans several requests. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { Steps } from '../../../agent/steps.ts'
+import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
 

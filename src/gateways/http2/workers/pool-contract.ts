@@ -3,7 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { JsonSchema } from '../../../../protocols/discovery/messages.ts'
 import { describeThrown } from '../../../../protocols/errors.ts'
-import type { BoundedMap } from '../../../base/core/bounded-map.ts'
+import type { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import type { Timer } from '../../../base/ports.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 

@@ -1,8 +1,8 @@
 /** The sessions of a server with `sessions: 'per-caller'` or `'per-client'`. */
 
 import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
-import { BoundedSet } from '../../../base/core/bounded-map.ts'
-import { fitsShare, RESERVE, Shares } from '../../../base/core/fair-share.ts'
+import { BoundedSet } from '../../../base/core/collections/bounded-map.ts'
+import { fitsShare, RESERVE, Shares } from '../../../base/core/flow/fair-share.ts'
 import { abortable } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { stoppedError } from '../../../base/stopped-error.ts'

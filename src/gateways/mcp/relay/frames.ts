@@ -5,8 +5,8 @@
 
 import * as v from 'valibot'
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
-import { parsePlain, utf8 } from '../../../../protocols/envelope/json.ts'
-import { checkDepth } from '../../../../protocols/envelope/tags.ts'
+import { parsePlain, utf8 } from '../../../../protocols/envelope/json/json.ts'
+import { checkDepth } from '../../../../protocols/envelope/values/tags.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { withDigits } from '../large-integers.ts'

@@ -1,14 +1,15 @@
 /** Serves the mesh requests for one hosted MCP server. */
 
 import type { Tool } from '@modelcontextprotocol/client'
-import type { Message } from '../../../../protocols/envelope/message.ts'
-import { checkDepth } from '../../../../protocols/envelope/tags.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
+import { checkDepth } from '../../../../protocols/envelope/values/tags.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Context } from '../../../agent/types.ts'
-import { Shares } from '../../../base/core/fair-share.ts'
+import { Shares } from '../../../base/core/flow/fair-share.ts'
 import { agentOf } from '../../../messaging/source.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { isJsonObject } from '../../json-values.ts'
+import { paramHeaders } from '../catalog/param-headers.ts'
 import {
   CLIENT_EXTENSION,
   LIST_FIELDS,
@@ -19,7 +20,6 @@ import {
   PROGRESS_EXTENSION
 } from '../conventions.ts'
 import { withDigits } from '../large-integers.ts'
-import { paramHeaders } from '../param-headers.ts'
 import type { CallerSessions, Lease } from './caller-sessions.ts'
 import { PLAIN_CLIENT } from './client-profile.ts'
 import {

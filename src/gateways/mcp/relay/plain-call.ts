@@ -1,7 +1,7 @@
 /** Calls from agents and from gateways of earlier releases, whose data is the arguments and whose reply is the result. */
 
-import { Kind, refuse, survey } from '../../../../protocols/envelope/kinds.ts'
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
+import { Kind, refuse, survey } from '../../../../protocols/envelope/values/kinds.ts'
 import { MeshError, RemoteError } from '../../../../protocols/errors.ts'
 import { isJsonObject } from '../../json-values.ts'
 import type { ToolPart } from '../conventions.ts'

@@ -1,7 +1,7 @@
 /** The gateways that listen to one session of a hosted server outside their calls. */
 
 import { SUBSCRIPTION_ID_META_KEY } from '@modelcontextprotocol/client'
-import type { Upstream } from '../upstream.ts'
+import type { Upstream } from '../host/upstream.ts'
 import type { JsonObject, Outcome, RpcMessage } from './frames.ts'
 import type { RelayedCall } from './relayed-call.ts'
 import { withoutMeta } from './revisions.ts'

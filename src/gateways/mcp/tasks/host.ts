@@ -2,14 +2,14 @@
 
 import type { Tool } from '@modelcontextprotocol/client'
 import * as v from 'valibot'
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { describeThrown, MeshError, propertyOf } from '../../../../protocols/errors.ts'
-import type { CallContext } from '../../../agent/context.ts'
+import type { CallContext } from '../../../agent/handlers/context.ts'
 import type { Context, RequestHandler } from '../../../agent/types.ts'
+import type { Upstream } from '../host/upstream.ts'
 import { keepDigits } from '../large-integers.ts'
 import type { HostedServer } from '../relay/hosted-server.ts'
 import type { HostedSession } from '../relay/hosted-session.ts'
-import type { Upstream } from '../upstream.ts'
 import { TASK_MESSAGE, TASKS_EXTENSION, type TaskAnswers, type TaskStart } from './frames.ts'
 import { HostedTask } from './hosted-task.ts'
 

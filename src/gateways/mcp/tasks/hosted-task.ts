@@ -7,11 +7,11 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { abortable } from '../../../base/deadline.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { APPS } from '../apps.ts'
+import { paramHeaders } from '../catalog/param-headers.ts'
+import { protocolErrorOf } from '../host/upstream.ts'
 import { withDigits } from '../large-integers.ts'
-import { paramHeaders } from '../param-headers.ts'
 import type { JsonObject, Outcome, RpcError, RpcMessage } from '../relay/frames.ts'
 import type { HostedSession } from '../relay/hosted-session.ts'
-import { protocolErrorOf } from '../upstream.ts'
 import { TASKS_EXTENSION, type TaskAnswers, type TaskFrame, type TaskStart } from './frames.ts'
 
 const CANCEL_TIMEOUT_MS = 60_000

@@ -1,7 +1,7 @@
 /** Presents a stored task in the terms of MCP. */
 
 import { isJsonObject, toJsonValue } from '../../json-values.ts'
-import { agentResultOf, errorResultOf, summaryOf } from '../agent-result.ts'
+import { agentResultOf, errorResultOf, summaryOf } from '../calls/agent-result.ts'
 import { keepDigits } from '../large-integers.ts'
 import type { JsonObject, Outcome } from '../relay/frames.ts'
 import { RELATED_TASK, type TaskFrame } from './frames.ts'

@@ -1,7 +1,7 @@
 /** The Plumtree broadcast state machine (Leitão, Pereira and Rodrigues, "Epidemic Broadcast Trees", SRDS 2007). */
 
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
-import { GenerationalCache } from '../../../base/core/generational-cache.ts'
+import { GenerationalCache } from '../../../base/core/collections/generational-cache.ts'
 import type { Machine, Sink } from '../../../base/core/machine.ts'
 import { MissingPayloads } from './missing.ts'
 import { PLUMTREE_DEFAULTS, type PlumtreeOptions } from './options.ts'

@@ -2,8 +2,8 @@
 
 import { LISTING_BUCKETS, MAX_LISTED_PATTERNS } from '../../../../protocols/subscriber-listings/constants.ts'
 import type { ListingId, SignedListing } from '../../../../protocols/subscriber-listings/messages.ts'
+import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { fingerprint, withMember, withoutMember } from '../../../base/core/fingerprint.ts'
-import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 
 /** About 30,000 nodes with a few patterns each. */
 const MAX_BYTES = 16 * 2 ** 20

@@ -1,6 +1,6 @@
 /** The backlog of one queue group at a publisher. */
 
-import { RemovableQueue } from '../../../base/core/removable-queue.ts'
+import { RemovableQueue } from '../../../base/core/collections/removable-queue.ts'
 import type { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Settled } from '../../core/queue-types.ts'
 

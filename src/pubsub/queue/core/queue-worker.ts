@@ -7,7 +7,7 @@ import type {
   QueueReport
 } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Cursor } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
 import { Charges, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
 import type { QueueGroupLimits, Settled } from '../../core/queue-types.ts'

@@ -11,7 +11,7 @@ import type {
 } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { CompletionCursor } from '../../../consensus/total-order/core/completion-cursor.ts'
-import { WriteBehind } from '../../../storage/write-behind.ts'
+import { WriteBehind } from '../../../storage/store/write-behind.ts'
 import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
 import { replicatedGapError } from '../../common/gaps.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'

@@ -1,12 +1,12 @@
 /** Lists, replays and drops the dead letters that the topics group keeps. */
 
-import { StandaloneDecoder } from '../../../../protocols/envelope/standalone.ts'
+import { StandaloneDecoder } from '../../../../protocols/envelope/header/standalone.ts'
 import { type MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import type { Call, LettersReply, SettleReply } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
-import { decodeDeadLetter, type LetterRecord } from '../../../delivery/sender/dead-letter-record.ts'
-import type { LetterQuery, ReplicatedLetters } from '../../../delivery/sender/dead-letters.ts'
+import { decodeDeadLetter, type LetterRecord } from '../../../delivery/sender/dead-letters/dead-letter-record.ts'
+import type { LetterQuery, ReplicatedLetters } from '../../../delivery/sender/dead-letters/dead-letters.ts'
 import type { Membership } from '../../../membership/types.ts'
 import { LAST_CALLS_MS } from './topic-client.ts'
 

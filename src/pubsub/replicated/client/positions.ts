@@ -5,7 +5,7 @@ import type { ConsumerName, DeclareReply, PositionsReply } from '../../../../pro
 import { optionError } from '../../../base/core/option-errors.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../../../consensus/paged/leader-client.ts'
-import { checkWait, checkWaitKeys } from '../../../messaging/options.ts'
+import { checkWait, checkWaitKeys } from '../../../messaging/options/options.ts'
 import type { WaitOptions } from '../../../messaging/types.ts'
 import { checkSubscribe } from '../../common/options.ts'
 import type { PositionName, Positions, SubscribeFrom } from '../../common/types.ts'

@@ -1,6 +1,6 @@
 /** Publishes with `durable: 'replicated'`: stores the message in the topics group, then dispatches it. */
 
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { type MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import { READER_KEY } from '../../../../protocols/replicated-topics/constants.ts'

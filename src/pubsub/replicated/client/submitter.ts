@@ -1,6 +1,6 @@
 /** Sends replicated publications to the leader, in batches. */
 
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import { OWN_ID } from '../../../../protocols/replicated-topics/call-codec.ts'

@@ -17,7 +17,7 @@ import type {
   TopicRetention,
   TopicSpan
 } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { matches } from '../../../base/core/topic-pattern.ts'
 
 /** The publications of one call, which are section `item` of `page`. */

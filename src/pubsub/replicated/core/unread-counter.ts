@@ -1,8 +1,8 @@
 /** Counts the retained publications that match a consumer's pattern. */
 
 import { MAX_CONSUMERS } from '../../../../protocols/replicated-topics/constants.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
-import { PatternTrie } from '../../../base/core/pattern-trie.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { type Selector, selectorOf, splitKey } from './topic-log.ts'
 import type { Consumer, TopicTable } from './topic-table.ts'
 

@@ -20,9 +20,9 @@ import type {
   PullReply,
   Section
 } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedSet } from '../../../base/core/bounded-map.ts'
+import { BoundedSet } from '../../../base/core/collections/bounded-map.ts'
 import { CONTROL_PLANE } from '../../../base/core/control-plane.ts'
-import { fitsShare } from '../../../base/core/fair-share.ts'
+import { fitsShare } from '../../../base/core/flow/fair-share.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
 import { Limiter } from '../../../base/limiter.ts'
 import type { QueueGroupStatus } from '../../core/queue-types.ts'

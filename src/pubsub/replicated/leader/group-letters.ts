@@ -1,7 +1,7 @@
 /** Keeps the dead letters of all queue groups and subscriptions in the topic table, and serves the calls about them. */
 
-import { StandaloneDecoder } from '../../../../protocols/envelope/standalone.ts'
-import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts'
+import { StandaloneDecoder } from '../../../../protocols/envelope/header/standalone.ts'
+import type { WireMessage } from '../../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { BatchWriter } from '../../../../protocols/publish-subscribe/codec.ts'
 import { LETTERS, MAX_LETTER_BYTES } from '../../../../protocols/replicated-topics/constants.ts'
@@ -13,15 +13,15 @@ import type {
   SettleReply,
   StoredPublication
 } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { matches } from '../../../base/core/topic-pattern.ts'
 import {
   type DeadLetterHeader,
   decodeDeadLetter,
   encodeDeadLetter,
   type LetterRecord
-} from '../../../delivery/sender/dead-letter-record.ts'
-import { Draft } from '../../../messaging/message-builder.ts'
+} from '../../../delivery/sender/dead-letters/dead-letter-record.ts'
+import { Draft } from '../../../messaging/outgoing/message-builder.ts'
 import { withoutDeadline } from '../../queue/queue-letters.ts'
 import { selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'

@@ -1,6 +1,6 @@
 /** Admits and stores publications. */
 
-import type { WireMessage } from '../../../../protocols/envelope/wire-message.ts'
+import type { WireMessage } from '../../../../protocols/envelope/header/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../../protocols/errors.ts'
 import { malformed } from '../../../../protocols/paged-groups/fields.ts'
 import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
@@ -11,11 +11,11 @@ import type {
   Section,
   TopicSpan
 } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
-import { PatternTrie } from '../../../base/core/pattern-trie.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { validateTopic } from '../../../base/core/topic.ts'
-import { canonicalData } from '../../../delivery/sender/canonical-data.ts'
-import { digestOf } from '../../../delivery/sender/digest.ts'
+import { canonicalData } from '../../../delivery/sender/ids/canonical-data.ts'
+import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { agentOf, isForeign, originOf } from '../../../messaging/source.ts'
 import { fairCuts } from '../core/fair-cuts.ts'
 import { producerKey } from '../core/topic-log.ts'

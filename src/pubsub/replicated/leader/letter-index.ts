@@ -1,6 +1,6 @@
 /** Names the dead letters of the queue groups, and chooses which to evict. */
 
-import type { DeadLetterHeader } from '../../../delivery/sender/dead-letter-record.ts'
+import type { DeadLetterHeader } from '../../../delivery/sender/dead-letters/dead-letter-record.ts'
 import { payerOf } from './position-owners.ts'
 
 const NUMBERS_PER_MS = 256

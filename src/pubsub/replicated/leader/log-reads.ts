@@ -9,7 +9,7 @@ import type {
   LocateReply,
   WatchReply
 } from '../../../../protocols/replicated-topics/messages.ts'
-import { fitsShare } from '../../../base/core/fair-share.ts'
+import { fitsShare } from '../../../base/core/flow/fair-share.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
 import { type Selector, type StoredBatch, selectorOf } from '../core/topic-log.ts'
 import { consumerKey } from '../core/topic-table.ts'

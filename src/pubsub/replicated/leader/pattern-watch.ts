@@ -1,7 +1,7 @@
 /** The patterns of one `watch` call. */
 
 import type { WatchedPattern, WatchReply } from '../../../../protocols/replicated-topics/messages.ts'
-import { PatternTrie } from '../../../base/core/pattern-trie.ts'
+import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { validatePattern } from '../../../base/core/topic.ts'
 import { splitKey, type TopicLog } from '../core/topic-log.ts'
 

@@ -1,8 +1,8 @@
 /** Reads a consumer's position from the table. A subscription keeps it in an entry, which any client may have written. */
 
-import { ByteReader } from '../../../../protocols/envelope/bytes.ts'
+import { ByteReader } from '../../../../protocols/envelope/bytes/bytes.ts'
 import { REPLICATED_LOG } from '../../../../protocols/replicated-topics/constants.ts'
-import { digestOf } from '../../../delivery/sender/digest.ts'
+import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { type Consumer, finishedOf } from '../core/topic-table.ts'
 import { cursorKey } from '../cursors.ts'
 

@@ -1,6 +1,6 @@
 /** The snapshot format of the topic table. */
 
-import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes/bytes.ts'
 import { COMMAND_VERSION } from '../../../../protocols/replicated-topics/constants.ts'
 import {
   readChanges,

@@ -5,7 +5,7 @@ import type { Section, StoredPublication, TopicRetention } from '../../../../pro
 import type { Limiter } from '../../../base/limiter.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
 import type { PagedTerm } from '../../../consensus/paged/paged-replica.ts'
-import type { DeadLetter, DeadLetterQueue } from '../../../delivery/sender/dead-letters.ts'
+import type { DeadLetter, DeadLetterQueue } from '../../../delivery/sender/dead-letters/dead-letters.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { MessageCodec, PubSubEvent } from '../../common/types.ts'
 import type { QueueGroupLimits } from '../../core/queue-types.ts'

@@ -11,7 +11,7 @@ import {
   SequenceReader
 } from '../../../consensus/total-order/sequence-reader.ts'
 import { topicOf } from '../../../consensus/total-order/sequences.ts'
-import { WriteBehind } from '../../../storage/write-behind.ts'
+import { WriteBehind } from '../../../storage/store/write-behind.ts'
 import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
 import { gapError, gapEvent, rewoundError } from '../../common/gaps.ts'
 import type { OrderedEvent, PublicationOrdering } from '../../common/ordered-types.ts'

@@ -1,6 +1,6 @@
 /** Entry point for totally ordered publish-subscribe. */
 
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { encodeAcknowledgement } from '../../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
 import { atMost } from '../../../base/deadline.ts'

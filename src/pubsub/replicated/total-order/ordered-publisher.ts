@@ -1,6 +1,6 @@
 /** Proposes totally ordered publications to a consensus group. */
 
-import type { Message } from '../../../../protocols/envelope/message.ts'
+import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_COMMAND_BYTES } from '../../../../protocols/raft/constants.ts'
 import { numberIn } from '../../../consensus/core/state/sequences.ts'

@@ -1,6 +1,6 @@
 /** The message queue of an at-least-once subscription. */
 
-import { type QueueLimits, Watermarks } from '../../../base/core/watermarks.ts'
+import { type QueueLimits, Watermarks } from '../../../base/core/flow/watermarks.ts'
 
 /** An unacknowledged item. */
 export interface Lease<T> {

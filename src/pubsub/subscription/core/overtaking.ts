@@ -1,6 +1,6 @@
 /** Detects at-most-once publications that later ones of their topic have overtaken on another path. */
 
-import { BoundedMap } from '../../../base/core/bounded-map.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 
 const MAX_PUBLISHERS = 1_024
 const MAX_TOPICS = 256

@@ -1,7 +1,7 @@
 /** Bit-vector index that finds the access rules whose pattern in one field matches a name. */
 
+import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { hashText } from '../../../base/core/hash.ts'
-import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { hasWildcard, matches, overlaps } from './pattern.ts'
 
 /** Cache limits: names, and 32-bit words (1 MiB). */

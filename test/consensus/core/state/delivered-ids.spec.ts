@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { formatId } from '../../../../protocols/envelope/id.ts'
+import { formatId } from '../../../../protocols/envelope/message/id.ts'
 import { DeliveredIds } from '../../../../src/consensus/core/state/delivered-ids.ts'
 import { MAX_TEXTS } from '../../../../src/consensus/core/state/delivery-source.ts'
 

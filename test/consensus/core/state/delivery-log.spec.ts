@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { formatId } from '../../../../protocols/envelope/id.ts'
+import { formatId } from '../../../../protocols/envelope/message/id.ts'
 import { DeliveryLog, lockOf } from '../../../../src/consensus/core/state/delivery-log.ts'
 import { MAX_RANGES, MAX_TEXTS } from '../../../../src/consensus/core/state/delivery-source.ts'
 import { Locks } from '../../../../src/consensus/core/state/locks.ts'

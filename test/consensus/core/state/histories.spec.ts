@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { formatId } from '../../../../protocols/envelope/id.ts'
+import { formatId } from '../../../../protocols/envelope/message/id.ts'
 import { encodeCommand } from '../../../../src/consensus/core/state/command.ts'
 import { DeliveryLog, lockOf } from '../../../../src/consensus/core/state/delivery-log.ts'
 import { keyValue } from '../../../../src/consensus/core/state/key-value.ts'

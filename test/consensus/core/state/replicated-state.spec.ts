@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { pack } from '../../../../protocols/envelope/messagepack.ts'
+import { pack } from '../../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeCommand, encodeCommand } from '../../../../src/consensus/core/state/command.ts'
 import { isKeyValue, keyValue } from '../../../../src/consensus/core/state/key-value.ts'
 import { MACHINE, partOfSnapshot, ReplicatedState } from '../../../../src/consensus/core/state/replicated-state.ts'

@@ -1,7 +1,7 @@
 /** JSON-RPC messages as they are on the wire. The SDKs drop unknown fields and round integers, which would hide faults. */
 
 import type { Readable } from 'node:stream'
-import { parseText } from '../../../../protocols/envelope/json.ts'
+import { parseText } from '../../../../protocols/envelope/json/json.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: tests build and read messages of any shape
 export type Json = Record<string, any>

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { deflateSync } from 'node:zlib'
 import fc from 'fast-check'
 import { decode, encode } from '../../../../protocols/envelope/codec.ts'
-import { createMessage } from '../../../../protocols/envelope/create.ts'
 import { decodeData, encodeData } from '../../../../protocols/envelope/data.ts'
 import { decodeTerm, encodeTerm } from '../../../../protocols/envelope/erlang-term/codec.ts'
 import {
@@ -14,6 +13,7 @@ import {
   type Term,
   Tuple
 } from '../../../../protocols/envelope/erlang-term/terms.ts'
+import { createMessage } from '../../../../protocols/envelope/message/create.ts'
 import { data, message } from '../arbitraries.ts'
 
 const read = (term: Term) => decodeData(encodeTerm(term), 'erlang-term')

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { decode, encode } from '../../../../protocols/envelope/codec.ts'
-import { createMessage } from '../../../../protocols/envelope/create.ts'
+import { createMessage } from '../../../../protocols/envelope/message/create.ts'
 import { temporaryFolder } from '../../../kit/folder.ts'
 import { needs } from '../../../kit/programs.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { survey } from '../../../../protocols/envelope/kinds.ts'
 import { decodeValue, encodeValue } from '../../../../protocols/envelope/protobuf/index.ts'
+import { survey } from '../../../../protocols/envelope/values/kinds.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { data } from '../arbitraries.ts'
 import { schema } from './schema.ts'

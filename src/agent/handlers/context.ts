@@ -1,0 +1,442 @@
+/** The `ctx` objects passed to message and request handlers. */
+
+import type { Message } from '../../../protocols/envelope/message/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
+import { handled } from '../../base/deadline.ts'
+import type { Clock, Coordinator } from '../../base/ports.ts'
+import type { JobControl, ServedCall } from '../../messaging/calls/served-call.ts'
+import { checkDelay } from '../../messaging/options/options.ts'
+import type { Inbound, JobOutput } from '../../messaging/point-to-point/inbound.ts'
+import { agentOf, authorOf } from '../../messaging/source.ts'
+import type { StepContext } from '../../messaging/step.ts'
+import type { AgentStats } from '../../telemetry/agent-metrics.ts'
+import type { SendingRun } from '../cycles/send-tracker.ts'
+import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
+import { jobDeliveryName } from '../state/delivery-names.ts'
+import type { AgentStateStore } from '../state/state.ts'
+import { type CommitGuard, Transaction } from '../state/transaction.ts'
+import type { AgentState, ChildOptions, CommitOptions, Context, StateChange } from '../types.ts'
+import { INTERRUPTED, RETURNED, type RunOwner, type WorkItem } from '../work-item.ts'
+import { type StepHost, Steps } from './steps.ts'
+
+export interface ContextHost extends StepHost {
+  readonly name: string
+  readonly clock: Clock
+  readonly work: AgentStats
+  readonly state: AgentStateStore
+}
+
+export interface ReceiveHost extends ContextHost {
+  /** Aborts the run unless its sender, whose link has closed, returns within a lease. */
+  watchOrphan(context: ReceiveContext): void
+  /** Reports the loss of an at-most-once message that failed in its handler or did not fit the mailbox. */
+  dropped(inbound: Inbound, error: unknown): void
+}
+
+/** The context of a `receive` handler. The message is settled once, either explicitly or when the handler ends. */
+export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
+  readonly inbound: Inbound
+  readonly attempt: number
+  readonly #host: ReceiveHost
+  #transaction: Transaction | undefined
+  #steps: Steps | undefined
+  #abort: AbortController | undefined
+  #reason: MeshError | undefined
+  /** A later copy of the message that shares the outcome of this run. */
+  #adopter: Inbound | undefined
+  /** An exactly-once job has a commit that is stored or in flight. */
+  #hasCommitted = false
+  settled = false
+  /** The message was acknowledged or committed, and no aborted signal can have cut the handler short. */
+  handled = false
+  /** The message was refused because its handler failed. */
+  failed = false
+  /** The error with which the message was refused or postponed. */
+  refusal: unknown
+  /** The handler's deadline in monotonic ms. `slot` is its index in the deadline heap. */
+  at = Number.POSITIVE_INFINITY
+  slot = -1
+  setIndex = -1
+  /** The handler, and its start in monotonic ms. The start is set once the run continues asynchronously. */
+  owner: RunOwner | undefined
+  startedAt: number | undefined
+  /** `renew` is called by `working()`, and `late` when the deadline passes. */
+  renew: (() => void) | undefined
+  late: (() => void) | undefined
+  /** Called when the signal is aborted while the handler runs. */
+  aborted: ((reason: MeshError) => void) | undefined
+  /** Called once the handler's commit is visible to later handlers. */
+  committed: (() => void) | undefined
+  watched: SendingRun['watched']
+  unwatched: SendingRun['unwatched']
+
+  constructor(inbound: Inbound, host: ReceiveHost) {
+    this.inbound = inbound
+    this.attempt = inbound.attempt
+    this.#host = host
+  }
+
+  get message(): Message {
+    return this.inbound.message
+  }
+
+  /** The copy of the message whose sender is waiting for this run. */
+  get current(): Inbound {
+    return this.#adopter ?? this.inbound
+  }
+
+  get hasSignal(): boolean {
+    return this.#abort !== undefined
+  }
+
+  /** Lets a later copy of the message share this run. Returns false if the run can no longer answer it. */
+  adopt(inbound: Inbound): boolean {
+    if (this.settled || this.#reason !== undefined) return false
+    this.#adopter?.refuse(RETURNED)
+    this.#adopter = inbound
+    inbound.detach()
+    inbound.release()
+    void inbound.lease?.start()
+    return true
+  }
+
+  #succeeded(): void {
+    this.handled = this.#abort?.signal.aborted !== true
+    this.#adopter?.done()
+  }
+
+  get signal(): AbortSignal {
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController()
+      if (this.#reason !== undefined) this.#abort.abort(this.#reason)
+      // The sender may have disconnected before the handler asked.
+      else if (this.current.orphaned) this.#host.watchOrphan(this)
+    }
+    return this.#abort.signal
+  }
+
+  get sender(): { peer: string; agent: string } {
+    return senderOf(this.inbound)
+  }
+
+  get deadline(): number | undefined {
+    const ttl = this.message.qos?.deadline
+    if (this.at === Number.POSITIVE_INFINITY || this.inbound.timeout === undefined) return ttl
+    const { clock } = this.#host
+    const handler = clock.now() + (this.at - clock.monotonic())
+    return ttl === undefined ? handler : Math.min(ttl, handler)
+  }
+
+  ack(): void {
+    if (this.settled || this.inbound.job?.awaitsReturn === true) return
+    this.settled = true
+    this.inbound.done()
+    this.#succeeded()
+  }
+
+  /** Acknowledges the message as a duplicate that another node has handled. */
+  again(): void {
+    if (this.settled) return
+    this.settled = true
+    if (this.inbound.position === undefined) this.inbound.done()
+    else this.inbound.again()
+    this.#succeeded()
+  }
+
+  nak(delay?: number): void {
+    checkDelay(delay)
+    this.fail(redelivery(), delay, false)
+  }
+
+  postpone(ms: number): void {
+    const error = postponed(ms)
+    if (this.inbound.timeout === undefined) {
+      const message = 'An at-most-once message cannot be postponed. Send it with delivery: "at-least-once".'
+      throw new MeshError('ERR_UNSUPPORTED', message)
+    }
+    this.#reject(error, ms, false)
+  }
+
+  /** Reports a failure of the handler. After a stop has aborted its signal, the stop is to blame. */
+  fail(error: unknown, delay: number | undefined, thrown: boolean): void {
+    if (this.#reason?.code === 'ERR_STOPPED') this.interrupt(error)
+    else {
+      this.failed ||= !this.settled
+      this.refuse(error, delay, thrown)
+    }
+  }
+
+  /** The node is stopping. An at-most-once message is lost with `cause`, and any other runs again elsewhere. */
+  interrupt(cause: unknown): void {
+    if (this.inbound.timeout === undefined) this.refuse(cause)
+    else this.#reject(INTERRUPTED, undefined, false)
+  }
+
+  term(reason?: string): void {
+    this.refuse(terminated(reason))
+  }
+
+  working(): void {
+    this.renew?.()
+  }
+
+  progress(value: unknown): void {
+    this.inbound.job?.progress(value)
+  }
+
+  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
+    return handled((this.#steps ??= this.newSteps()).step(name, fn))
+  }
+
+  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+    return handled((this.#steps ??= this.newSteps()).child<T>(name, agent, data, options))
+  }
+
+  /** Each call of the handler numbers its steps from 1. */
+  newSteps(): Steps {
+    return new Steps(this.inbound, this, this.#host)
+  }
+
+  get state(): AgentState {
+    return this.#currentTransaction
+  }
+
+  commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
+    return this.complete(this.#currentTransaction, changes, options)
+  }
+
+  get #currentTransaction(): Transaction {
+    this.#transaction ??= new Transaction(this.#host.state)
+    return this.#transaction
+  }
+
+  /** Settles the message with a commit, unless it is a replicated job. A conflict leaves it unsettled. */
+  async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
+    if (this.settled || this.#hasCommitted) throw settledAlready()
+    if (this.inbound.job !== undefined) return this.#commitJob(this.inbound.job, transaction, changes, options?.result)
+    // From here on, neither the handler nor its timeout may settle the message.
+    this.settled = true
+    try {
+      const stored = transaction.commit(changes, this.inbound)
+      if (transaction.ordered) this.committed?.()
+      await stored
+      this.#succeeded()
+    } catch (error) {
+      this.#commitFailed(transaction, error as MeshError)
+      throw error
+    }
+  }
+
+  async #commitJob(
+    job: JobOutput,
+    transaction: Transaction,
+    changes: readonly StateChange[],
+    result: unknown
+  ): Promise<void> {
+    this.#hasCommitted = job.commitsOnce
+    try {
+      const stored = transaction.commitJob(job, changes, result)
+      if (transaction.ordered) this.committed?.()
+      await stored
+    } catch (error) {
+      this.#hasCommitted = false
+      if (!RECOVERABLE_CODES.has((error as MeshError).code)) this.refuse(this.#reason ?? error)
+      throw error
+    }
+  }
+
+  /** Handles a failed commit. After a recoverable error the handler may try again, unless it was aborted meanwhile. */
+  #commitFailed(transaction: Transaction, error: MeshError): void {
+    transaction.reset()
+    if (RECOVERABLE_CODES.has(error.code) && this.#reason === undefined) this.settled = false
+    else {
+      this.#host.work.messages.failed++
+      this.inbound.refuse(this.#reason ?? error)
+      this.#adopter?.refuse(error)
+    }
+  }
+
+  refuse(error: unknown, delay?: number, thrown = false): void {
+    if (this.settled) return
+    this.#host.work.messages.failed++
+    // An at-most-once sender gets no answer, so the loss must be reported here.
+    if (this.inbound.timeout === undefined) this.#host.dropped(this.inbound, error)
+    this.#reject(error, delay, thrown)
+  }
+
+  #reject(error: unknown, delay: number | undefined, thrown: boolean): void {
+    if (this.settled) return
+    this.settled = true
+    this.refusal = error
+    this.inbound.refuse(error, delay, thrown)
+    this.#adopter?.refuse(error, delay, thrown)
+  }
+
+  /** Aborts `signal` because the result is no longer wanted. */
+  abort(reason: MeshError): void {
+    if (this.#reason === undefined) this.aborted?.(reason)
+    this.#reason ??= reason
+    this.#abort?.abort(reason)
+  }
+}
+
+const NOT_RECORDED = Promise.resolve(false)
+
+/** The context of a `handle` handler, which runs a request or a replicated job. */
+export class CallContext implements Context {
+  readonly call: ServedCall
+  readonly #host: ContextHost
+  #transaction: Transaction | undefined
+  #steps: Steps | undefined
+  /** Whether this run has recorded its job in the group's delivery log, once its commits so far have ended. */
+  #isRecorded = NOT_RECORDED
+
+  constructor(call: ServedCall, host: ContextHost) {
+    this.call = call
+    this.#host = host
+  }
+
+  get signal(): AbortSignal {
+    return this.call.signal
+  }
+
+  get attempt(): number {
+    const declared = this.call.job?.attempt ?? this.call.message.extensions?.['attempt']
+    return typeof declared === 'number' && declared >= 1 ? declared : 1
+  }
+
+  get sender(): { peer: string; agent: string } {
+    return senderOf(this.call)
+  }
+
+  get deadline(): number | undefined {
+    const { deadline } = this.call
+    const { clock } = this.#host
+    return deadline === undefined ? undefined : clock.now() + (deadline - clock.monotonic())
+  }
+
+  ack(): void {
+    this.#control.ack()
+  }
+  nak(delay?: number): void {
+    checkDelay(delay)
+    this.#control.refuse(redelivery(), delay)
+  }
+  postpone(ms: number): void {
+    this.#control.refuse(postponed(ms), ms)
+  }
+  term(reason?: string): void {
+    this.#control.refuse(terminated(reason), undefined)
+  }
+  working(): void {
+    this.#control.working()
+  }
+
+  get #control(): JobControl {
+    if (this.call.control === undefined) throw notForRequests()
+    return this.call.control
+  }
+
+  progress(value: unknown): void {
+    this.call.job?.progress(value)
+  }
+
+  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
+    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).step(name, fn))
+  }
+
+  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).child<T>(name, agent, data, options))
+  }
+
+  get state(): AgentState {
+    return this.#currentTransaction
+  }
+
+  async commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {
+    const own = this.#currentTransaction
+    const { job } = this.call
+    try {
+      await (job === undefined ? own.commit(changes, undefined) : this.#commitJob(job, changes, options?.result))
+    } finally {
+      own.reset()
+    }
+  }
+
+  async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
+    if (!job.commitsOnce) return this.#currentTransaction.commitJob(job, changes, result)
+    if (this.call.finished) throw settledAlready()
+    const { coordinator } = this.#host.state.stateBackend
+    const guard: CommitGuard | undefined = coordinator && ((store) => this.#storeOnce(job, coordinator, store))
+    try {
+      await this.#currentTransaction.commitJob(job, changes, result, guard)
+    } catch (error) {
+      // The write may have taken effect, so the leader must not take this for the handler's own failure.
+      if (!RECOVERABLE_CODES.has((error as MeshError).code)) this.call.fail(error)
+      throw error
+    }
+  }
+
+  /** The first commit of the run records the job in the group's delivery log. Later ones only change the state. */
+  async #storeOnce(job: JobOutput, coordinator: Coordinator, store: Parameters<CommitGuard>[0]): Promise<void> {
+    const { message, signal } = this.call
+    const names = [jobDeliveryName(this.#host.name, message)] as const
+    const stored = this.#isRecorded.then((isRecorded) =>
+      isRecorded
+        ? store().then(() => true)
+        : ifUndelivered(coordinator.during(this), names, { timeout: DEFAULT_ATTEMPT_MS, signal }, store)
+    )
+    const before = this.#isRecorded
+    this.#isRecorded = stored.catch(() => before)
+    if (await stored) return
+    await job.committedBefore(coordinator)
+    throw settledAlready()
+  }
+
+  get #currentTransaction(): Transaction {
+    this.#transaction ??= new Transaction(this.#host.state, this.#host.state.backendFor(this), false)
+    return this.#transaction
+  }
+}
+
+/** A replicated job comes from the leader, and names its submitter. */
+function senderOf({ peer, message: { source }, job }: WorkItem): { peer: string; agent: string } {
+  return job === undefined ? { peer, agent: agentOf(source) } : authorOf(source)
+}
+
+/** Commit errors that a handler can fix: a stale read, an invalid change, or a change for which the group has no room. */
+const RECOVERABLE_CODES = new Set([
+  'ERR_CONFLICT',
+  'ERR_CONFIG',
+  'ERR_UNREPRESENTABLE',
+  'ERR_LIMIT',
+  'ERR_MESSAGE_TOO_LARGE'
+])
+
+function redelivery(): MeshError {
+  return new MeshError('ERR_HANDLER', 'the handler asked for redelivery')
+}
+
+function postponed(ms: number): MeshError {
+  checkDelay(ms ?? Number.NaN, 'ctx.postpone(ms)')
+  return new MeshError('ERR_POSTPONED', `The handler postponed the message by ${ms} ms.`)
+}
+
+function terminated(reason = 'the handler terminated the message'): MeshError {
+  return new MeshError('ERR_TERMINATED', String(reason))
+}
+
+function settledAlready(): MeshError {
+  return new MeshError(
+    'ERR_SETTLED',
+    'Cannot commit: the message was already committed, acknowledged or rejected, or it timed out.'
+  )
+}
+
+function notForRequests(): MeshError {
+  return new MeshError(
+    'ERR_UNSUPPORTED',
+    '`ack()`, `nak()`, `postpone()`, `term()` and `working()` are only for messages and replicated jobs. Answer a request or a task by returning or throwing.'
+  )
+}

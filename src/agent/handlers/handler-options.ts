@@ -1,0 +1,33 @@
+/** Validates the options of `receive()` and `handle()`. */
+
+import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
+import { isDuration } from '../../messaging/options/options.ts'
+import type { HandlerOptions } from '../types.ts'
+
+/** Throws `ERR_CONFIG`. */
+export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
+  if (delivery === undefined || delivery === 'exactly-once') return delivery !== undefined
+  throw invalidOption('delivery', "'exactly-once' or omitted. Other guarantees are chosen by the sender")
+}
+
+/** Throws `ERR_CONFIG`. */
+export function borrows({ borrow = false }: HandlerOptions): boolean {
+  if (typeof borrow === 'boolean') return borrow
+  throw invalidOption('borrow', 'true or false')
+}
+
+/** Returns the handler's concurrency, and rejects unknown handler options. */
+export function concurrencyOf(options: HandlerOptions, fallback: number): number {
+  const { concurrency = fallback, delivery: _, maxDuration: __, borrow: ___, ...unknown } = options
+  const [key] = Object.keys(unknown)
+  if (key !== undefined) throw unknownOption('A handler', key)
+  if (!Number.isInteger(concurrency) || concurrency < 1) throw invalidOption('concurrency', 'a positive integer')
+  return concurrency
+}
+
+/** Throws `ERR_CONFIG`. */
+export function maxDurationOf({ maxDuration }: HandlerOptions): number | undefined {
+  if (maxDuration === undefined || maxDuration === Infinity || (isDuration(maxDuration) && maxDuration > 0))
+    return maxDuration
+  throw invalidOption('maxDuration', 'a positive number of ms, or Infinity')
+}

@@ -1,0 +1,245 @@
+/** The worker's side of pool balancing: it returns surplus items and offers free slots to senders. */
+
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { parseReservation } from '../../../protocols/jobs/reservation.ts'
+import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Prefetch } from '../../delivery/core/prefetch.ts'
+import type { ServedCall } from '../../messaging/calls/served-call.ts'
+import {
+  isAddressed,
+  isCall,
+  isCausal,
+  isMovable,
+  isReturnable,
+  RETURNED,
+  refuse,
+  type WorkItem
+} from '../work-item.ts'
+
+/** How long offered slots are kept for their sender. */
+const OFFER_TIMEOUT_MS = 1_000
+/** How long a sender's causally ordered items are returned if it makes no reservation. */
+const BLOCK_TIMEOUT_MS = 5_000
+/** How many later items that cannot move may start before a reservation is served regardless. */
+const MAX_OVERTAKES = 8
+/** Open reservations per handler. A sender needs one for each type and urgency. */
+const MAX_RESERVATIONS = 4_096
+
+/** What slot offers need of a handler's queue. */
+export interface OfferingQueue {
+  readonly takesCalls: boolean
+  readonly prefetch: Prefetch
+  /** In the order in which they are served. */
+  readonly reservations: OpenReservation[]
+  /** Slots that were offered and whose items have not arrived. */
+  offered: number
+  /** How many more items it would take now. */
+  readonly capacity: number
+  readonly length: number
+  replyAttributes(type: string): AttributeSet
+  /** Takes an item that answers an offer. A `kept` item is not returned while the agent is open. */
+  pushOffered(item: WorkItem, kept: boolean): void
+}
+
+export interface OpenReservation {
+  readonly call: ServedCall
+  readonly jobs: number
+  /** 2 for critical items, 1 for high priority, -1 for low, otherwise 0. */
+  readonly urgency: number
+  /** When the sender's oldest item began to wait, in this node's monotonic ms. */
+  readonly since: number
+  readonly queues: readonly OfferingQueue[]
+  /** How many more queued items may start first. */
+  overtakes: number
+}
+
+interface Offer {
+  readonly call: ServedCall
+  readonly queue: OfferingQueue
+  readonly kept: boolean
+  readonly timer: Timer
+  slots: number
+  /** Monotonic ms. Undefined once the first item has arrived. */
+  offeredAt: number | undefined
+}
+
+export interface SlotOffersComponents {
+  readonly clock: Clock
+  /** Whether the mesh may have nodes that this one does not know. */
+  crowded(): boolean
+  /** How many instances of the agent this node knows, here and on other nodes. */
+  instances(agent: string): { local: number; remote: number }
+}
+
+/**
+ * The worker's side of late binding (`protocols/jobs`). A busy worker returns unstarted items, their senders reserve at
+ * every worker, and a worker offers each free slot to the reservation with the oldest item.
+ *
+ * Invariant: after a causally ordered item was returned, later items of its flow are returned too, until its sender
+ * reserves again.
+ */
+export class SlotOffers {
+  readonly instances: SlotOffersComponents['instances']
+  readonly #clock: Clock
+  readonly #crowded: () => boolean
+  /** By flow, oldest first. */
+  readonly #offers = new Map<string, Offer[]>()
+  readonly #blocked = new Map<string, Timer>()
+
+  constructor({ clock, instances, crowded }: SlotOffersComponents) {
+    this.#crowded = crowded
+    this.#clock = clock
+    this.instances = instances
+  }
+
+  /** Whether the agent may have more than one instance. */
+  isPool(agent: string): boolean {
+    const { local, remote } = this.instances(agent)
+    return local + remote > 1 || this.#crowded()
+  }
+
+  /** Deals with an arriving item that answers an offer or follows a returned item. Returns false for any other item. */
+  intercept(item: WorkItem): boolean {
+    if (this.#offers.size + this.#blocked.size === 0 || !isReturnable(item)) return false
+    const flow = flowOf(item)
+    if (isCausal(item) && this.#blocked.has(flow)) {
+      refuse(item, RETURNED)
+      return true
+    }
+    const offer = this.#offers.get(flow)?.[0]
+    if (offer === undefined || !isMovable(item)) return false
+    if (offer.offeredAt !== undefined) offer.queue.prefetch.fetched(this.#clock.monotonic() - offer.offeredAt)
+    offer.offeredAt = undefined
+    offer.slots--
+    offer.queue.offered--
+    // The turns of tasks share their flow with other replicated jobs, but may have another handler.
+    const fits = isCall(item) === offer.queue.takesCalls
+    if (fits) offer.queue.pushOffered(item, offer.kept)
+    if (offer.slots === 0) this.#withdraw(flow, offer)
+    return fits
+  }
+
+  /** Returns an unstarted item to its sender. */
+  giveBack(item: WorkItem): void {
+    const flow = flowOf(item)
+    if (isCausal(item) && !this.#blocked.has(flow)) {
+      const timer = this.#clock.after(BLOCK_TIMEOUT_MS, () => this.#blocked.delete(flow))
+      this.#blocked.set(flow, timer)
+    }
+    refuse(item, RETURNED)
+  }
+
+  /** Returns an item for a closed instance if another instance can take it. */
+  giveBackFromClosed(item: WorkItem): boolean {
+    const { local, remote } = this.instances(item.target)
+    if (local + remote === 0 || !isReturnable(item) || isAddressed(item)) return false
+    this.giveBack(item)
+    return true
+  }
+
+  /** Registers a reservation with the queues that handle its type, one for each local instance. */
+  reserve(call: ServedCall, queues: readonly OfferingQueue[]): void {
+    const flow = flowOf(call)
+    this.#blocked.get(flow)?.cancel()
+    this.#blocked.delete(flow)
+    const reservation = this.#open(call, queues)
+    if (reservation === undefined) return
+    call.release()
+    call.onCancel = () => remove(reservation)
+    for (const { reservations } of queues) {
+      const index = reservations.findLastIndex((other) => !precedes(reservation, other))
+      reservations.splice(index + 1, 0, reservation)
+    }
+    for (const queue of queues.toSorted((a, b) => b.capacity - a.capacity)) this.offer(queue)
+  }
+
+  /** Offers the queue's capacity. Call it whenever that may have grown. */
+  offer(queue: OfferingQueue): void {
+    for (let next = queue.reservations[0]; next !== undefined; next = queue.reservations[0]) {
+      const { capacity } = queue
+      // Items that cannot move may keep the queue filled for good. They must not starve the items that wait elsewhere.
+      const overdue = queue.length > 0 && queue.offered === 0 && next.overtakes <= 0
+      if (capacity <= 0 && !overdue) return
+      this.#grant(next, queue, Math.max(1, Math.min(next.jobs, capacity)), capacity <= 0)
+    }
+  }
+
+  /** Fails the reservations of a queue that takes no more items. Their senders reserve again after a pause. */
+  refuseReservations(queue: OfferingQueue, error: MeshError): void {
+    for (const reservation of [...queue.reservations]) {
+      remove(reservation)
+      reservation.call.fail(error)
+    }
+    if (queue.offered === 0) return
+    for (const [flow, offers] of this.#offers) {
+      for (const offer of offers) if (offer.queue === queue) this.#withdraw(flow, offer)
+    }
+  }
+
+  #open(call: ServedCall, queues: readonly OfferingQueue[]): OpenReservation | undefined {
+    try {
+      if (!call.stream) throw new MeshError('ERR_MALFORMED', 'A reservation must ask for a stream.')
+      if (queues.length === 0) throw new MeshError('ERR_STOPPED', `Agent "${call.target}" takes no such jobs here.`)
+      if (queues[0]!.reservations.length >= MAX_RESERVATIONS) {
+        throw new MeshError('ERR_LIMIT', `Agent "${call.target}" already has ${MAX_RESERVATIONS} reservations.`)
+      }
+      const { jobs, age } = parseReservation(call.message.data)
+      const urgency = ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(call.message)) - 1
+      const overtakes = urgency > 0 ? 1 : queues[0]!.length + MAX_OVERTAKES
+      return { call, jobs, urgency, since: this.#clock.monotonic() - age, queues, overtakes }
+    } catch (error) {
+      call.fail(error)
+      return undefined
+    }
+  }
+
+  #grant(reservation: OpenReservation, queue: OfferingQueue, slots: number, kept: boolean): void {
+    const { call } = reservation
+    remove(reservation)
+    try {
+      call.part(queue.replyAttributes(call.message.type), slots)
+    } catch (error) {
+      call.fail(error)
+    }
+    if (call.finished) return
+    const flow = flowOf(call)
+    const withdraw = (): void => this.#withdraw(flow, offer)
+    const timer = this.#clock.after(OFFER_TIMEOUT_MS, withdraw)
+    const offer: Offer = { call, queue, slots, kept, timer, offeredAt: this.#clock.monotonic() }
+    call.onCancel = withdraw
+    queue.offered += slots
+    this.#offers.set(flow, [...(this.#offers.get(flow) ?? []), offer])
+  }
+
+  #withdraw(flow: string, offer: Offer): void {
+    const others = this.#offers.get(flow)?.filter((other) => other !== offer) ?? []
+    if (others.length === 0) this.#offers.delete(flow)
+    else this.#offers.set(flow, others)
+    offer.timer.cancel()
+    offer.call.end()
+    offer.queue.offered -= offer.slots
+    offer.slots = 0
+    this.offer(offer.queue)
+  }
+}
+
+/** Identifies one sender's items of one pattern, type and urgency. A reservation has the attributes of its items. */
+export function flowOf({ peer, target, message }: WorkItem): string {
+  const pattern = message.guarantee?.job === undefined ? message.routing?.pattern : 'job'
+  const urgency = urgencyOf(message)
+  // A leader of an earlier release answers one offer with both low and normal jobs.
+  return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
+}
+
+function precedes(a: OpenReservation, b: OpenReservation): boolean {
+  return a.urgency === b.urgency ? a.since < b.since : a.urgency > b.urgency
+}
+
+function remove(reservation: OpenReservation): void {
+  for (const { reservations } of reservation.queues) {
+    const index = reservations.indexOf(reservation)
+    if (index >= 0) reservations.splice(index, 1)
+  }
+}

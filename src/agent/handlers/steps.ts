@@ -1,0 +1,81 @@
+/** Implements `ctx.step()` and `ctx.child()` for one call of a handler. */
+
+import type { Payload } from '../../../protocols/envelope/message/message.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
+import { digestOf } from '../../delivery/sender/ids/digest.ts'
+import { checkWait } from '../../messaging/options/options.ts'
+import { PARENT, type TurnOptions } from '../../messaging/options/replicated-options.ts'
+import { Step, type StepContext, type StepRunner, type SubmitChild } from '../../messaging/step.ts'
+import type { Receipt, WaitOptions } from '../../messaging/types.ts'
+import type { ChildOptions, Context } from '../types.ts'
+import type { WorkItem } from '../work-item.ts'
+
+export interface StepHost {
+  /** Sends as the handler's agent. */
+  send(agent: string, data: unknown, options: TurnOptions): Promise<Receipt>
+  jobResult(agent: string, id: string, options: WaitOptions): Promise<unknown>
+}
+
+const FIXED_OPTIONS = ['id', 'durable', 'rerun', 'to']
+
+export class Steps {
+  readonly #item: WorkItem
+  readonly #host: StepHost
+  readonly #runner: StepRunner
+  readonly #root = new Step()
+
+  constructor(item: WorkItem, { signal }: Pick<Context, 'signal'>, host: StepHost) {
+    this.#item = item
+    this.#host = host
+    this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal)
+  }
+
+  async step<T>(name: string, work: (context: StepContext) => T): Promise<Awaited<T>> {
+    checkName(name)
+    if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
+    const step = this.#root.next(name)
+    return (await step.follow(this.#runner.step(step, (context) => step.run(() => work(context))))) as Awaited<T>
+  }
+
+  async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
+    const host = this.#host
+    const { message } = this.#item
+    const { timeout, signal: given, ...rest } = options
+    checkName(name)
+    if (typeof agent !== 'string') throw invalidOption('agent', "a name, as in ctx.child('read-1', 'reader', data)")
+    checkWait(options)
+    const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
+    if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
+    const step = this.#root.next(name)
+    const submit: SubmitChild = async ({ idempotencyKey, signal: own }, parent) => {
+      const id = step.childId(message.id, idempotencyKey)
+      const signal = given === undefined ? own : AbortSignal.any([own, given])
+      // A job outlasts an outage of the voters, and a request does not.
+      const bounds = { signal, timeout: parent && Number.POSITIVE_INFINITY }
+      await host.send(agent, data, { ...rest, ...bounds, id, durable: 'replicated', [PARENT]: parent })
+      return () => host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout })
+    }
+    return (await step.follow(this.#runner.child(step, submit))) as T
+  }
+}
+
+/** Outside a replicated job nothing is stored. The keys still repeat when the message is delivered again. */
+function unstored({ message: { source, id, time }, target }: WorkItem, signal: AbortSignal): StepRunner {
+  const origin = JSON.stringify([target, source, id, time])
+  const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: keyOf(step, origin) })
+  return {
+    step: async (step, work) => work(contextOf(step)),
+    child: async (step, submit) => (await submit(contextOf(step)))()
+  }
+}
+
+/** A UUID of version 8. `origin` identifies the job or message. */
+export function keyOf({ path }: Step, origin: string): string {
+  const hex = digestOf(origin + path).toString('hex')
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
+}
+
+function checkName(name: unknown): void {
+  if (typeof name !== 'string' || name === '')
+    throw invalidOption('name', "a non-empty string, as in ctx.step('plan', fn) or ctx.child('read-1', 'reader', data)")
+}

@@ -1,0 +1,135 @@
+/** `phoenix jobs`: reads and controls the replicated jobs of a mesh. */
+
+import type { Command } from 'commander'
+import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
+import { JOB_FILTER, PARAMETERS } from '../../../../protocols/http2/query.ts'
+import { plural } from '../../../base/plural.ts'
+import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '../../../jobs/records.ts'
+import type { JobRecord, JobUpdate } from '../../../jobs/types.ts'
+import { type Cli, ExitError, type Register } from '../../cli.ts'
+import { addFlags, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
+import { formatJob, jobTable } from '../../job-text.ts'
+import { count } from '../../options.ts'
+import { formatJson, Output } from '../../output.ts'
+import { openSession, type Session } from '../../session.ts'
+import { jobsControl } from './jobs-control.ts'
+
+type ListFlags = JobFlags & { limit: number }
+type ResultFlags = JobFlags & { progress?: boolean }
+
+const EXIT_NO_RESULT = 3
+const EXIT_UNFINISHED = 4
+const MAX_SHOWN_CHILDREN = 100
+
+export const jobs: Register = (program, cli) => {
+  const group = program.command('jobs').description('Inspect and control replicated jobs')
+  group.addHelpText('after', OWNER_NOTE)
+  const jobCommand = (name: string, description: string, ...examples: string[]): Command =>
+    jobsCommand(group, name, description, 'worker order-7', ...examples)
+      .argument('<agent>', 'the agent that runs the job')
+      .argument('<id>', 'the id that phoenix send --replicated printed, or was given')
+
+  addFlags(jobsCommand(group, 'list', 'List jobs, newest first', '', '--state failed --since 2h --json'), JOB_FILTER)
+    .option('--limit <n>', 'the most jobs to list; 0 lists all', count, 100)
+    .action((flags: ListFlags) => list(cli, flags))
+  jobCommand('show', 'Show a job with its data, outcome, attempts, steps and children').action(
+    (agent: string, id: string, flags: JobFlags) => show(cli, agent, id, flags)
+  )
+  jobCommand('result', 'Wait for a job to finish and print its result', 'worker order-7 --progress --timeout 5m')
+    .option('--progress', 'print its progress on standard error; with --json, as lines before the record')
+    .addHelpText('after', RESULT_EXIT_CODES)
+    .action((agent: string, id: string, flags: ResultFlags) => result(cli, agent, id, flags))
+  for (const [name, description, done] of CHANGES) {
+    const command = addFlags(jobCommand(name, description), name === 'retry' ? PARAMETERS.retry : {})
+    command.action(async (agent: string, id: string, flags: JobFlags) => {
+      await using session = await openSession(cli, flags)
+      await session.call(flags.discardSteps ? 'jobs.restart' : `${name}Job`, { agent, id, timeout: flags.timeout })
+      new Output(cli, flags).line({ agent, id, [done]: true }, `${done} ${id}`)
+    })
+  }
+  jobsControl(group, cli)
+}
+
+const CHANGES = [
+  ['cancel', 'Cancel an unfinished job and abort its handler', 'cancelled'],
+  ['retry', 'Queue a failed or cancelled job again', 'retried']
+] as const
+
+const OWNER_NOTE = `
+Submit a job with phoenix send --replicated. Under access rules, a command can use only the jobs that its node
+owns, unless the node is an admin. With --bootstrap and no role, that node owns none, so use --data.`
+
+const PAUSE_NOTE = 'A paused job starts only after phoenix jobs resume. See phoenix jobs pauses.'
+const RESULT_EXIT_CODES = `
+Exit codes: 0 the job succeeded, ${EXIT_NO_RESULT} it ended without a result, ${EXIT_UNFINISHED} it did not finish within --timeout,
+1 it is unknown or the control plane did not answer within 10 s, 2 bad usage.`
+
+async function list(cli: Cli, flags: ListFlags): Promise<void> {
+  const output = new Output(cli, flags)
+  const [options, { limit }] = [optionsOf(flags), flags]
+  const isPlain = Object.keys(options).every((name) => ['agent', 'state', 'timeout'].includes(name))
+  await using session = await openSession(cli, flags)
+  const rows: JobRecord[] = []
+  let [listed, hasMore] = [0, false]
+  for await (const job of session.stream(isPlain ? 'jobs' : 'jobs.list', options)) {
+    hasMore = limit > 0 && listed++ === limit
+    if (hasMore) break
+    if (output.json) output.value(job, '')
+    else rows.push(job as JobRecord)
+  }
+  if (!output.json) output.value(rows, jobTable(rows))
+  if (hasMore) output.note(`These are the newest ${plural(limit, 'job')}. Pass --limit 0 to list all.`)
+  if (rows.some((job) => job.paused)) output.note(PAUSE_NOTE)
+}
+
+async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
+  const output = new Output(cli, flags)
+  const { timeout } = flags
+  await using session = await openSession(cli, flags)
+  const job = (await session.call('job', { agent, id, data: true, steps: true, timeout })) as JobRecord
+  const children: JobRecord[] = []
+  try {
+    for await (const child of session.stream('jobs.list', { parent: { agent, id }, timeout }))
+      if (children.push(child as JobRecord) === MAX_SHOWN_CHILDREN) break
+  } catch (error) {
+    // The node or the leader is of a release without children.
+    if (propertyOf(error, 'code') !== 'ERR_UNSUPPORTED') throw error
+  }
+  output.value({ ...job, children: children[0] && children }, formatJob(job, children))
+  if (children.length === MAX_SHOWN_CHILDREN)
+    output.note('These are the newest children. For all, use phoenix jobs list with --parent-agent and --parent-id.')
+  if (job.paused) output.note(PAUSE_NOTE)
+}
+
+async function result(cli: Cli, agent: string, id: string, flags: ResultFlags): Promise<void> {
+  const output = new Output(cli, flags)
+  await using session = await openSession(cli, flags)
+  // This call has a timeout even if the wait has none, so a mesh without a control plane is reported.
+  let job = (await session.call('job', { agent, id })) as JobRecord
+  if (job.paused) output.note(PAUSE_NOTE)
+  if (isFinished(job.state) ? flags.progress : flags.timeout !== 0) job = await follow(session, job, flags, output)
+  if (!isFinished(job.state)) {
+    const message = `${describeJob(job)} is still ${job.state} after ${flags.timeout} ms. Run the command again to keep waiting.`
+    throw new ExitError(EXIT_UNFINISHED, new MeshError('ERR_TIMEOUT', message))
+  }
+  if (output.json) output.value(job, '')
+  else if (job.result !== undefined) output.reply({ data: job.result })
+  if (hasResult(job)) return
+  const { name, code, message } = failureOf(job)
+  throw new ExitError(EXIT_NO_RESULT, new RemoteError({ name, code, message, retryable: false }))
+}
+
+/** Returns the latest record once the job has finished or the timeout has passed. */
+async function follow(session: Session, first: JobRecord, flags: ResultFlags, output: Output): Promise<JobRecord> {
+  const { agent, id } = first
+  const timeout = isFinished(first.state) ? undefined : flags.timeout
+  const updates = session.stream('watchJob', { agent, id, timeout, after: flags.progress ? 0 : SKIP_PROGRESS })
+  let job = first
+  for await (const update of updates as AsyncIterable<JobUpdate>) {
+    if (update.skipped !== undefined) output.note(`${update.skipped} part(s) of progress were dropped to make room`)
+    if (update.kind === 'state') job = update.job
+    else if (output.json) output.value(update, '')
+    else output.note(`progress ${update.sequence}: ${formatJson(update.progress)}`)
+  }
+  return job
+}

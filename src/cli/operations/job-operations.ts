@@ -1,0 +1,102 @@
+/** The control operations behind `phoenix jobs`. */
+
+import { PassThrough } from 'node:stream'
+import * as v from 'valibot'
+import { toJson } from '../../../protocols/envelope/json/json.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
+import { noSchedule, requireJob, requireSchedule, unchangedError, watchUntil } from '../../jobs/records.ts'
+import type { JobRecord, ScheduleOptions } from '../../jobs/types.ts'
+import type { Node } from '../../node/node.ts'
+import { systemClock } from '../../system/clock.ts'
+import type { Operation, Operations } from '../../system/control/types.ts'
+import { parseParameters } from './parameters.ts'
+
+const timeout = v.optional(v.pipe(v.number(), v.minValue(0)))
+const job = { agent: v.string(), id: v.string(), timeout }
+const shape = {
+  job: v.object({ ...job, data: v.optional(v.boolean()), steps: v.optional(v.boolean()) }),
+  watch: v.object({ ...job, after: v.number() }),
+  // `node.jobs` checks the other members. Without a timeout, `schedule()` would wait for voters indefinitely.
+  call: v.looseObject({ name: v.optional(v.string(), ''), timeout: v.optional(timeout, DEFAULT_TIMEOUT_MS) })
+}
+
+/** Operations on one job reject with `ERR_NO_JOB` if it is unknown. */
+export function jobOperations(node: Node): Operations {
+  const change =
+    (action: 'cancel' | 'retry', options?: { discardSteps: true }): Operation =>
+    async (params, signal) => {
+      const { agent, id, timeout } = parseParameters(shape.job, params)
+      if (await node.jobs[action](agent, id, { ...options, timeout, signal })) return null
+      throw unchangedError(await requireJob(node.jobs, { agent, id }, { timeout, signal }), action)
+    }
+  const list = call(async function* (options) {
+    for await (const record of node.jobs.list(options)) yield toPrintedJob(record)
+  })
+  /** Yields the count so far, and at last the total. */
+  const bulk = (action: 'retryAll' | 'cancelAll' | 'purge'): Operation =>
+    call(async function* (options) {
+      const counts = new PassThrough({ objectMode: true })
+      const total = node.jobs[action]({ ...options, onProgress: (count) => counts.write(count) })
+      void Promise.allSettled([total]).then(() => counts.end())
+      yield* counts
+      yield await total
+    })
+  return {
+    jobs: list,
+    job: async (params, signal) => {
+      const { agent, id, ...options } = parseParameters(shape.job, params)
+      return toPrintedJob(await requireJob(node.jobs, { agent, id }, { ...options, signal }))
+    },
+    watchJob: async function* (params, signal) {
+      const { agent, id, ...options } = parseParameters(shape.watch, params)
+      for await (const update of watchUntil(node.jobs, { agent, id }, { ...options, signal }, systemClock)) {
+        yield update.kind === 'state'
+          ? { ...update, job: toPrintedJob(update.job) }
+          : { ...update, progress: toPrinted(update.progress) }
+      }
+    },
+    cancelJob: change('cancel'),
+    retryJob: change('retry'),
+    schedules: call((options) => node.jobs.schedules(options)),
+    schedule: call(async (options, name) => {
+      const schedule = await requireSchedule(node.jobs, name, { ...options, data: true })
+      return { ...schedule, data: toPrinted(schedule.data) }
+    }),
+    deleteSchedule: call(async (options, name) => {
+      if (await node.jobs.unschedule(name, options)) return { name, deleted: true }
+      throw noSchedule(name)
+    }),
+    // A node of an earlier release lacks these two, whereas it would ignore a new parameter of `jobs` or `retryJob`.
+    'jobs.list': list,
+    'jobs.restart': change('retry', { discardSteps: true }),
+    'jobs.failures': call((options) => node.jobs.failures(options)),
+    'jobs.retryAll': bulk('retryAll'),
+    'jobs.cancelAll': bulk('cancelAll'),
+    'jobs.purge': bulk('purge'),
+    'jobs.pause': call(async (options, agent) => {
+      const changed = await node.jobs.pause(agent, options)
+      for await (const _ of node.jobs.list({ ...options, agent })) return { changed }
+      return { changed, hasJobs: false }
+    }),
+    'jobs.resume': call(async (options, agent) => ({ changed: await node.jobs.resume(agent, options) })),
+    'jobs.pauses': call((options) => node.jobs.pauses(options)),
+    'jobs.schedule': call((options, name) => node.jobs.schedule(name, options as ScheduleOptions)),
+    'jobs.runSchedule': call((options, name) => node.jobs.runSchedule(name, options))
+  }
+}
+
+/** `name` is that of an agent or a schedule. */
+function call(operate: (options: object, name: string) => ReturnType<Operation>): Operation {
+  return (params, signal) => {
+    const { name, ...options } = parseParameters(shape.call, params)
+    return operate({ ...options, signal }, name)
+  }
+}
+
+function toPrintedJob({ progress, result, data, ...record }: JobRecord): object {
+  return { ...record, progress: toPrinted(progress), result: toPrinted(result), data: toPrinted(data) }
+}
+
+function toPrinted(value: unknown): unknown {
+  return value === undefined ? undefined : toJson(value).value
+}

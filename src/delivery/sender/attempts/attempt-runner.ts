@@ -1,0 +1,479 @@
+/** Runs the attempts of acknowledged messages, and applies the failure policy to their results. */
+
+import { rootTrace } from '../../../../protocols/envelope/message/message-trace.ts'
+import { isSampled } from '../../../../protocols/envelope/message/trace.ts'
+import type { ErrorCode } from '../../../../protocols/errors.ts'
+import {
+  backoff,
+  DEFAULT_MAX_RETRIES,
+  failureDelay,
+  MAX_RETRY_AFTER,
+  RETRY_BASE,
+  RETRY_MAX
+} from '../../../base/core/retry.ts'
+import { plural } from '../../../base/plural.ts'
+import { stoppedError } from '../../../base/stopped-error.ts'
+import { Wakeup } from '../../../base/wakeup.ts'
+import type { CallOutcome } from '../../../routing/core/outcome.ts'
+import { RefusedHosts } from '../../../routing/core/refused-hosts.ts'
+import { ANY_INSTANCE, type Member } from '../../../routing/core/target-group.ts'
+import { codeOf, type Outcome, outcomeOfError, outcomeOfLoss } from '../../core/failure-policy.ts'
+import { Outbox } from '../../core/outbox.ts'
+import { acquitSurvivors, processOf, WorkerLoss } from '../../core/worker-loss.ts'
+import { hasCode, isSilence, poisoned, undelivered } from '../../failures.ts'
+import type { StallLimit, StallOwner } from '../pools/stalled-items.ts'
+import { isHandled } from '../pools/waiting-item.ts'
+import type { Attempt, AttemptListener } from '../sends/attempt.ts'
+import { OpenSends } from '../sends/open-sends.ts'
+import type { PendingSend } from '../sends/pending-send.ts'
+import { constraintsFor, type SendingComponents } from '../sends/send-policy.ts'
+import { AttemptSender, LINK_FULL } from './attempt-sender.ts'
+import { WorkerFinder, type WorkerFinderOwner } from './worker-finder.ts'
+
+/** The longest delay after an attempt that no handler has answered. */
+const MAX_MISS_DELAY_MS = 1_000
+/** How often a message checks whether the worker that it has lost is back. */
+const LOSS_REVIEW_MS = 250
+/** A retry that is due within this time still fits into a default drain. */
+const DUE_SOON_MS = 20_000
+
+/** What differs between the send paths. The listener's methods end by calling their counterparts of the runner. */
+export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListener<S> {
+  /** The message may have its next attempt. The owner calls `begin`, and then `route`. */
+  ready(send: S): void
+  /** The attempt has a worker. The owner passes it to `sender.transmit`. */
+  bound(attempt: Attempt<S>): void
+  /** The message waits between attempts: for `delay` ms, or for a worker if that is undefined. */
+  suspended?(send: S, delay: number | undefined): void
+  blocked?: WorkerFinderOwner<S>['blocked']
+  /** The number of messages that wait behind its key. */
+  followers?(send: S): number
+  /** The message has failed and is settled. `code` is that of its dead letter, or undefined if it needs none. */
+  givenUp(send: S, error: unknown, code: string | undefined): void
+}
+
+/** What the failure policy needs to know about an attempt. */
+type JudgedAttempt<S extends PendingSend> = Pick<Attempt<S>, 'member' | 'peer' | 'loss' | 'run'>
+
+/** Invariant: every message that was added is settled once, by `settle` or before `givenUp`. */
+export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S>, StallOwner<S> {
+  readonly sender: AttemptSender<S>
+  readonly outbox = new Outbox<S>()
+  readonly open = new OpenSends<S>()
+  readonly #components: SendingComponents
+  readonly #owner: AttemptRunnerOwner<S>
+  readonly #finder: WorkerFinder<S>
+  readonly #wakeup: Wakeup
+  stopped = false
+
+  constructor(components: SendingComponents, owner: AttemptRunnerOwner<S>) {
+    this.#components = components
+    this.#owner = owner
+    this.sender = new AttemptSender(components)
+    this.#finder = new WorkerFinder(components, this)
+    const next = (): number => this.outbox.wakeAt
+    this.#wakeup = new Wakeup(components.clock, next, (now) => this.#tick(now))
+  }
+
+  /** Whether a message that would be lost with this process is running, waits for a busy worker or is due soon. */
+  get awaitsHandler(): boolean {
+    const soon = this.#components.clock.monotonic() + DUE_SOON_MS
+    return this.open.values().some(({ template, state, attempt, accepted, at, setbacks }) => {
+      if (template.durable) return false
+      if (state === 'delayed') return at < soon && setbacks?.misses === 0 && setbacks.loss === undefined
+      return state === 'in-flight' && (attempt === undefined || attempt.ended ? accepted : attempt.running)
+    })
+  }
+
+  add(send: S): void {
+    send.ticket = this.#components.pools.nextTicket()
+    send.since = this.#components.links.iteration.monotonic
+    this.open.add(send)
+    this.outbox.add(send, send.since)
+    this.#wakeup.arm()
+  }
+
+  /** Opens an attempt. Returns false if it has ended at once, because it has to wait for a worker. */
+  begin(send: S): boolean {
+    this.outbox.begin(send)
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (send.setbacks?.loss === undefined && this.#mayWait(send) && this.#components.stalls.join(send, this))
+      this.#suspend(send, false, undefined)
+    else this.hold(send)
+    return send.state === 'in-flight'
+  }
+
+  /** Sends an open attempt to a worker. The message's draft must be in memory. */
+  route(send: S): void {
+    if (send.setbacks === undefined) this.#finder.find(send)
+    else if (send.state === 'in-flight') this.#routeAgain(send)
+  }
+
+  #routeAgain(send: S): void {
+    const { router, clock, limits } = this.#components
+    const { charges, loss } = send.history
+    const group = router.group(send.template.name)
+    const next = loss?.review(group, clock.monotonic(), charges.isPoison(limits.maxCrashes), limits.failureTimeout)
+    if (loss?.excused) charges.acquit((process) => process === loss.process)
+    if (next === 'wait') this.#suspend(send, false, LOSS_REVIEW_MS)
+    else if (charges.isPoison(limits.maxCrashes)) this.#poison(send)
+    else if (next === undefined || next === 'move') this.#finder.find(send)
+    else this.#finder.dispatch(send, next)
+  }
+
+  /** Ends a message in any state. Returns false if it had ended already. */
+  settle(send: S): boolean {
+    if (!this.outbox.settle(send)) return false
+    this.open.delete(send)
+    this.sender.withdraw(send)
+    return true
+  }
+
+  giveUp(send: S, error: unknown, code: string | undefined): void {
+    if (!this.settle(send)) return
+    if (!this.stopped) this.traceOutcome(send, error)
+    this.#owner.givenUp(send, error, code)
+  }
+
+  /** Tells the worker, if there is one. The owner settles the message. */
+  cancel(send: S): void {
+    send.cancelled = true
+    if (send.attempt !== undefined) this.#components.pointToPoint.cancel(send.attempt.peer, send.attempt)
+  }
+
+  /** Fails waiting messages with `ERR_STOPPED` now, and those in flight when their attempt ends. */
+  stop(): void {
+    this.stopped = true
+    this.#wakeup.stop()
+    // Share one error, because there may be a million messages.
+    const error = stoppedError()
+    for (const send of this.open.values()) if (send.state !== 'in-flight') this.giveUp(send, error, undefined)
+  }
+
+  // ---- finding a worker --------------------------------------------------------------------------------------------
+
+  found(send: S, member: Member): void {
+    const attempt = this.sender.bind(send, member, this.#owner)
+    send.attempt = attempt
+    send.setbacks?.loss?.sentTo(member)
+    this.#owner.bound(attempt)
+  }
+
+  notFound(send: S, error: unknown): void {
+    // An instance id is valid for one run, so only an outage can bring that instance back.
+    const forGood = send.constraints?.instance !== undefined && send.attempt?.loss !== 'silent'
+    if (!this.#mayWait(send)) this.giveUp(send, error, undefined)
+    else if (forGood && !send.template.durable && hasCode(error, 'ERR_NO_RESPONDERS')) this.judge(send, 'shed', error)
+    else this.#stall(send, error)
+  }
+
+  turnedAway(send: S, error: unknown): void {
+    this.judge(send, outcomeOfError(error), error)
+  }
+
+  hold(send: S): boolean {
+    // A separate method, because its closures would make every call allocate a context.
+    return send.mayBeHeld && this.#components.stalls.held.applies(send.template) && this.#hold(send)
+  }
+
+  #hold(send: S): boolean {
+    const { stalls } = this.#components
+    const { template, setbacks } = send
+    // A run that has outlived its link must be adopted now.
+    if (setbacks?.loss !== undefined || send.formerPeer !== undefined) return false
+    const { strategy, maxRetries, maxRetryDelay = RETRY_MAX } = template.policy
+    const { attributes } = template
+    const retries = setbacks?.charges.retries ?? 0
+    const mayWaitLonger = retries > 0 && strategy === 'exponential' && send.draft?.extra?.deadline === undefined
+    stalls.held.add(template, {
+      ticket: send.position,
+      get gone(): boolean {
+        return send.gone
+      },
+      retriesLeft: maxRetries - retries,
+      isNew: send.attempts === 1,
+      freeRuns: Math.max(0, send.attempts - 1 - retries),
+      origin: [
+        attributes.guarantee?.job?.source ?? attributes.source,
+        attributes.routing?.priority,
+        send.constraints?.key
+      ].join('\0'),
+      // An item with fewer retries than the default has asked to fail early.
+      followers: () => (retries < DEFAULT_MAX_RETRIES ? 0 : (this.#owner.followers?.(send) ?? 0)),
+      exempt: () => {
+        send.isExempt = retries >= DEFAULT_MAX_RETRIES
+      },
+      isOrdered: template.ordering === 'causal',
+      maxRetryDelay: mayWaitLonger ? maxRetryDelay : 0,
+      release: (isProbe) => {
+        send.isProbe = isProbe
+        this.resume(send)
+      }
+    })
+    this.#suspend(send, false, undefined)
+    return true
+  }
+
+  blocked(send: S): Promise<unknown> | undefined {
+    return this.#owner.blocked?.(send)
+  }
+
+  resume(send: S): void {
+    this.#owner.ready(send)
+  }
+
+  expire(send: S, { code, reason, cause }: StallLimit): void {
+    this.#fail(send, code, reason, cause)
+  }
+
+  #mayWait({ accepted, template }: S): boolean {
+    return accepted || template.durable
+  }
+
+  #stall(send: S, error: unknown): void {
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else {
+      this.#components.stalls.add(send, this, error)
+      this.#suspend(send, false, undefined)
+    }
+  }
+
+  // ---- results -----------------------------------------------------------------------------------------------------
+
+  progress(attempt: Attempt<S>): void {
+    const { router, stalls, links } = this.#components
+    // A long item must not keep a half-open circuit waiting for its result.
+    router.report(attempt.member, 'success', links.iteration.monotonic, attempt.began)
+    stalls.progressed(attempt.send.template)
+  }
+
+  /** Returns whether this settles the message. An acknowledgement counts even after its attempt has failed. */
+  acknowledged(attempt: Attempt<S>): boolean {
+    const { send } = attempt
+    this.sender.end(attempt, undefined)
+    this.#components.stalls.progressed(send.template)
+    if (send.draft === undefined || !this.settle(send)) return false
+    if (send.template.durable || send.setbacks !== undefined) this.traceOutcome(send, undefined)
+    return true
+  }
+
+  /**
+   * The `send` span of a durable item ends when the item is stored, so its outcome needs another span. An unsampled item
+   * gets one if it succeeds after a failure, because its worker has recorded that failure. An owner that ends an item
+   * with `settle` may call this itself.
+   */
+  traceOutcome(send: S, error: unknown, status?: 'cancelled'): void {
+    const { template, draft, attempts, setbacks } = send
+    if (draft === undefined) return
+    const isRecorded =
+      draft.trace !== undefined && isSampled(draft.trace)
+        ? template.durable
+        : error === undefined && status === undefined && (setbacks?.charges.retries ?? 0) > 0
+    if (!isRecorded) return
+    const { idText: id, trace = rootTrace(id, draft.id === undefined) } = draft
+    this.#components.tracer?.settled(
+      { agent: template.name, id, type: draft.attributes.type, attempts, error, status },
+      trace
+    )
+  }
+
+  /** Ends a failed attempt. Returns whether the message is still waiting for that result. */
+  end(attempt: Attempt<S>, error: unknown, outcome?: CallOutcome): boolean {
+    const isCurrent = !attempt.ended && attempt.send.state === 'in-flight'
+    // A gateway or a datagram reports lost contact as a plain error.
+    if (attempt.run === 'unreported' && isSilence(error)) attempt.loss ??= 'closed'
+    this.sender.end(attempt, error, outcome)
+    return isCurrent
+  }
+
+  /** Decides what follows an attempt that `end` has accepted. */
+  failed(attempt: Attempt<S>, error: unknown, delay: number | undefined): void {
+    const { send, member, loss, run } = attempt
+    const { history } = send
+    history.error = error
+    if (run === 'unsent') history.loss?.notSent(member)
+    else if (loss === undefined) history.loss = undefined
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (loss !== undefined) this.#lost(attempt, error)
+    else if (error === LINK_FULL) this.#finder.find(send)
+    else if (hasCode(error, 'ERR_RETURNED')) this.#returned(send)
+    else if (hasCode(error, 'ERR_NO_HANDLER')) this.#lacksHandler(send, member, error)
+    else if (hasCode(error, 'ERR_NO_RESPONDERS') && member.instance === ANY_INSTANCE && !this.#mayWait(send)) {
+      // The route was a guess, so the name may have no host at all.
+      this.#charge(send, 'shed', error, undefined, attempt)
+    } else if (!this.#goesElsewhere(attempt, error)) this.judge(send, outcomeOfError(error, run), error, delay, attempt)
+  }
+
+  #returned(send: S): void {
+    this.sender.withdraw(send)
+    this.#components.stalls.progressed(send.template)
+    this.#finder.joinPool(send)
+  }
+
+  #lost(attempt: Attempt<S>, error: unknown): void {
+    const { send, member, run } = attempt
+    const { history, template } = send
+    const running = run === 'running'
+    if (running || (run !== 'unsent' && run !== 'stopped' && history.loss?.running !== true))
+      history.loss = new WorkerLoss(member, running, this.#components.clock.monotonic())
+    // A report of the start may have been lost in the silence.
+    const doubtful = run === 'queued' && attempt.loss === 'silent' && !isRepeatable(template)
+    this.judge(send, outcomeOfLoss(doubtful ? 'sent' : run), error, undefined, attempt)
+  }
+
+  /** A worker has fallen silent while it ran an item that the owner had adopted, so no attempt of this node is open. */
+  lostAdopted(send: S, member: Member, error: unknown): void {
+    const { peer } = member.target.locality
+    send.history.loss = new WorkerLoss(member, true, this.#components.clock.monotonic())
+    this.judge(send, 'crashed', error, undefined, { member, peer, loss: 'silent', run: 'running' })
+  }
+
+  #lacksHandler(send: S, member: Member, error: unknown): void {
+    const { router, resolver, clock } = this.#components
+    const { template } = send
+    router.lacks(member, template, template.instance !== undefined, clock.monotonic())
+    this.sender.withdraw(send)
+    const proceed = (): void => {
+      if (send.state !== 'in-flight') return
+      if (isHandled(router, send, clock.monotonic())) this.#finder.find(send)
+      else if (this.#mayWait(send)) this.#stall(send, error)
+      else this.giveUp(send, error, 'ERR_NO_HANDLER')
+    }
+    const search = resolver.widen(template.name)
+    if (search === undefined) proceed()
+    else void search.then(proceed)
+  }
+
+  /** A message that one node has shed is offered to the others at once, and only then charged. */
+  #goesElsewhere({ send, member }: Attempt<S>, error: unknown): boolean {
+    if (!SHED_CODES.some((code) => hasCode(error, code))) return false
+    const { history, template } = send
+    const now = this.#components.links.iteration.monotonic
+    history.refusals ??= new RefusedHosts()
+    const open = constraintsFor(this.#components, template.flow, send.wanted)
+    if (!history.refusals.add(member, template.attributes.type, now, open)) {
+      history.refusals = undefined
+      return false
+    }
+    this.#suspend(send, true, 0)
+    return true
+  }
+
+  /** Applies the failure policy to the open attempt. `attempt` is undefined if it had no worker. */
+  judge(send: S, outcome: Outcome, error: unknown, delay?: number, attempt?: JudgedAttempt<S>): void {
+    if (send.state !== 'in-flight') return
+    send.accepted = true
+    // A worker that is killed during its drain has overrun a deployment's grace period, which is not the item's fault.
+    const wasDraining = outcome === 'crashed' && attempt?.member.withdrawn === true
+    this.#charge(send, wasDraining ? 'interrupted' : outcome, error, delay, attempt)
+  }
+
+  /** During a deployment, another instance may have a contract that accepts the data. */
+  #offersElsewhere(send: S, error: unknown, now: number): boolean {
+    const { template, attempt, history } = send
+    if (!hasCode(error, 'ERR_VALIDATION') || attempt === undefined || template.group !== undefined) return false
+    history.rejectedBy = [...(history.rejectedBy ?? []), attempt.peer]
+    if (this.stopped || !this.#components.router.hasUntried(template, now, send.wanted, history.rejectedBy))
+      return false
+    this.#suspend(send, true, 0)
+    return true
+  }
+
+  #charge(
+    send: S,
+    outcome: Outcome,
+    error: unknown,
+    delay: number | undefined,
+    attempt: JudgedAttempt<S> | undefined
+  ): void {
+    const { router, resolver, clock, limits } = this.#components
+    const { history, template } = send
+    const { charges } = history
+    const now = clock.monotonic()
+    history.error = error
+    history.member = attempt?.member ?? history.member
+    if (outcome === 'refused' && this.#offersElsewhere(send, error, now)) return
+    if (outcome === 'crashed') acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
+    if (outcome === 'failed' && send.isExempt) charges.retries--
+    send.isExempt = false
+    if (outcome === 'failed') void resolver.widen(template.name)
+    // A gateway that reports a lost worker is alive itself, so each report counts.
+    const worker = outcome !== 'crashed' ? attempt?.peer : attempt?.loss && processOf(attempt.member)
+    const verdict = charges.judge(outcome, worker, now, {
+      maxRetries: template.policy.maxRetries,
+      maxCrashes: limits.maxCrashes,
+      durable: template.durable,
+      repeatable: isRepeatable(template)
+    })
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (verdict === 'fail') this.giveUp(send, error, outcome === 'invalid' ? undefined : codeOf(error))
+    else if (verdict === 'exhausted')
+      this.#fail(send, 'ERR_MAX_RETRIES', `${plural(send.attempts, 'attempt')} failed`, error)
+    // Silence may be this node's own outage, so `WorkerLoss` has to confirm that crash.
+    else if (verdict === 'poison' && attempt?.loss !== 'silent') this.#poison(send)
+    else if (verdict === 'retry' || outcome === 'postponed') this.#retry(send, error, delay)
+    else this.#tryAgain(send, error, outcome !== 'not-started' || mayHaveArrived(attempt))
+  }
+
+  #retry(send: S, error: unknown, requested: number | undefined): void {
+    const { clock, random } = this.#components
+    const { history, template } = send
+    history.misses = 0
+    const isValid = requested !== undefined && requested >= 0
+    const delay = isValid
+      ? Math.min(requested, MAX_RETRY_AFTER)
+      : Math.max(failureDelay(template.policy, history.charges.retries, random), this.#lastRetryDelay(send))
+    if (clock.monotonic() + delay >= send.expires)
+      this.#fail(send, 'ERR_TTL', 'its ttl expires before its next attempt', error)
+    else this.#suspend(send, true, delay)
+  }
+
+  /** Applies only to the default delays. */
+  #lastRetryDelay({ template, history, mayBeHeld, draft }: S): number {
+    const { strategy, maxRetries, retryDelay, maxRetryDelay } = template.policy
+    const isDefault =
+      strategy === 'exponential' && (retryDelay ?? maxRetryDelay ?? draft?.extra?.deadline) === undefined
+    const isLast = history.charges.retries === maxRetries
+    return mayBeHeld && isDefault && isLast ? (this.#components.router.outliersOf(template)?.lastRetryDelay ?? 0) : 0
+  }
+
+  /** Follows a setback that was not the item's own. The attempt is `counted` if a handler may have seen it. */
+  #tryAgain(send: S, error: unknown, counted: boolean): void {
+    const { stalls, random } = this.#components
+    const limit = counted ? undefined : stalls.missed(send, error)
+    if (limit !== undefined) this.expire(send, limit)
+    else this.#suspend(send, counted, backoff(RETRY_BASE, send.history.misses++, MAX_MISS_DELAY_MS) * random())
+  }
+
+  #suspend(send: S, counted: boolean, delay: number | undefined): void {
+    if (delay === undefined) this.sender.withdraw(send)
+    this.outbox.end(send, counted, delay === undefined ? undefined : this.#components.clock.monotonic() + delay)
+    this.#wakeup.arm()
+    this.#owner.suspended?.(send, delay)
+  }
+
+  #poison(send: S): void {
+    this.giveUp(send, poisoned(send.template.name, send.history.charges.crashes), 'ERR_POISON')
+  }
+
+  #fail(send: S, code: ErrorCode, reason: string, cause: unknown): void {
+    this.giveUp(send, undelivered(send, code, reason, cause), code)
+  }
+
+  #tick(now: number): void {
+    for (let send = this.outbox.takeDue(now); send !== undefined; send = this.outbox.takeDue(now)) {
+      if (now < send.expires) this.#owner.ready(send)
+      else this.#fail(send, 'ERR_TTL', 'its ttl expired', this.#components.stalls.causeOf(send) ?? send.setbacks?.error)
+    }
+  }
+}
+
+const SHED_CODES: readonly ErrorCode[] = ['ERR_QUEUE_FULL', 'ERR_OVERLOADED', 'ERR_BACKPRESSURE']
+
+function mayHaveArrived(attempt: JudgedAttempt<PendingSend> | undefined): boolean {
+  return attempt?.loss !== undefined && attempt.run !== 'unsent'
+}
+
+function isRepeatable({ durable, policy }: PendingSend['template']): boolean {
+  return durable || policy.maxRetries > 0
+}

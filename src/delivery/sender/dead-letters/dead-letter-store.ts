@@ -1,0 +1,242 @@
+/** Stores and indexes dead letters. */
+
+import { StandaloneDecoder } from '../../../../protocols/envelope/header/standalone.ts'
+import type { WireMessage } from '../../../../protocols/envelope/header/wire-message.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
+import type { Change } from '../../../base/core/change.ts'
+import { FairMap } from '../../../base/core/collections/bounded-map.ts'
+import { Draft } from '../../../messaging/outgoing/message-builder.ts'
+import type { Store } from '../../../storage/types.ts'
+import type { Claim } from '../../core/sequence-allocator.ts'
+import { budgetOwnerOf } from '../ids/budget-owner.ts'
+import { idDigestOf } from '../ids/digest.ts'
+import { decodeRecord } from '../outbox/outbox-record.ts'
+import type { ProducerSequences } from '../sends/producer-sequences.ts'
+import { type DeadLetterHeader, decodeDeadLetter, encodeDeadLetter } from './dead-letter-record.ts'
+
+/** The in-memory index entry of a dead letter. */
+export interface StoredDeadLetter {
+  readonly id: string
+  readonly record: string
+  /** The outbox record that holds its message, if the letter's own record does not. */
+  readonly body: string | undefined
+  readonly agent: string
+  readonly owner: string
+  /** The digest of its caller-supplied id, if any. */
+  readonly name: string | undefined
+  /** Its sequence number, held until it is dropped so that a replay can be deduplicated. */
+  readonly claim: Claim | undefined
+  readonly peer: string
+  readonly coordinated: string
+}
+
+const PREFIX = 'letters/'
+
+/** Keeps at most `limit` dead letters under `letters/<n>`, oldest first. */
+export class DeadLetterStore {
+  readonly #store: () => Store
+  readonly #numbers: ProducerSequences
+  readonly #limit: number
+  readonly #decoder = new StandaloneDecoder()
+  readonly #byId = new FairMap<string, StoredDeadLetter>(Number.POSITIVE_INFINITY, ({ owner }) => owner)
+  readonly #byName = new Map<string, StoredDeadLetter>()
+  /** Letters between `take` and `release`, by id digest. */
+  readonly #taken = new Map<string, PromiseWithResolvers<void>>()
+  #last = 0
+
+  constructor(store: () => Store, numbers: ProducerSequences, limit: number) {
+    this.#store = store
+    this.#numbers = numbers
+    this.#limit = limit
+  }
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  async load(unreadable: (record: string, error: unknown) => void): Promise<void> {
+    for await (const [record, value] of this.#store().entries(PREFIX)) {
+      this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))
+      try {
+        const letter = await this.#decode(value)
+        if (letter === undefined) {
+          // The outbox may use the lost record's key again.
+          await this.#store().write([{ key: record, value: undefined }])
+          throw new MeshError('ERR_CORRUPT', 'The message of this dead letter was lost in a repair.')
+        }
+        const { head, message } = letter
+        const body = head.body?.[0]
+        const { id, agent, peer, number, coordinated = '' } = head
+        const claim = number === 0 ? undefined : this.#numbers.for(peer).restore(number)
+        const draft = Draft.of(message.outgoing())
+        const owner = ownerOf(head, draft)
+        this.putBack({ id, record, body, agent, owner, name: idDigestOf(draft), claim, peer, coordinated })
+      } catch (error) {
+        unreadable(record, error)
+      }
+    }
+  }
+
+  /**
+   * Stores a letter atomically with `others`. Returns its unique id and the evicted letters. Rejects with
+   * `ERR_STORAGE`.
+   */
+  async add(
+    head: DeadLetterHeader,
+    draft: Draft,
+    claim: Claim | undefined,
+    others: readonly Change[]
+  ): Promise<{ id: string; gone: StoredDeadLetter[] }> {
+    const id = this.#freeId(head.id)
+    const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
+    const gone = this.#evict()
+    const { agent, peer, coordinated = '' } = head
+    const owner = ownerOf(head, draft)
+    const entry = { id, record, body: head.body?.[0], agent, owner, name: idDigestOf(draft), claim, peer, coordinated }
+    this.putBack(entry)
+    const changes = gone.flatMap(deletionOf)
+    changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })
+    try {
+      await this.#store().write(changes)
+    } catch (error) {
+      this.#takeOut(entry)
+      this.#putBackFirst(gone)
+      throw error
+    }
+    for (const letter of gone) this.#settle(letter)
+    return { id, gone }
+  }
+
+  /** Lists the letters, oldest first. */
+  list(agent: string | undefined): StoredDeadLetter[] {
+    return [...this.#byId.values()].filter((letter) => agent === undefined || letter.agent === agent)
+  }
+
+  find(id: string): StoredDeadLetter | undefined {
+    return this.#byId.get(id)
+  }
+
+  /** Finds a letter by the digest of its caller-supplied id. */
+  named(name: string): StoredDeadLetter | undefined {
+    return this.#byName.get(name)
+  }
+
+  /** Makes the following `read` calls for these letters cheap. */
+  async prefetch(letters: readonly StoredDeadLetter[]): Promise<void> {
+    await this.#store().prefetch?.(letters.flatMap(keysOf))
+  }
+
+  /** Returns undefined if the letter was deleted meanwhile. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
+  async read({ record }: StoredDeadLetter): Promise<{ head: DeadLetterHeader; message: WireMessage } | undefined> {
+    const bytes = await this.#store().get(record)
+    return bytes === undefined ? undefined : this.#decode(bytes)
+  }
+
+  async #decode(bytes: Uint8Array): Promise<{ head: DeadLetterHeader; message: WireMessage } | undefined> {
+    const { head, message } = decodeDeadLetter(bytes, this.#decoder)
+    if (message !== undefined) return { head, message }
+    const body = await this.#store().get(head.body![0])
+    return body && { head, message: decodeRecord(body, this.#decoder).message }
+  }
+
+  /** The outbox records that belong to dead letters. */
+  bodies(): Set<string> {
+    return new Set(this.list(undefined).flatMap(({ body }) => body ?? []))
+  }
+
+  /** If the letter is currently taken, resolves when it is released. */
+  taken(name: string): Promise<void> | undefined {
+    return this.#taken.get(name)?.promise
+  }
+
+  /**
+   * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call
+   * `release`.
+   */
+  take(id: string): StoredDeadLetter {
+    const entry = this.#byId.get(id)
+    if (entry === undefined) throw noSuchLetter(id)
+    this.#takeOut(entry)
+    if (entry.name !== undefined) this.#taken.set(entry.name, Promise.withResolvers())
+    return entry
+  }
+
+  /** Wakes the repeated sends that wait for this letter. */
+  release({ name }: StoredDeadLetter): void {
+    if (name === undefined) return
+    this.#taken.get(name)?.resolve()
+    this.#taken.delete(name)
+  }
+
+  putBack(entry: StoredDeadLetter): void {
+    this.#byId.set(entry.id, entry)
+    if (entry.name !== undefined) this.#byName.set(entry.name, entry)
+  }
+
+  /** Restores evicted letters as the oldest. */
+  #putBackFirst(letters: readonly StoredDeadLetter[]): void {
+    if (letters.length === 0) return
+    const younger = [...this.#byId.values()]
+    for (const letter of [...letters, ...younger]) this.putBack(letter)
+  }
+
+  #takeOut(entry: StoredDeadLetter): void {
+    const { id, name } = entry
+    this.#byId.delete(id)
+    if (name !== undefined && this.#byName.get(name) === entry) this.#byName.delete(name)
+  }
+
+  /** Deletes a letter and releases its number. Rejects with `ERR_STORAGE` or `ERR_NO_SUCH_LETTER`. */
+  async drop(id: string): Promise<void> {
+    const entry = this.take(id)
+    try {
+      await this.#store().write(deletionOf(entry))
+    } catch (error) {
+      this.putBack(entry)
+      throw error
+    } finally {
+      this.release(entry)
+    }
+    this.#settle(entry)
+  }
+
+  #settle({ claim, peer }: StoredDeadLetter): void {
+    if (claim !== undefined) this.#numbers.for(peer).settle(claim)
+  }
+
+  /** Evicts the oldest letters of the owner with the most, until one more fits. */
+  #evict(): StoredDeadLetter[] {
+    const gone: StoredDeadLetter[] = []
+    while (this.#byId.size >= Math.max(1, this.#limit)) {
+      const letter = this.#byId.get(this.#byId.nextEvicted())!
+      this.#takeOut(letter)
+      gone.push(letter)
+    }
+    return gone
+  }
+
+  /** Different agents may use the same message id. */
+  #freeId(id: string): string {
+    let free = id
+    for (let n = 2; this.#byId.has(free); n++) free = `${id}#${n}`
+    return free
+  }
+}
+
+/** A publication has no target, so its queue group takes that place. */
+function ownerOf({ agent }: DeadLetterHeader, { attributes }: Draft): string {
+  return `${budgetOwnerOf(attributes)}\n${agent}`
+}
+
+export function noSuchLetter(id: string): MeshError {
+  return new MeshError('ERR_NO_SUCH_LETTER', `There is no dead letter "${id}".`, { details: { id } })
+}
+
+/** The changes that delete a dead letter and its message. */
+export function deletionOf(letter: StoredDeadLetter): Change[] {
+  return keysOf(letter).map((key) => ({ key, value: undefined }))
+}
+
+function keysOf({ record, body }: StoredDeadLetter): string[] {
+  return body === undefined ? [record] : [record, body]
+}

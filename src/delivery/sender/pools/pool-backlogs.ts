@@ -1,0 +1,396 @@
+/** The sender's side of pool balancing: holds returned items until a worker offers a slot. */
+
+import type { AttributeSet } from '../../../../protocols/envelope/header/attributes.ts'
+import { MeshError } from '../../../../protocols/errors.ts'
+import {
+  MAX_SLOTS,
+  parseSlots,
+  RESERVATION_INSTANCE,
+  type Reservation
+} from '../../../../protocols/jobs/reservation.ts'
+import type { Clock, Timer } from '../../../base/ports.ts'
+import type { Template } from '../../../messaging/options/templates.ts'
+import type { OrderMark } from '../../../routing/core/order-mark.ts'
+import { allows, isPinned, type RouteConstraints } from '../../../routing/core/route-constraints.ts'
+import type { Router } from '../../../routing/core/router.ts'
+import { admits, flowAt, type Member, type Target } from '../../../routing/core/target-group.ts'
+import type { Resolver } from '../../../routing/resolver.ts'
+import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
+import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
+import { flowKeyOf, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
+
+/** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
+const REVIEW_MS = 250
+/** Reservations opened at a time beyond one for each item, so that one item does not occupy a whole large pool. */
+const SPARE_RESERVATIONS = 16
+/** A backlog is reported when its oldest item has waited this long. */
+const REPORT_AFTER_MS = 60_000
+
+/** Tells a waiting item how to continue. */
+export interface BacklogOwner<T> {
+  /** Sends the item to `member`, or by ordinary routing if no worker is available. */
+  dispatch(item: T, member: Member | undefined): void
+  /** Fails the current attempt. */
+  fail(item: T, error: unknown): void
+}
+
+/** The call that carries a reservation. Its first part is the offer. */
+export interface ReservationCall {
+  readonly reader: AsyncIterator<{ readonly data: unknown }> | undefined
+  cancel(reason: MeshError): void
+}
+
+export interface PoolBacklogsComponents {
+  readonly clock: Clock
+  readonly router: Router
+  readonly resolver: Pick<Resolver, 'failed' | 'widen'>
+  readonly emit: (event: JobsWaitingEvent) => void
+  reserve(peer: string, template: Template, reservation: Reservation): ReservationCall
+}
+
+/**
+ * The sender's side of late binding (`protocols/jobs`). Items are pushed to workers until one is returned. From then on
+ * the items of that flow wait here, oldest first, and go to the worker that offers a slot. Pushing resumes when the
+ * backlog is empty.
+ */
+export class PoolBacklogs {
+  readonly #components: PoolBacklogsComponents
+  readonly #pools = new Map<string, PoolBacklog>()
+  #tickets = 0
+
+  constructor(components: PoolBacklogsComponents) {
+    this.#components = components
+  }
+
+  /** The number of waiting items of each flow. */
+  backlogs(): [agent: string, items: number][] {
+    return Array.from(this.#pools.values(), (pool) => [pool.agent, pool.size])
+  }
+
+  nextTicket(): number {
+    return ++this.#tickets
+  }
+
+  /** Whether an item must wait behind a backlog. An item for one particular worker waits only to keep its order. */
+  mustWait(template: Template, constraints: RouteConstraints | undefined): boolean {
+    if (this.#pools.size === 0 || !this.#pools.has(flowKeyOf(template))) return false
+    return template.ordering === 'causal' || !isPinned(constraints)
+  }
+
+  add<T extends WaitingItem>(item: T, owner: BacklogOwner<T>): void {
+    const key = flowKeyOf(item.template)
+    let pool = this.#pools.get(key)
+    if (pool === undefined) {
+      pool = new PoolBacklog(item.template, this.#components, () => this.#pools.delete(key))
+      this.#pools.set(key, pool)
+    }
+    pool.add(new Entry(item, owner))
+  }
+
+  /** Records that an item goes to a member. Returns the argument for `returned`. */
+  sent({ template, ticket }: WaitingItem, member: Member): number {
+    return template.ordering === 'causal' ? markOf(this.#components.router, member.target, template).sent(ticket) : 0
+  }
+
+  /** Records that an attempt has ended in any way. */
+  ended(template: Template, ticket: number, member: Member): void {
+    if (template.ordering === 'causal') markOf(this.#components.router, member.target, template).ended(ticket)
+    if (this.#pools.size > 0) this.#pools.get(flowKeyOf(template))?.schedule()
+  }
+
+  /** Records that a member has returned an item unstarted. */
+  returned({ template }: WaitingItem, { target }: Member, previous: number): void {
+    if (template.ordering !== 'causal') return
+    markOf(this.#components.router, target, template).returned(previous)
+    this.#pools.get(flowKeyOf(template))?.cancelReservation(target)
+  }
+
+  /** An instance of the agent has joined or left. */
+  changed(agent: string, peer: string): void {
+    for (const pool of this.#pools.values()) if (pool.agent === agent) pool.changed(peer)
+  }
+
+  stop(error: MeshError): void {
+    for (const pool of this.#pools.values()) pool.stop(error)
+  }
+}
+
+class Entry implements BacklogEntry {
+  readonly item: WaitingItem
+  readonly owner: BacklogOwner<WaitingItem>
+  readonly ticket: number
+  /** It must not go to a worker that has taken a later item. A retry has already lost its position. */
+  ordered: boolean
+
+  constructor(item: WaitingItem, owner: BacklogOwner<WaitingItem>) {
+    this.item = item
+    this.owner = owner
+    this.ticket = item.ticket
+    this.ordered = item.template.ordering === 'causal' && item.attempts === 1 && !isPinned(item.wanted)
+  }
+
+  get gone(): boolean {
+    return this.item.gone
+  }
+}
+
+const UNUSED = new MeshError('ERR_ABORTED', 'The reservation is no longer needed.')
+
+/** The backlog of one flow and its reservations. It exists while the backlog is not empty. */
+class PoolBacklog {
+  readonly agent: string
+  readonly #template: Template
+  readonly #components: PoolBacklogsComponents
+  readonly #onClose: () => void
+  readonly #backlog = new Backlog<Entry>()
+  readonly #reservations = new Map<Target, ReservationCall>()
+  /** Workers that refused a reservation since the last review. */
+  readonly #refusals = new Map<Target, MeshError>()
+  /** Workers that do not implement reservations. */
+  readonly #pushOnly = new WeakSet<Target>()
+  #timer: Timer
+  #scheduled = false
+  #membersChanged = true
+  #closed = false
+  #reported = false
+  readonly #openedAt: number
+  /** The route of the items without constraints and setbacks. It is valid for one pass over the backlog. */
+  #commonRoute: RouteConstraints | undefined
+  /** No worker takes an item that may be held, so the next review hands it back. */
+  #isFailing = false
+
+  constructor(template: Template, components: PoolBacklogsComponents, onClose: () => void) {
+    this.agent = template.name
+    this.#template = template
+    this.#components = components
+    this.#onClose = onClose
+    this.#openedAt = components.clock.monotonic()
+    void components.resolver.widen(template.name)
+    this.#timer = components.clock.after(REVIEW_MS, () => this.#review())
+  }
+
+  get size(): number {
+    return this.#backlog.count()
+  }
+
+  add(entry: Entry): void {
+    this.#backlog.add(entry)
+    this.schedule()
+  }
+
+  changed(peer: string): void {
+    // A reservation covers only the instances that its node had when it arrived.
+    for (const target of this.#reservations.keys()) if (target.locality.peer === peer) this.cancelReservation(target)
+    this.#membersChanged = true
+    this.schedule()
+  }
+
+  /** Updates the reservations once the current batch of returns has been read. */
+  schedule(): void {
+    if (this.#scheduled) return
+    this.#scheduled = true
+    queueMicrotask(() => {
+      this.#scheduled = false
+      if (!this.#closed) this.#update()
+    })
+  }
+
+  cancelReservation(target: Target): void {
+    const call = this.#reservations.get(target)
+    this.#reservations.delete(target)
+    call?.cancel(UNUSED)
+  }
+
+  stop(error: MeshError): void {
+    this.#close()
+    for (const { item, owner } of this.#backlog.take(Infinity, () => true)) owner.fail(item, error)
+  }
+
+  #close(): void {
+    if (this.#closed) return
+    this.#closed = true
+    this.#timer.cancel()
+    this.#onClose()
+    for (const target of this.#reservations.keys()) this.cancelReservation(target)
+  }
+
+  /** The workers that may be called now, nearest first. */
+  #targets(): Target[] {
+    const { router, clock } = this.#components
+    const now = clock.monotonic()
+    const all = [...(router.group(this.agent)?.targets.values() ?? [])]
+    return all.filter((target) => admits(target, now, undefined)).sort((a, b) => a.locality.tier - b.locality.tier)
+  }
+
+  #update(): void {
+    const targets = this.#targets()
+    this.#beginPass()
+    if (this.#membersChanged) this.#releaseStranded(targets, undefined)
+    this.#membersChanged = false
+    let budget = this.#backlog.length + SPARE_RESERVATIONS
+    for (const target of targets) {
+      if (this.#isPushOnly(target)) this.#push(target, targets)
+      else if (budget > 0 && this.#reserve(target)) budget--
+    }
+    if (this.#backlog.first() === undefined) this.#close()
+  }
+
+  #review(): void {
+    this.#timer = this.#components.clock.after(REVIEW_MS, () => this.#review())
+    const willing = this.#targets().filter((target) => !this.#refusals.has(target))
+    const hung = this.#refusals.values().find(({ code }) => code === 'ERR_OVERLOADED')
+    this.#refusals.clear()
+    this.#beginPass()
+    this.#releaseStranded(willing, hung)
+    void this.#components.resolver.widen(this.agent)
+    this.#report()
+    this.schedule()
+  }
+
+  #report(): void {
+    const { clock, emit } = this.#components
+    const oldest = this.#backlog.first()?.item
+    if (this.#reported || oldest === undefined) return
+    this.#reported = clock.monotonic() - Math.max(oldest.since, this.#openedAt) >= REPORT_AFTER_MS
+    if (this.#reported) emit(jobsWaiting(this.#template, 'busy', this.size))
+  }
+
+  #beginPass(): void {
+    const { router, clock } = this.#components
+    const now = clock.monotonic()
+    this.#commonRoute = router.narrow(this.#template, now, undefined)
+    this.#isFailing = router.isFailing(this.#template, now)
+  }
+
+  #memberFor(target: Target, item: WaitingItem): Member | undefined {
+    const { router, clock } = this.#components
+    const isCommon = item.wanted === undefined && !item.failedOn?.length
+    return memberFor(target, isCommon ? this.#commonRoute : routeOf(router, item, clock.monotonic()))
+  }
+
+  /** Hands the items that none of `targets` can take back to ordinary routing, which retries or reports them. */
+  #releaseStranded(targets: readonly Target[], error: MeshError | undefined): void {
+    const hasWorker = (entry: Entry): boolean => targets.some((target) => this.#mayTake(target, entry))
+    const stranded = this.#backlog.take(Infinity, (entry) => {
+      if (hasWorker(entry)) return false
+      // The worker that returned it is gone. As after a crash, it runs out of order.
+      entry.ordered = false
+      return !hasWorker(entry)
+    })
+    for (const { item, owner } of stranded) {
+      if (error === undefined) owner.dispatch(item, undefined)
+      else owner.fail(item, error)
+    }
+  }
+
+  #mayTake(target: Target, entry: Entry): boolean {
+    if (this.#isFailing && entry.item.mayBeHeld) return false
+    if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
+    return this.#memberFor(target, entry.item) !== undefined
+  }
+
+  #mark(target: Target): OrderMark {
+    return markOf(this.#components.router, target, this.#template)
+  }
+
+  #isPushOnly(target: Target): boolean {
+    return target.locality.foreign === true || this.#pushOnly.has(target)
+  }
+
+  /** Keeps a worker that makes no offers as busy as the busiest worker that does. */
+  #push(target: Target, targets: readonly Target[]): void {
+    const { settings } = this.#components.router
+    const flow = target.group.flows.of(limitTypeOf(this.#template))
+    const inFlight = (at: Target): number => flowAt(at, flow, settings).throttle.inFlight
+    const offering = targets.filter((other) => !this.#isPushOnly(other))
+    const limit = offering.length === 0 ? MAX_SLOTS : Math.max(1, ...offering.map(inFlight))
+    this.#send(target, limit - inFlight(target))
+  }
+
+  #reserve(target: Target): boolean {
+    if (this.#reservations.has(target) || this.#refusals.has(target) || this.#mark(target).returning) return false
+    const oldest = this.#backlog.find((entry) => this.#mayTake(target, entry))
+    if (oldest === undefined) return false
+    void this.#awaitOffer(target, oldest.item)
+    return true
+  }
+
+  async #awaitOffer(target: Target, { template, since }: WaitingItem): Promise<void> {
+    const { clock, reserve } = this.#components
+    const items = Math.min(MAX_SLOTS, this.#backlog.length)
+    let call: ReservationCall | undefined
+    try {
+      call = reserve(target.locality.peer, reservationTemplate(template), {
+        jobs: items,
+        age: clock.monotonic() - since
+      })
+      this.#reservations.set(target, call)
+      const offer = await call.reader!.next()
+      if (this.#reservations.get(target) !== call) return
+      const slots = parseSlots(offer.value?.data)
+      this.#reservations.delete(target)
+      if (this.#send(target, slots) < slots) call.cancel(UNUSED)
+    } catch (error) {
+      if (this.#reservations.get(target) !== call) return
+      this.cancelReservation(target)
+      this.#refused(target, error as MeshError)
+    }
+    this.schedule()
+  }
+
+  #refused(target: Target, error: MeshError): void {
+    if (error.code === 'ERR_NO_RESPONDERS') this.#pushOnly.add(target)
+    // The rules forbid the oldest item. Sending it gives its caller the error.
+    else if (error.code === 'ERR_FORBIDDEN' || error.code === 'ERR_UNTRUSTED') this.#send(target, 1)
+    else {
+      this.#refusals.set(target, error)
+      const absent = error.code === 'ERR_STOPPED' ? new MeshError('ERR_NO_RESPONDERS', error.message) : error
+      for (const member of [...target.members]) this.#components.resolver.failed(member, absent)
+    }
+  }
+
+  /** Sends the oldest items that the worker may take. Returns how many of them use up an offered slot. */
+  #send(target: Target, limit: number): number {
+    let movable = 0
+    this.#beginPass()
+    const mayTake = (entry: Entry): boolean => this.#mayTake(target, entry)
+    // Only different items show whether the pool is failing, so retries wait until new items have decided that.
+    const first = this.#components.router.outliersOf(this.#template)?.hasStreak
+      ? this.#backlog.take(limit, (entry) => !entry.item.failedOn?.length && mayTake(entry))
+      : []
+    for (const { item, owner } of first.concat(this.#backlog.take(limit - first.length, mayTake))) {
+      if (!isPinned(item.wanted)) movable++
+      owner.dispatch(item, this.#memberFor(target, item))
+    }
+    return movable
+  }
+}
+
+function markOf(router: Router, target: Target, { attributes }: Template): OrderMark {
+  return flowAt(target, target.group.flows.of(attributes.type), router.settings).order
+}
+
+function memberFor(target: Target, constraints: RouteConstraints | undefined): Member | undefined {
+  if (constraints?.key !== undefined && constraints.peer === undefined && constraints.instance === undefined) {
+    const owner = target.group.owner(constraints.key)
+    return owner?.target === target && allows(owner, constraints) ? owner : undefined
+  }
+  return target.members.find(
+    (member) => (member.listed || constraints?.peer !== undefined) && allows(member, constraints)
+  )
+}
+
+/** Links intern attribute sets by identity, so each template has one reservation template. */
+const reservationTemplates = new WeakMap<Template, Template>()
+
+/** A reservation has its item's attributes and protection, so the worker judges both by the same rules. */
+function reservationTemplate(template: Template): Template {
+  let derived = reservationTemplates.get(template)
+  if (derived === undefined) {
+    const routing = { ...template.attributes.routing, instance: RESERVATION_INSTANCE }
+    const attributes: AttributeSet = { ...template.attributes, routing, datacontenttype: undefined }
+    derived = { ...template, attributes }
+    reservationTemplates.set(template, derived)
+  }
+  return derived
+}

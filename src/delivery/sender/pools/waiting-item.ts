@@ -1,0 +1,47 @@
+/** What the sender's queues know about a message or request that waits for a worker. */
+
+import { urgencyOf } from '../../../../protocols/point-to-point/messages.ts'
+import type { Template } from '../../../messaging/options/templates.ts'
+import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
+import type { Router } from '../../../routing/core/router.ts'
+import type { BacklogEntry } from '../../core/backlog.ts'
+
+export interface WaitingItem extends BacklogEntry {
+  readonly template: Template
+  /** When it was submitted, in monotonic ms. */
+  readonly since: number
+  /** Restricts the workers that may take it. */
+  readonly wanted: RouteConstraints | undefined
+  /** The nodes whose handler has failed it. */
+  readonly failedOn: readonly string[] | undefined
+  /** Counts from 1. An attempt that certainly did not start is not counted. */
+  readonly attempts: number
+  /** It waits while its pool is failing. */
+  readonly mayBeHeld?: boolean
+  /** Set for an exactly-once message that only one node may take: whether that node has a data folder. */
+  readonly boundTo?: 'persistent' | 'ephemeral' | undefined
+}
+
+/** The item's constraints, narrowed to the workers that should get it. A total order stays with one instance. */
+export function routeOf(router: Router, item: WaitingItem, now: number): RouteConstraints | undefined {
+  const { template, wanted } = item
+  return template.group === undefined ? router.narrow(template, now, wanted, item.failedOn) : wanted
+}
+
+/** Whether an instance that may take the item handles its type, as far as this node knows. */
+export function isHandled(router: Router, item: WaitingItem, now: number): boolean {
+  const { template, wanted } = item
+  const owner =
+    template.group === undefined || wanted?.peer ? undefined : router.group(template.name)?.owner(wanted?.key ?? '')
+  return router.handles(template, now, owner === undefined ? wanted : { instance: owner.instance })
+}
+
+/** The type whose concurrency limit a message uses. Low items have their own, so that no other item waits behind them. */
+export function limitTypeOf({ attributes, flow, lane }: Template): string {
+  return lane === 'bulk' && urgencyOf(attributes) === 'low' ? flow : attributes.type
+}
+
+/** Identifies the items of one pattern, agent, type and urgency. */
+export function flowKeyOf({ attributes, flow }: Template): string {
+  return `${attributes.guarantee?.job === undefined ? attributes.routing?.pattern : 'job'}\0${flow}`
+}

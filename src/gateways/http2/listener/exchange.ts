@@ -1,0 +1,258 @@
+/** One request and its response in either HTTP version. */
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { coalesceChunks } from '../../../../protocols/framing/frame-reader.ts'
+import type { IntrusiveSetMember } from '../../../base/core/collections/intrusive-set.ts'
+import { type DecodeBudget, DecodeReservation } from '../../../base/decode-budget.ts'
+import type { Timer } from '../../../base/ports.ts'
+import { BodyReader } from './body-reader.ts'
+import type { InboundSession } from './inbound-session.ts'
+import type { StreamOwner } from './owned-stream.ts'
+
+export type ResponseHeaders = Readonly<Record<string, string>>
+
+/** The server facilities that an exchange uses. */
+export interface HttpExchangeHost {
+  readonly decoding: DecodeBudget
+  /** Monotonic time of the next timeout sweep. Used as a cheap timestamp that never causes an early timeout. */
+  readonly next: number
+  /** Accounts for buffered body bytes. Returns false instead if they exceed the caller's share of the budget. */
+  hold(bytes: number, caller: string): boolean
+  release(bytes: number, caller: string): void
+  /** Charges a connection to the caller of its latest request. Throws `ERR_OVERLOADED` beyond that caller's share. */
+  claim(session: InboundSession, caller: string): void
+  ended(exchange: HttpExchange): void
+  refused(exchange: HttpExchange, error: MeshError): void
+}
+
+/**
+ * Responds at most once, with `answer` or with `open`, `write` and `end`. The server resets the stream of a client that
+ * stalls; see `waitingSince`.
+ */
+export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
+  readonly headers: IncomingHttpHeaders
+  readonly session: InboundSession
+  abstract readonly method: string
+  /** The path and the query string. */
+  abstract readonly path: string
+  /** The host and port that the client addressed. */
+  abstract readonly authority: string | undefined
+  /** Called if the stream closes before the response has ended, or if a subscription expires. */
+  onGone: (() => void) | undefined
+  /** Called when the stream has closed: the whole response was written, or the client is gone. */
+  onClosed: (() => void) | undefined
+  /** Set if the caller's credentials expire. Calls `expire` at that time. */
+  scheduleExpiry: ((expire: () => void) => Timer) | undefined
+  #expiry: Timer | undefined
+  /** Added to the response, whichever route gives it. */
+  commonHeaders: ResponseHeaders | undefined
+  /** Monotonic time since which the server has been waiting for the client, or infinity. */
+  waitingSince = Number.POSITIVE_INFINITY
+  setIndex = -1
+  isReset = false
+  readonly #host: HttpExchangeHost
+  #held = 0
+  #owner = ''
+  /** The limit for decoding the body. It reserves the body's share of the node's budget until the exchange closes. */
+  readonly limit: DecodeReservation
+  #ended = false
+  /** The whole request has arrived. */
+  protected whole = false
+  #whenWritable: PromiseWithResolvers<void> | undefined
+  /** Chunks collected for a pending `body()` call. */
+  #chunks: Uint8Array[] | undefined
+  #maxBytes = 0
+  #reader: PromiseWithResolvers<Uint8Array> | undefined
+  /** Set by `chunks()`. */
+  #inflow: BodyReader | undefined
+
+  constructor(headers: IncomingHttpHeaders, session: InboundSession, host: HttpExchangeHost) {
+    this.headers = headers
+    this.session = session
+    this.#host = host
+    this.limit = new DecodeReservation(host.decoding)
+  }
+
+  protected abstract get disconnected(): boolean
+  protected abstract get headersSent(): boolean
+  /** Starts passing the body to `received` and `complete`. */
+  protected abstract startReading(): void
+  protected abstract resumeReading(): void
+  protected abstract sendResponse(status: number, headers: ResponseHeaders, body: Uint8Array | string): void
+  protected abstract sendHeaders(status: number, headers: ResponseHeaders, onDrain: () => void): void
+  /** Returns false if the write buffer is full. */
+  protected abstract sendChunk(bytes: Uint8Array | string): boolean
+  protected abstract sendEnd(): void
+  protected abstract sendReset(stalled: boolean): void
+
+  /** Tells an HTTP/1.1 client not to reuse the connection. HTTP/2 needs no notice before its GOAWAY frame. */
+  endKeepAlive(): void {}
+
+  /** The caller that a static token or a certificate identifies, if any. Expiring tokens are verified elsewhere. */
+  get caller(): string | undefined {
+    return this.session.nameOf(this.headers.authorization)
+  }
+
+  /** Names the authenticated caller, who pays for the connection and the body. Throws `ERR_OVERLOADED`. */
+  chargeTo(caller: string): void {
+    this.#owner = caller
+    if (this.session.owner !== caller) this.#host.claim(this.session, caller)
+  }
+
+  /** Whether the response has ended or the client has disconnected. */
+  get over(): boolean {
+    return this.#ended || this.disconnected
+  }
+
+  /** Buffers the body. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_OVERLOADED`, or `ERR_ABORTED` if it is truncated. */
+  body(maxBytes: number): Promise<Uint8Array> {
+    if (Number(this.headers['content-length'] ?? 0) > maxBytes) return Promise.reject(tooLarge(maxBytes))
+    const reader = Promise.withResolvers<Uint8Array>()
+    this.#reader = reader
+    this.#chunks = []
+    this.#maxBytes = maxBytes
+    this.waitingSince = this.#host.next
+    this.startReading()
+    return reader.promise
+  }
+
+  received(chunk: Uint8Array): boolean {
+    if (this.#inflow !== undefined) return this.#inflow.received(chunk)
+    const chunks = this.#chunks
+    if (chunks === undefined) return true
+    const fits = this.#host.hold(chunk.length, this.#owner)
+    if (fits) this.#held += chunk.length
+    if (fits && this.#held <= this.#maxBytes) {
+      chunks.push(chunk)
+      coalesceChunks(chunks)
+      return true
+    }
+    this.#chunks = undefined
+    const full = "The node's buffer for request bodies is full. Retry later."
+    this.#reader!.reject(fits ? tooLarge(this.#maxBytes) : new MeshError('ERR_OVERLOADED', full))
+    return true
+  }
+
+  complete(): void {
+    if (this.whole) return
+    this.waitingSince = Number.POSITIVE_INFINITY
+    this.whole = true
+    this.#inflow?.complete()
+    const chunks = this.#chunks
+    if (chunks === undefined) return
+    this.#chunks = undefined
+    this.#reader!.resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks))
+  }
+
+  /** Streams the body. Throws `ERR_ABORTED` if it is truncated. */
+  chunks(): AsyncIterable<Uint8Array> {
+    this.#inflow = new BodyReader({
+      brokenOff,
+      resume: () => this.resumeReading(),
+      waits: (waiting) => {
+        this.waitingSince = waiting ? this.#host.next : Number.POSITIVE_INFINITY
+      }
+    })
+    this.startReading()
+    return this.#inflow
+  }
+
+  /** Sends a complete response. If headers were already sent, resets the stream so that the client sees the failure. */
+  answer(status: number, headers: ResponseHeaders, body: Uint8Array | string): void {
+    if (this.over) return
+    if (this.headersSent) {
+      this.reset()
+      return
+    }
+    this.sendResponse(status, withCommon(headers, this.commonHeaders), body)
+    this.#answered()
+  }
+
+  /** Tells the operator that the request is about to be answered with status 413. */
+  reportTooLarge(reason: string): void {
+    if (!this.over) this.#host.refused(this, new MeshError('ERR_MESSAGE_TOO_LARGE', reason))
+  }
+
+  /**
+   * Sends the headers of a streamed response. A subscription ends when the caller's credentials expire, while a call
+   * runs to its end. Every streamed response to a GET request is a subscription.
+   */
+  open(status: number, headers: ResponseHeaders, isSubscription?: () => boolean): void {
+    if (this.over) return
+    this.sendHeaders(status, withCommon(headers, this.commonHeaders), () => this.#drained())
+    this.#expiry = this.scheduleExpiry?.(() => {
+      if (this.over || !(this.method === 'GET' || isSubscription?.())) return
+      this.end()
+      this.onGone?.()
+    })
+  }
+
+  /** Always accepts the bytes. The caller must await `whenWritable()` for backpressure. */
+  write(bytes: Uint8Array | string): void {
+    if (this.over || this.sendChunk(bytes)) return
+    this.waitingSince = this.#host.next
+    this.#whenWritable ??= Promise.withResolvers()
+  }
+
+  /** Resolves when the stream drains or closes. Undefined if it is writable now. */
+  whenWritable(): Promise<void> | undefined {
+    return this.#whenWritable?.promise
+  }
+
+  end(): void {
+    if (this.over) return
+    this.sendEnd()
+    this.#answered()
+  }
+
+  #answered(): void {
+    this.#ended = true
+    this.waitingSince = this.#host.next
+  }
+
+  /** Resets the stream, which tells the client that the response is incomplete. */
+  reset(stalled = false): void {
+    this.sendReset(stalled)
+    this.isReset = true
+    // The client gets another timeout period to read the reset.
+    this.waitingSince = this.#host.next
+  }
+
+  #drained(): void {
+    this.waitingSince = Number.POSITIVE_INFINITY
+    this.#whenWritable?.resolve()
+    this.#whenWritable = undefined
+  }
+
+  closed(): void {
+    this.#expiry?.cancel()
+    const answered = this.#ended
+    this.#ended = true
+    this.#drained()
+    if (this.#chunks !== undefined) this.#reader!.reject(brokenOff())
+    this.#chunks = undefined
+    this.#inflow?.closed()
+    if (this.#held > 0) this.#host.release(this.#held, this.#owner)
+    this.limit.release()
+    this.#host.ended(this)
+    if (!answered) this.onGone?.()
+    this.onClosed?.()
+  }
+}
+
+function withCommon(own: ResponseHeaders, common: ResponseHeaders | undefined): ResponseHeaders {
+  if (common === undefined) return own
+  return { ...own, ...common, ...(own.vary && common.vary && { vary: `${own.vary}, ${common.vary}` }) }
+}
+
+function brokenOff(): MeshError {
+  return new MeshError('ERR_ABORTED', 'The client aborted the request')
+}
+
+function tooLarge(maxBytes: number): MeshError {
+  return new MeshError(
+    'ERR_MESSAGE_TOO_LARGE',
+    `The body exceeds the limit of ${maxBytes} bytes; send larger data as a stream`
+  )
+}

@@ -1,0 +1,183 @@
+/** Builds the OpenAPI 3.1 document at `/openapi.json`. */
+
+import { Media } from '../../../../protocols/http2/constants.ts'
+import { FAILURE_MEMBERS } from '../../../../protocols/http2/jobs.ts'
+import { PARAMETERS } from '../../../../protocols/http2/query.ts'
+import { OPTIONAL, tagOf, toPlainForm } from '../../../contracts/json-schema/tagged-forms.ts'
+import { allSchemas, mapSchemas } from '../../../contracts/json-schema/traverse.ts'
+import type { AgentDescription, JsonSchema } from '../../../contracts/types.ts'
+import { REPLICATED_SCHEMAS, replicatedPaths } from '../replicated/openapi.ts'
+import {
+  BOOLEAN,
+  DATA,
+  EVENT,
+  EVENTS,
+  header,
+  INTEGER,
+  inPath,
+  inQuery,
+  json,
+  members,
+  ok,
+  operation,
+  PARTIAL,
+  PROBLEM,
+  record,
+  ref,
+  STRING
+} from './openapi-parts.ts'
+import { SchemaComponents } from './openapi-schemas.ts'
+
+type CallRoute = 'messages' | 'requests' | 'streams'
+
+const SCHEMAS = {
+  Problem: record(
+    { status: INTEGER, title: STRING, detail: STRING, code: STRING, retryable: BOOLEAN },
+    { thrown: BOOLEAN, state: ref('JobState') }
+  ),
+  CloudEvent: record(
+    { specversion: STRING, id: STRING, source: STRING, type: STRING },
+    { subject: STRING, time: STRING, datacontenttype: STRING, data: {}, data_base64: STRING }
+  ),
+  Receipt: record(
+    { id: STRING, status: STRING },
+    { attempts: INTEGER, peer: STRING, state: ref('JobState'), location: STRING }
+  ),
+  Publication: record(
+    { id: STRING, topic: STRING },
+    { subscribers: INTEGER, sequence: INTEGER, status: { const: 'duplicate' } }
+  ),
+  Agents: record({ peer: STRING, name: STRING, agents: { type: 'array', items: STRING } }),
+  Job: record({
+    id: STRING,
+    kind: { enum: ['message', 'request', 'stream'] },
+    attempt: INTEGER,
+    lease: INTEGER,
+    deadline: { type: ['number', 'null'] },
+    sender: record({ peer: STRING, agent: STRING }),
+    event: ref('CloudEvent')
+  }),
+  Failure: record({}, members(FAILURE_MEMBERS))
+}
+
+const PREFER = header('prefer', 'wait=<seconds> bounds the wait. respond-async answers once a message is stored')
+const KEY = header('idempotency-key', 'The id, if the query has none')
+const TAGGED = {
+  ...header(
+    'ce-phoenixdata',
+    'Required if the body has tagged values, such as { "$date": "2030-01-01T00:00:00.000Z" }'
+  ),
+  schema: { type: 'string', enum: ['tagged'], default: 'tagged' }
+}
+const BYTES_REPLY = { 200: { description: 'The reply', content: { [Media.bytes]: {} } } }
+
+/** Each operation of `agents` gets the path `/agents/{agent}/{route}/{type}`. */
+export function openApiDocument(
+  authenticated: boolean,
+  agents: readonly AgentDescription[],
+  baseUrl = '/',
+  issuer?: string
+): object {
+  const paths: Record<string, object> = { ...callerPaths(), ...workerPaths(), ...replicatedPaths() }
+  const components = new SchemaComponents({ ...SCHEMAS, ...REPLICATED_SCHEMAS })
+  const operations = agents.flatMap(({ name, operations }) => operations.map((each) => ({ ...each, agent: name })))
+  for (const { agent, kind, type, description, input = {}, output = {} } of operations) {
+    if (type === '*' || !type.isWellFormed()) continue
+    const route: CallRoute = `${kind}s`
+    const path = `/agents/${encodeURIComponent(agent)}/${route}/${encodeURIComponent(type)}`
+    const { type: _, ...parameters } = PARAMETERS[route]
+    const summary = description ?? `Call ${type} of ${agent}`
+    const isTagged = allSchemas(input).some((each) => tagOf(each) !== undefined)
+    const content = contentOf(input, components.add(input, `${agent}.${type}.input`))
+    const reply = components.add(mapSchemas(output, toPlainForm), `${agent}.${type}.output`)
+    const responses = route === 'requests' && tagOf(output) === '$bytes' ? BYTES_REPLY : responsesOf(route, reply)
+    const query = [...inQuery(parameters), ...(isTagged ? [TAGGED] : [])]
+    const post = operation(`${agent}.${route}.${type}`, summary, query, responses)
+    const required = Object.keys(input).length > 0 && input[OPTIONAL] !== true
+    paths[path] = { post: { ...post, requestBody: { content, required } } }
+  }
+  const securitySchemes = {
+    token: { type: 'http', scheme: 'bearer' },
+    certificate: { type: 'mutualTLS' },
+    ...(issuer !== undefined && {
+      oauth: {
+        type: 'openIdConnect',
+        openIdConnectUrl: `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
+      }
+    })
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'phoenix-mesh HTTP gateway', version: '1.2' },
+    servers: [{ url: baseUrl }],
+    security: authenticated ? Object.keys(securitySchemes).map((name) => ({ [name]: [] })) : [],
+    paths,
+    components: { schemas: Object.fromEntries(components.schemas), securitySchemes }
+  }
+}
+
+function contentOf(input: JsonSchema, schema: object): object {
+  return tagOf(input) === '$bytes' ? { [Media.bytes]: {} } : json(schema)
+}
+
+function callerPaths(): Record<string, object> {
+  const call = (route: CallRoute, id: string, summary: string, body: object): object => {
+    const query = inQuery(PARAMETERS[route], route === 'messages' ? undefined : 'type')
+    return { post: operation(id, summary, [inPath('name'), ...query, KEY, PREFER], responsesOf(route), body) }
+  }
+  const published = { 202: ok('Published', ref('Publication')), ...PARTIAL }
+  const subscribed = { 200: { description: 'A CloudEvent per message', content: { [Media.events]: {} } } }
+  const listed = { 200: ok('The names', ref('Agents')) }
+  const resume = header('last-event-id', 'Resumes after this event')
+  return {
+    '/agents': { get: operation('listAgents', 'List the agents', [], listed) },
+    '/agents/{name}/messages': call('messages', 'send', 'Send a message', EVENTS),
+    '/agents/{name}/requests': call('requests', 'request', 'Ask for a reply', EVENT),
+    '/agents/{name}/streams': call('streams', 'stream', 'Ask for a stream', { ...EVENT, [Media.lines]: {} }),
+    '/topics/{topic}': {
+      post: operation('publish', 'Publish', [inPath('topic'), ...inQuery(PARAMETERS.topic), PREFER], published, EVENTS),
+      get: operation('subscribe', 'Subscribe to a topic or pattern', [inPath('topic'), resume], subscribed)
+    },
+    '/healthz': {
+      get: { ...operation('health', 'Check health', [], { 200: { description: 'Serving' } }), security: [] }
+    }
+  }
+}
+
+function workerPaths(): Record<string, object> {
+  const pulled = { 200: ok('A job', ref('Job')), 204: { description: 'No job yet' } }
+  const updated = {
+    204: { description: 'Accepted' },
+    410: { description: 'Stop working on the job', content: PROBLEM }
+  }
+  const stored = { 200: { description: 'The value', content: DATA }, ...updated }
+  const pull = [inPath('name'), ...inQuery(PARAMETERS.jobs), PREFER]
+  const index = inQuery(PARAMETERS.parts)
+  const step = inQuery(PARAMETERS.step, 'name')
+  const child = [...inQuery(PARAMETERS.child, 'name'), PREFER]
+  const delay = json({ type: 'object', properties: { delay: { type: 'number' } }, required: ['delay'] })
+  const action = (id: string, summary: string, parameters: object[], body?: object, responses = updated): object => ({
+    post: operation(id, summary, [inPath('id'), ...parameters], responses, body)
+  })
+  const stepSummary = 'Get the stored value of a step, or 204 if it has to run'
+  const childSummary = 'Submit a child and wait for its result, or get 204 and ask again'
+  return {
+    '/agents/{name}/jobs': { post: operation('pullJob', 'Host an agent and wait for a job', pull, pulled) },
+    '/jobs/{id}/extend': action('extendJob', 'Extend the lease', [PREFER]),
+    '/jobs/{id}/working': action('restartDuration', 'Restart maxDuration', []),
+    '/jobs/{id}/parts': action('sendPart', 'Send one part of a stream', index, DATA),
+    '/jobs/{id}/postpone': action('postponeJob', 'Run the job later, without using a retry', [], delay),
+    '/jobs/{id}/step': action('beginStep', stepSummary, step, undefined, stored),
+    '/jobs/{id}/store': action('storeStep', 'Store the value of a step', step, DATA),
+    '/jobs/{id}/child': action('runChild', childSummary, child, DATA, stored),
+    '/jobs/{id}/progress': action('reportProgress', 'Store the progress of a replicated job', index, DATA),
+    '/jobs/{id}/reply': action('replyToJob', 'Finish the job', [], DATA),
+    '/jobs/{id}/fail': action('failJob', 'Fail the job', [], json(ref('Failure')))
+  }
+}
+
+function responsesOf(route: CallRoute, schema: object = {}): object {
+  if (route === 'messages') return { 202: ok('The receipt', ref('Receipt')), ...PARTIAL }
+  const content = route === 'requests' ? json(schema) : { [Media.lines]: { schema }, [Media.events]: {} }
+  return { 200: { description: 'The reply', content } }
+}

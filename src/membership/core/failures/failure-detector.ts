@@ -1,0 +1,201 @@
+/** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
+
+import { allContactsSilent, indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
+import { accuse, expireSuspicion } from '../status.ts'
+import type { Contact } from '../view/contact.ts'
+import type { MemberEntry } from '../view/member-entry.ts'
+import type { MembershipView } from '../view/view.ts'
+import { distrustHeartbeats } from './heartbeats.ts'
+
+/** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
+const RTT_MAX_AGE_INTERVALS = 10
+/** The same for a connection that carries only heartbeats. */
+const IDLE_RTT_MAX_AGE_INTERVALS = 120
+/** The first samples are taken at every interval, because start-up load distorts them. */
+const EARLY_SAMPLES = 4
+/** In a sparse overlay they are further apart, because most connections carry no requests. */
+const SPARSE_EARLY_INTERVALS = 5
+/**
+ * Failure timeouts before a never-connected member is probed. While a mesh forms on a busy machine, the helpers may not
+ * be connected to it either, so a failed probe proves nothing.
+ */
+const NEW_MEMBER_GRACE_TIMEOUTS = 6
+/** Maximum concurrent probes on behalf of other members. */
+const MAX_PROBES = 256
+
+/** A probe on behalf of another member. */
+interface Probe {
+  from: string
+  seq: number
+  /** Steady ms. */
+  until: number
+}
+
+/**
+ * Pings each contact that has been silent for an interval, and watches members whose connection was lost (see `watch`).
+ * In a full mesh it also probes one unconnected member indirectly per interval.
+ */
+export class FailureDetector {
+  readonly #view: MembershipView
+  readonly #probes = new Map<string, Probe[]>()
+  #probeCount = 0
+  #seq = 0
+  #roundAt = 0
+  /** After a long stall, no member is accused before this steady time. */
+  #rejoinBy = Number.NEGATIVE_INFINITY
+  /** After a return to the full mesh, no random member is watched before this steady time. */
+  #completeBy = Number.NEGATIVE_INFINITY
+
+  constructor(view: MembershipView) {
+    this.#view = view
+  }
+
+  /** `lag` is how late the tick was, in ms. */
+  tick(lag: number): void {
+    const view = this.#view
+    // The neighbours have given this node up and closed their connections, which says nothing about their own health.
+    if (view.sparse && lag > view.options.failureTimeout) this.#rejoinBy = view.steady + view.options.failureTimeout
+    if (view.doubted.size > 0) distrustHeartbeats(view)
+    for (const contact of view.contacts.values()) this.#checkContact(contact)
+    for (const member of view.doubted) this.#checkMember(member)
+    if (view.steady - this.#roundAt < pingInterval(view)) return
+    this.#roundAt = view.steady
+    this.#watchOthers()
+    this.#expire()
+  }
+
+  /** Helpers cannot answer for a member until they have connected to it. */
+  awaitFullMesh(): void {
+    this.#completeBy = this.#view.steady + NEW_MEMBER_GRACE_TIMEOUTS * this.#view.options.failureTimeout
+  }
+
+  /** Records traffic from the peer and answers the probes that wait for it. */
+  heard(contact: Contact): void {
+    contact.heardAt = this.#view.steady
+    contact.hungUp = false
+    const probes = this.#probes.get(contact.peer)
+    if (probes === undefined) return
+    this.#probes.delete(contact.peer)
+    this.#probeCount -= probes.length
+    for (const { from, seq } of probes) this.#respond(from, seq, contact.peer)
+  }
+
+  /** Measures the round trip right after the view exchange, because routing and flow control depend on it. */
+  met(contact: Contact): void {
+    if (contact.pingedAt === Number.NEGATIVE_INFINITY) this.#ping(contact)
+  }
+
+  pong(contact: Contact, seq: number): void {
+    const { ping } = contact
+    if (ping === undefined || ping.seq !== seq) return
+    contact.ping = undefined
+    contact.rttAt = this.#view.steady
+    contact.measured(this.#view.now - ping.at)
+  }
+
+  request(from: string, seq: number, target: string): void {
+    const view = this.#view
+    distrustHeartbeats(view)
+    const contact = view.contacts.get(target)
+    if (contact === undefined) return
+    if (view.steady - contact.heardAt < pingInterval(view) / 2) {
+      this.#respond(from, seq, target)
+      return
+    }
+    if (this.#probeCount >= MAX_PROBES) return
+    const probe: Probe = { from, seq, until: view.steady + view.options.failureTimeout }
+    const probes = this.#probes.get(target)
+    if (probes === undefined) this.#probes.set(target, [probe])
+    else probes.push(probe)
+    this.#probeCount++
+    this.#ping(contact)
+  }
+
+  response(seq: number, target: string): void {
+    const member = this.#view.known.get(target)
+    if (member !== undefined) indirectProbeSucceeded(this.#view, member, seq)
+  }
+
+  #checkMember(member: MemberEntry): void {
+    const view = this.#view
+    const quiet = silence(view, member) / view.options.failureTimeout
+    if (quiet >= STAGE.probe && view.steady - member.probedAt >= pingInterval(view)) {
+      member.probedAt = view.steady
+      this.#probeIndirectly(member)
+    }
+    if (quiet >= STAGE.suspect && view.steady >= this.#rejoinBy) accuse(view, member)
+    expireSuspicion(view, member)
+    if (!member.watched && member.suspicion === undefined) view.doubted.delete(member)
+  }
+
+  #checkContact(contact: Contact): void {
+    const view = this.#view
+    const idle = view.steady - contact.silentSince
+    const silent = idle >= STAGE.probe * view.options.failureTimeout ? view.known.get(contact.peer) : undefined
+    if (silent?.isLive) view.doubted.add(silent)
+    const isQuiet = idle >= pingInterval(view) && view.steady >= contact.pingAt
+    const unmeasured = view.steady - contact.rttAt >= rttMaxAge(contact, view.sparse) * pingInterval(view)
+    if ((isQuiet || unmeasured) && view.steady - contact.pingedAt >= pingInterval(view)) this.#ping(contact)
+    if (idle >= view.options.failureTimeout && !contact.hungUp) {
+      contact.hungUp = true
+      view.sink.push({ kind: 'hang-up', peer: contact.peer })
+    }
+  }
+
+  #ping(contact: Contact): void {
+    this.#seq = (this.#seq + 1) % 2 ** 32
+    contact.pingedAt = this.#view.steady
+    contact.ping = { seq: this.#seq, at: this.#view.now }
+    this.#view.sink.push({ kind: 'send', to: [contact.peer], message: { kind: 'ping', seq: this.#seq } })
+  }
+
+  #probeIndirectly(member: MemberEntry): void {
+    const target = member.peer
+    const helpers = this.#view.pick(this.#view.options.indirectProbes, (contact) => contact.peer !== target)
+    if (helpers.length === 0) return
+    this.#seq = (this.#seq + 1) % 2 ** 32
+    member.probe = this.#seq
+    const to = helpers.map((contact) => contact.peer)
+    this.#view.sink.push({ kind: 'send', to, message: { kind: 'pingRequest', seq: this.#seq, target } })
+  }
+
+  #respond(to: string, seq: number, target: string): void {
+    this.#view.sink.push({ kind: 'send', to: [to], message: { kind: 'pingResponse', seq, target } })
+  }
+
+  /**
+   * Starts watching one random unconnected member. In a partial mesh this is left to the member's neighbours, because
+   * our helpers would rarely be connected to it. If all our contacts are silent, every unconnected member is watched,
+   * including new ones.
+   */
+  #watchOthers(): void {
+    const view = this.#view
+    if (view.steady < this.#rejoinBy) return
+    if (allContactsSilent(view)) {
+      for (const member of view.known.values()) if (!view.contacts.has(member.peer)) watch(view, member)
+      return
+    }
+    if (view.loose || view.steady < this.#completeBy) return
+    const settled = view.now - NEW_MEMBER_GRACE_TIMEOUTS * view.options.failureTimeout
+    const unwatched = [...view.known.values()].filter(
+      (m) => m.isLive && !m.watched && (m.settled || m.since < settled) && !view.contacts.has(m.peer)
+    )
+    const chosen = unwatched[Math.floor(view.random() * unwatched.length)]
+    if (chosen !== undefined) watch(view, chosen)
+  }
+
+  #expire(): void {
+    for (const [target, probes] of this.#probes) {
+      const left = probes.filter((probe) => probe.until > this.#view.steady)
+      this.#probeCount -= probes.length - left.length
+      if (left.length === 0) this.#probes.delete(target)
+      else this.#probes.set(target, left)
+    }
+  }
+}
+
+/** In ping intervals. */
+function rttMaxAge({ trips, heardAt, heartbeatAt }: Contact, sparse: boolean): number {
+  if (trips.length < EARLY_SAMPLES) return sparse ? SPARSE_EARLY_INTERVALS : 1
+  return heardAt > heartbeatAt ? RTT_MAX_AGE_INTERVALS : IDLE_RTT_MAX_AGE_INTERVALS
+}

@@ -1,0 +1,90 @@
+/** The local state kept for each member. */
+
+import type { Claim, MemberStatus, OverlayRecord, SignedRecord } from '../../../../protocols/overlay/messages.ts'
+import type { Entry, Member } from '../types.ts'
+import { isLive } from './claim.ts'
+import { EntryLog } from './log.ts'
+
+/** A member under suspicion. */
+export interface Suspicion {
+  /** Steady ms. */
+  since: number
+  accusers: Set<string>
+}
+
+/**
+ * A full log transfer in progress. The version advances only at the last chunk, so an interrupted transfer restarts.
+ */
+export interface Refill {
+  keys: Set<string>
+  reached: number
+}
+
+/** A member as this node knows it. The log is empty unless the member is alive or suspect. */
+export class MemberEntry implements Member, Claim {
+  signed: SignedRecord
+  refutation: number
+  state: MemberStatus
+  version = 0
+  log = new EntryLog()
+  suspicion: Suspicion | undefined
+  refill: Refill | undefined
+  /** Time of the last indirect evidence that it is alive, in steady ms. */
+  evidenceAt = 0
+  /** Time of the last indirect probe, in steady ms. */
+  probedAt = Number.NEGATIVE_INFINITY
+  /** Sequence number of the last indirect probe in the current watch. */
+  probe: number | undefined
+  /** When its missing versions were last requested, in steady ms. */
+  askedAt = Number.NEGATIVE_INFINITY
+  /** True while this node counts its silence despite having no connection to it. */
+  watched = false
+  /** It has been watched before, so the grace period for new members no longer applies. */
+  settled = false
+  /** When this incarnation was first seen, in monotonic ms. */
+  readonly since: number
+  /** When its connection last closed while it was being heard, in steady ms. */
+  closedInContactAt = Number.NEGATIVE_INFINITY
+  /** Monotonic ms when it died or left. */
+  downAt = 0
+  /** Its last contribution to the view's hash, and the values that it was computed from. */
+  hashed: (Pick<MemberEntry, 'signed' | 'refutation' | 'state' | 'version'> & { hash: number }) | undefined
+
+  constructor(signed: SignedRecord, claim: Pick<Claim, 'refutation' | 'state'>, now: number) {
+    this.signed = signed
+    this.refutation = claim.refutation
+    this.state = claim.state
+    this.since = now
+  }
+
+  /** Removes the entries and returns a snapshot of the member that still has them. */
+  clear(): Member {
+    const { record, state, version, entries } = this
+    this.log = new EntryLog()
+    this.version = 0
+    this.suspicion = undefined
+    this.refill = undefined
+    this.watched = false
+    return { record, state: isLive(state) ? 'dead' : state, version, entries }
+  }
+
+  get peer(): string {
+    return this.signed.record.peer
+  }
+
+  get record(): OverlayRecord {
+    return this.signed.record
+  }
+
+  get incarnation(): number {
+    return this.signed.record.incarnation
+  }
+
+  get entries(): ReadonlyMap<string, Entry> {
+    return this.log.live
+  }
+
+  get isLive(): boolean {
+    return isLive(this.state)
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * The state shared by all parts of the membership machine: the local member, other members, contacts and pending
+ * updates.
+ */
+
+import { MAX_PINNED } from '../../../../protocols/overlay/constants.ts'
+import type { Claim, SignedRecord } from '../../../../protocols/overlay/messages.ts'
+import { tierOf } from '../../../base/core/locality.ts'
+import type { Random, Sink } from '../../../base/core/machine.ts'
+import { pick } from '../../../base/core/pick.ts'
+import type { MembershipEffect } from '../effects.ts'
+import type { MembershipOptions } from '../options.ts'
+import type { MembershipEvent } from '../types.ts'
+import { isLive } from './claim.ts'
+import { Contact } from './contact.ts'
+import { Growth } from './growth.ts'
+import { IdentityConflict } from './identity-conflict.ts'
+import { MemberEntry } from './member-entry.ts'
+
+/** A smaller full mesh is cheap enough to complete at once. */
+const MIN_SURGE_SIZE = 10
+
+/** An update to forward at the end of the event-loop iteration. */
+export interface PendingUpdate {
+  /** The source of the update, which does not need it back. */
+  from: string | undefined
+  /** Include the signed record, because it is new or renewed. */
+  record: boolean
+  /** Include the changes after this version. */
+  after: number | undefined
+  accuser: string | undefined
+  /** Send to every contact instead of a few. Used for our own claims, and for all in a sparse overlay. */
+  toAllContacts: boolean
+  /** The member's status has changed, so the update is exempt from pacing. */
+  urgent: boolean
+}
+
+/**
+ * `known` never contains this node. It holds at most `maxMembers` live members, and half as many dead or departed ones.
+ * Up to `MAX_PINNED` pinned members do not count towards that limit.
+ */
+export class MembershipView {
+  readonly own: MemberEntry
+  readonly options: MembershipOptions
+  readonly random: Random
+  readonly known = new Map<string, MemberEntry>()
+  readonly contacts = new Map<string, Contact>()
+  /** Peers that a higher layer needs in the view. They may not be members yet. */
+  readonly pinned = new Set<string>()
+  readonly conflict = new IdentityConflict()
+  readonly updates = new Map<string, PendingUpdate>()
+  /** Includes every live member that is silent, watched or suspect, so that a tick need not visit the others. */
+  readonly doubted = new Set<MemberEntry>()
+  readonly growth = new Growth()
+  /** The steady time at which the forwarding rounds so far would have ended at the sustained rate. */
+  forwardedUntil = Number.NEGATIVE_INFINITY
+  /** When the last update was queued, and when a summary last prompted an exchange, in steady ms. */
+  changedAt = Number.NEGATIVE_INFINITY
+  repairedAt = Number.NEGATIVE_INFINITY
+  /** Cached by `hashOf`. A received delta, an event, a flush and leaving clear it, which covers every change. */
+  hash: number | undefined
+  /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
+  partial = false
+  /** An overlay manages the connections, so members are dialled only for occasional probes. */
+  sparse = false
+  /** Live members in `known`. */
+  live = 0
+  leaving = false
+  /** The local record is signed. Nothing is sent before that. */
+  ready = false
+  /** Set at the start of `handle`. Steady time is monotonic time minus local event-loop stalls. */
+  now = 0
+  steady = 0
+  sink: Sink<MembershipEffect> = []
+  #flushAsked = false
+
+  constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
+    this.own = new MemberEntry(self, { refutation: 0, state: 'alive' }, 0)
+    this.options = options
+    this.random = random
+  }
+
+  /** Whether peers should offer no further members. */
+  get closed(): boolean {
+    return this.live >= this.options.maxMembers
+  }
+
+  /** The limit on live members, if `joining` were one of them. */
+  #capacity(joining?: string): number {
+    let pinned = 0
+    for (const peer of this.pinned) if (peer === joining || this.known.get(peer)?.isLive) pinned++
+    return this.options.maxMembers + Math.min(pinned, MAX_PINNED)
+  }
+
+  #hasRoomFor(peer: string): boolean {
+    return this.pinned.has(peer) ? this.live < this.#capacity(peer) : !this.closed
+  }
+
+  /** Makes the peer an ordinary member, and evicts a member if the view is then over its limit. */
+  unpin(peer: string): void {
+    if (this.pinned.delete(peer) && this.live > this.#capacity()) this.#evict(this.#weakest()!)
+  }
+
+  #evict(member: MemberEntry): void {
+    this.remove(member, 'evicted')
+    this.known.delete(member.peer)
+  }
+
+  /** True if the mesh is not fully connected by design. */
+  get loose(): boolean {
+    return this.sparse || this.live >= this.options.fullMeshLimit
+  }
+
+  /** True while the mesh grows so fast that it may soon be too large for a full mesh. */
+  get surging(): boolean {
+    const { fullMeshLimit, maxMembers } = this.options
+    return fullMeshLimit < maxMembers && this.live >= MIN_SURGE_SIZE && this.growth.isSurging(this.steady)
+  }
+
+  emit(event: MembershipEvent): void {
+    this.hash = undefined
+    this.sink.push({ kind: 'emit', event })
+  }
+
+  flush(): void {
+    this.hash = undefined
+    if (this.#flushAsked) return
+    this.#flushAsked = true
+    this.sink.push({ kind: 'flush' })
+  }
+
+  flushed(): void {
+    this.#flushAsked = false
+  }
+
+  connect(peer: string): Contact {
+    const contact = new Contact(peer, this.steady, this.now)
+    this.contacts.set(peer, contact)
+    return contact
+  }
+
+  /**
+   * Queues an update and merges it with others from this iteration. An update with several sources excludes none of them.
+   */
+  queueUpdate(peer: string, news: Partial<PendingUpdate>): void {
+    const before = this.updates.get(peer)
+    this.changedAt = this.steady
+    this.updates.set(peer, {
+      from: before === undefined || before.from === news.from ? news.from : undefined,
+      record: (before?.record ?? false) || (news.record ?? false),
+      after: least(before?.after, news.after),
+      accuser: news.accuser ?? before?.accuser,
+      toAllContacts: (before?.toAllContacts ?? false) || (news.toAllContacts ?? false),
+      urgent: (before?.urgent ?? false) || (news.urgent ?? false)
+    })
+    this.flush()
+  }
+
+  /** Adds a member. A full view admits it only by evicting a more distant one. */
+  admit(signed: SignedRecord, claim: Claim): MemberEntry | undefined {
+    const { peer } = signed.record
+    if (!this.#hasRoomFor(peer)) {
+      const weakest = this.#weakest()
+      if (weakest === undefined || this.#closeness(peer, signed) <= this.#closeness(weakest.peer, weakest.signed))
+        return
+      this.#evict(weakest)
+    }
+    const member = new MemberEntry(signed, claim, this.now)
+    member.evidenceAt = this.steady
+    this.known.set(peer, member)
+    this.#count()
+    this.growth.arrived(this.own.incarnation - member.incarnation, this.steady)
+    this.learn(member)
+    this.emit({ kind: 'member-up', member })
+    return member
+  }
+
+  /** Marks a live member as down and drops its entries. */
+  remove(member: MemberEntry, reason: 'left' | 'dead' | 'replaced' | 'evicted'): void {
+    if (!member.isLive) return
+    this.live--
+    this.doubted.delete(member)
+    // Its version returns to 0, so a pending range of versions would be malformed.
+    const pending = this.updates.get(member.peer)
+    if (pending !== undefined) pending.after = undefined
+    this.growth.departed()
+    if (reason === 'dead' || reason === 'left') member.state = reason
+    member.downAt = this.now
+    // A member that outlives its connection for longer was still running.
+    const endedInContact = this.steady - member.closedInContactAt <= this.options.failureTimeout
+    const last = { ...member.clear(), ...(endedInContact && { endedInContact }) }
+    this.emit({ kind: 'member-down', member: last, reason })
+  }
+
+  /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
+  revive(member: MemberEntry): boolean {
+    if (!this.#hasRoomFor(member.peer)) {
+      this.known.delete(member.peer)
+      return false
+    }
+    member.evidenceAt = this.steady
+    this.#count()
+    this.emit({ kind: 'member-up', member })
+    return true
+  }
+
+  learn(member: MemberEntry): void {
+    this.sink.push({ kind: 'learn', peer: member.peer, addresses: member.record.addresses })
+  }
+
+  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. */
+  sweep(): void {
+    const moment = this.now - this.options.retention
+    this.own.log.forget(moment)
+    const dead: MemberEntry[] = []
+    for (const member of this.known.values()) {
+      member.log.forget(moment)
+      if (isLive(member.state)) continue
+      if (member.downAt < moment) this.known.delete(member.peer)
+      else dead.push(member)
+    }
+    const surplus = dead.length - Math.ceil(this.options.maxMembers / 2)
+    if (surplus <= 0) return
+    for (const member of dead.sort((a, b) => a.downAt - b.downAt).slice(0, surplus)) this.known.delete(member.peer)
+  }
+
+  /** Picks up to `count` contacts that pass `accept`, uniformly at random. */
+  pick(count: number, accept: (contact: Contact) => boolean): Contact[] {
+    return pick([...this.contacts.values()].filter(accept), count, this.random)
+  }
+
+  #count(): void {
+    this.live++
+    this.partial ||= this.closed
+  }
+
+  #weakest(): MemberEntry | undefined {
+    let weakest: MemberEntry | undefined
+    let least = Number.POSITIVE_INFINITY
+    for (const member of this.known.values()) {
+      if (!member.isLive) continue
+      const closeness = this.#closeness(member.peer, member.signed)
+      if (closeness < least) {
+        weakest = member
+        least = closeness
+      }
+    }
+    return weakest
+  }
+
+  /** Ranks pinned members highest, then connected ones, then those in the same zone, then those in the same region. */
+  #closeness(peer: string, { record }: SignedRecord): number {
+    return (this.pinned.has(peer) ? 8 : 0) + (this.contacts.has(peer) ? 4 : 0) - tierOf(this.own.record, record)
+  }
+}
+
+function least(a: number | undefined, b: number | undefined): number | undefined {
+  return a === undefined ? b : b === undefined ? a : Math.min(a, b)
+}

@@ -1,0 +1,200 @@
+import { MAX_VARINT, writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
+import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import { supportsErrorDetails, toAnswerShape } from '../../../protocols/error-details.ts'
+import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { COUNTED } from '../../../protocols/framing/constants.ts'
+import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
+import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
+import { encodeFail } from '../../../protocols/request-response/codec.ts'
+import { Kind, MOVE_ABOVE_BYTES } from '../../../protocols/request-response/constants.ts'
+import type { HasId } from '../../base/core/collections/id-table.ts'
+import type { DecodeReservation } from '../../base/decode-budget.ts'
+import type { StreamLink } from '../../links/link.ts'
+import { Draft, type MessageBuilder } from '../outgoing/message-builder.ts'
+import type { CallMove, CallMoves, MovingCall } from './call-moves.ts'
+import type { PartReader } from './part-reader.ts'
+import { PartWindow } from './part-window.ts'
+import { AbortableCall, type ServedCall } from './served-call.ts'
+
+/** The server's state for a request received over a link, until it is answered. */
+export class ServedRemoteCall extends AbortableCall implements ServedCall, MovingCall, HasId {
+  /** Both change if the call moves to another link. */
+  number: number
+  link: StreamLink
+  /** Set until the call has moved, if it may. */
+  moves: CallMoves | undefined
+  /** Set while frames are held for a move. */
+  move: CallMove | undefined
+  readonly stream: boolean
+  readonly bytes: number
+  /** Set for a streamed request body. */
+  reader: PartReader | undefined
+  /** Set if the request's data counts against the node's budget. */
+  reservation: DecodeReservation | undefined
+  readonly #messageBuilder: MessageBuilder
+  readonly #settled: (call: ServedRemoteCall) => void
+  #window: PartWindow | undefined
+  /** The data of the answer so far, counted while the call may move. */
+  #answerBytes = 0
+  #holdsCredit = true
+  #started = false
+  #reported = false
+
+  constructor(
+    link: StreamLink,
+    number: number,
+    message: WireMessage,
+    stream: boolean,
+    at: number,
+    bytes: number,
+    messageBuilder: MessageBuilder,
+    settled: (call: ServedRemoteCall) => void
+  ) {
+    super(message, at)
+    this.link = link
+    this.number = number
+    this.stream = stream
+    this.bytes = bytes
+    this.#messageBuilder = messageBuilder
+    this.#settled = settled
+  }
+
+  get peer(): string {
+    return this.link.peer
+  }
+
+  get window(): PartWindow {
+    return (this.#window ??= new PartWindow())
+  }
+
+  get streamed(): boolean {
+    return this.reader !== undefined
+  }
+
+  get returnable(): boolean {
+    return !this.streamed && supportsJobs(this.link.remote)
+  }
+
+  get blocksLink(): boolean {
+    return this.link.lowOnCredit
+  }
+
+  start(): void {
+    this.#started = true
+    if (!this.#reported) return
+    this.link.send(Kind.started, encodeNumber(this.number), false)
+    this.link.flush()
+  }
+
+  /** Tells the client once whether the handler has started. `start` reports a later change. */
+  report(): void {
+    if (this.#reported) return
+    this.#reported = true
+    this.link.send(this.#started ? Kind.started : Kind.queued, encodeNumber(this.number), false)
+  }
+
+  release(): void {
+    if (!this.#holdsCredit) return
+    this.#holdsCredit = false
+    if (!this.link.closed) this.link.consumed(this.bytes)
+  }
+
+  reply(attributes: AttributeSet, data: unknown): void {
+    if (this.finished) return
+    this.#send(Kind.reply, this.#messageBuilder.compose(attributes, data, this.link))
+    this.finish()
+  }
+
+  part(attributes: AttributeSet, data: unknown): void {
+    if (!this.finished) this.#send(Kind.part, this.#messageBuilder.compose(attributes, data, this.link))
+  }
+
+  #send(kind: number, message: Outgoing): void {
+    if (this.moves !== undefined && (this.#answerBytes += message.data.length) > MOVE_ABOVE_BYTES)
+      this.#hold(kind, message)
+    else this.#write(kind, message)
+  }
+
+  #write(kind: number, message: Outgoing): void {
+    const bytes = writeMessage(this.link, kind, this.number, message)
+    if (kind === Kind.part) this.window.spend(bytes)
+  }
+
+  /** Copies the message, because the builder reuses it and its data may belong to the handler. */
+  #hold(kind: number, message: Outgoing): void {
+    const moves = this.moves!
+    const held = Draft.of(message)
+    held.data = new Uint8Array(message.data)
+    this.release()
+    moves.hold(this, held.data.length, () => {
+      this.moves = undefined
+      this.#write(kind, held)
+    })
+  }
+
+  /** Sends the frame that ends the call, after any held frames. `encode` takes the call's number. */
+  #sendLast(kind: number, encode: (call: number) => Uint8Array): void {
+    if (this.move === undefined) this.link.sendInOrder(kind, encode(this.number))
+    else this.moves!.hold(this, 0, () => this.link.sendInOrder(kind, encode(this.number)))
+  }
+
+  whenWritable(): Promise<void> | undefined {
+    if (this.finished) return undefined
+    return this.move?.ended.promise ?? this.moves?.whenRoom(this.link) ?? whenWritable(this.#window, this.link)
+  }
+
+  end(): void {
+    if (this.finished) return
+    this.#sendLast(Kind.end, encodeNumber)
+    this.finish()
+  }
+
+  fail(error: unknown, thrown = false): void {
+    if (this.finished) return
+    const shape = { ...(supportsErrorDetails(this.link.remote) ? toAnswerShape(error) : toRemoteShape(error)), thrown }
+    this.#sendLast(Kind.fail, (call) => encodeFail(call, shape))
+    this.finish()
+  }
+
+  failHeld(error: unknown): void {
+    this.link.sendInOrder(Kind.fail, encodeFail(this.number, { ...toRemoteShape(error), thrown: false }))
+    this.finish()
+  }
+
+  interrupt(answer: MeshError, reason: MeshError): void {
+    if (this.finished || !supportsInterruptions(this.link.remote)) return
+    this.#sendLast(Kind.fail, (call) => encodeFail(call, { ...toRemoteShape(answer), thrown: false }))
+    this.cancel(reason)
+  }
+
+  finish(): void {
+    if (this.finished) return
+    this.finished = true
+    this.release()
+    this.#window?.close(this.cause)
+    this.reader?.fail(this.reason)
+    this.#settled(this)
+  }
+}
+
+/** Returns undefined if the link and the stream window are writable. Otherwise, await the result and check again. */
+export function whenWritable(window: PartWindow | undefined, link: StreamLink): Promise<void> | undefined {
+  if (window?.open === false) {
+    link.markSaturated()
+    return window.wait()
+  }
+  return link.writable ? undefined : link.drained()
+}
+
+/** Writes a counted frame of call, header and data; returns the bytes of its body. */
+export function writeMessage(link: StreamLink, kind: number, call: number, message: Outgoing): number {
+  const bound = link.encoder.measure(message) + MAX_VARINT
+  const start = link.begin(kind | COUNTED, bound)
+  const at = writeVarint(link.buffer, start, call)
+  const end = link.encoder.write(link.buffer, at, message)
+  link.end(end, true)
+  return end - start
+}

@@ -1,0 +1,127 @@
+/** The interface of an incoming message, independent of its transport. */
+
+import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { Portable } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Change } from '../../base/core/change.ts'
+import type { Coordinator } from '../../base/ports.ts'
+import type { RunSlot, StepRunner } from '../step.ts'
+import type { PausedSenders } from './paused-senders.ts'
+
+/** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
+export interface Lease {
+  /** The sender takes the message back unstarted without counting an attempt. */
+  readonly returnable: boolean
+  /** The sender understands `ERR_INTERRUPTED`. */
+  readonly interruptible: boolean
+  /** `start` has been called. */
+  readonly started: boolean
+  /** The message may have crashed earlier workers and must run alone. */
+  readonly suspect: boolean
+  readonly cancelled: boolean
+  /** Reports that the handler is about to start. If this returns a promise, the handler waits for it. Never rejects. */
+  start(): Promise<unknown> | undefined
+  /** Reports that a crash from now on is not this handler's doing. */
+  stop(): void
+}
+
+/** A run that another node can take over, because a worker outside the mesh does its work. */
+export interface PortableRun {
+  /** The number of the next part. */
+  readonly nextPart: number
+  /** False under a leader of 0.2.0. */
+  mayMove(): boolean
+  /** Changes how long the leader waits for another node, in ms. */
+  setLease(ms: number): void
+  /** Resolves once the voters have the run's key and parts, or the run has ended. */
+  stored(): Promise<void>
+  /** Resolves once this node has nothing more to report, with whether the job has succeeded. */
+  readonly ended: Promise<boolean>
+}
+
+/** Takes what a handler produces for a replicated job. */
+export interface JobOutput {
+  readonly attempt: number
+  /** No local state ties the job's key to this node. */
+  readonly mayLeave: boolean
+  /** An earlier attempt has changed the local state of this node. */
+  readonly isHome: boolean
+  /** The job is exactly-once. */
+  readonly commitsOnce: boolean
+  /** Set by the handler's queue once the run continues asynchronously. */
+  slot: RunSlot | undefined
+  /** `signal` is that of the handler. Undefined for a task's turn that is never repeated, and so stores no steps. */
+  stepRunner(signal: AbortSignal): StepRunner | undefined
+  readonly steps: { readonly willWait: boolean } | undefined
+  /** Set from the start for a run that was taken over. */
+  readonly portable: Portable | undefined
+  makePortable(portable: Portable): PortableRun
+  /** The worker is stopping. The job moves before its next step. */
+  leave(): void
+  /** Throws `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_LIMIT`. */
+  progress(value: unknown): void
+  /** Resolves when enough of the progress is committed. Undefined if more may follow now. */
+  whenWritable(): Promise<void> | undefined
+  /** The handler has returned this value. Call it before `done`. */
+  returned(value: unknown): void
+  /** The handler has begun to commit and has not returned. An acknowledgement must not end the job then. */
+  readonly awaitsReturn: boolean
+  /**
+   * Follows a commit of the handler, which does not end the job. `write` must store `record` with the handler's changes:
+   * in the group of `coordinator`, or on this node if that is undefined. Throws if `result` cannot be encoded.
+   */
+  commitWith(
+    write: (record: Change[]) => Promise<void>,
+    coordinator: Coordinator | undefined,
+    result: unknown
+  ): Promise<void>
+  /** Ends an exactly-once job that an earlier run has committed in this group. */
+  committedBefore(coordinator: Coordinator): Promise<void>
+}
+
+/** Invariant: it is settled once, by `done`, `again`, `commit` or `refuse`. */
+export interface Inbound {
+  readonly message: Message
+  /** The target agent, and the instance if the sender named one. */
+  readonly target: string
+  readonly instance: string | undefined
+  /** Its epoch and sequence number, if it needs duplicate detection. */
+  readonly position: ProducerSequence | undefined
+  /** 1 for the first transmission. */
+  readonly attempt: number
+  /** The sending node's peer ID. */
+  readonly peer: string
+  /** The sender's attempt timeout in ms; undefined for an unacknowledged message. */
+  readonly timeout: number | undefined
+  /** Its approximate size in memory. */
+  readonly bytes: number
+  /** Whether the sender limits the number of such messages, by credit or by keeping them itself. */
+  readonly bounded: boolean
+  /** The sender wanted the outcome but can no longer receive it. */
+  readonly orphaned: boolean
+  readonly lease?: Lease | undefined
+  /** Set for a replicated job. */
+  readonly job?: JobOutput | undefined
+  /** Copies the message out of its receive buffer. Call it before queueing the message. */
+  detach(): void
+  /** Returns the sender's credit. Call it once a bounded queue holds the message. */
+  release(): void
+  done(): void
+  /** Acknowledges the message as a duplicate. Only for messages with a sequence number. */
+  again(): void
+  /**
+   * Like `done`, but records the delivery atomically with the handler's changes. On `ERR_STORAGE`, nothing was stored
+   * and the message is rejected.
+   */
+  readonly commit?: ((changes: readonly Change[], retry?: CommitRetry) => Promise<void>) | undefined
+  /** `delay` overrides the sender's retry delay, in ms. `thrown` marks an error thrown by the handler. */
+  refuse(error: unknown, delay?: number, thrown?: boolean): void
+  /** Asks the sender to pause this message's flow. */
+  pause(paused: PausedSenders): void
+}
+
+/** Calls `write` until it succeeds or is given up. The message stays unanswered in between. */
+export type CommitRetry = (write: () => Promise<void>) => Promise<void>
+
+/** Accepts an incoming message. */
+export type Deliver = (inbound: Inbound) => void

@@ -1,0 +1,90 @@
+/** The point-to-point protocol's state for one link, as both sender and receiver. */
+
+import type { MeshError } from '../../../protocols/errors.ts'
+import type { RunState } from '../../../protocols/jobs/messages.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
+import { Kind } from '../../../protocols/point-to-point/constants.ts'
+import type { FlushScheduler } from '../../links/flow/flush-scheduler.ts'
+import type { StreamLink } from '../../links/link.ts'
+import { AckBatch } from './ack-batch.ts'
+import { SentWindow } from './sent-window.ts'
+
+/** The default interval between `hold` frames, in ms. */
+export const HOLD_INTERVAL_MS = 1_000
+
+/** Handler starts of first attempts that are reported per `hold` interval. Each report costs a write. */
+export const START_REPORTS = 32
+
+/** Callbacks and state of a transmission that awaits acknowledgement. */
+export interface Tracked {
+  /** The attempt fails after this many ms without an acknowledgement or `hold` frame. */
+  readonly timeout: number
+  acknowledged(): void
+  /** The receiver reported a duplicate. Only for messages with a sequence number. */
+  recognised(): void
+  failed(error: unknown, delay: number | undefined): void
+  /** The receiver's handler has started or stopped. A handler on this node waits for the returned promise. */
+  progress?(running: boolean): Promise<unknown> | undefined
+  readonly running?: boolean
+  readonly suspect?: boolean
+  readonly cancelled?: boolean
+  /** Once sent, it cannot go to another worker. It waits for its link to open or fail, so that its fate is known. */
+  readonly exclusive?: boolean
+  /** Replaces `failed` if no answer came. The receiver was `silent` unless the link closed while it was in use. */
+  lost?(error: unknown, run: RunState, silent: boolean): void
+}
+
+export interface Sent {
+  entry: Tracked
+  /** When it should have reached the receiver, in monotonic ms. */
+  at: number
+}
+
+export class LinkState {
+  readonly sent = new SentWindow<Sent>()
+  /** Everything up to `heldUpTo` was in the receiver's queue at `heldAt`. */
+  heldUpTo = -1
+  heldAt = 0
+  /** The number of the next tracked message to arrive. */
+  received = 0
+  /** The interval between `hold` frames in ms, set by the shortest timeout since the link was last idle. */
+  holdIntervalMs = HOLD_INTERVAL_MS
+  readonly acks: AckBatch
+  readonly #link: StreamLink
+  readonly #flushes: FlushScheduler
+  #repeats: AckBatch | undefined
+  /** Received tracked messages that are not settled. */
+  open = 0
+  startReports = START_REPORTS
+  /** The number of the next message, if the sender has marked it as a suspect. */
+  suspect = -1
+  /** Numbers of received messages that their sender has cancelled. */
+  cancelled: Set<number> | undefined
+
+  constructor(link: StreamLink, flushes: FlushScheduler) {
+    this.#link = link
+    this.#flushes = flushes
+    this.acks = new AckBatch(link, flushes)
+  }
+
+  /** Fails a message that has had no answer. `busy` says that another message of the link was running. */
+  lose(sequence: number, error: MeshError, silent: boolean, busy: boolean): void {
+    const entry = this.sent.settle(sequence)?.entry
+    if (entry?.lost === undefined) entry?.failed(error, undefined)
+    else entry.lost(error, this.#runOf(sequence, busy), silent)
+  }
+
+  /** What is known about a message whose start was not reported. */
+  #runOf(sequence: number, busy: boolean): RunState {
+    const { attached, closed, reader, greeted } = this.#link
+    if (closed && !attached) return 'unsent'
+    if (reader !== undefined && !supportsJobs(reader)) return 'unreported'
+    return greeted && (busy || sequence <= this.heldUpTo) ? 'queued' : 'sent'
+  }
+
+  /** Acknowledgements of duplicates. Allocated lazily because they are rare. */
+  get repeats(): AckBatch {
+    this.#repeats ??= new AckBatch(this.#link, this.#flushes, Kind.again)
+    return this.#repeats
+  }
+}

@@ -1,0 +1,105 @@
+/** DNS resolution for multiaddrs. */
+
+import dns, { type LookupAddress } from 'node:dns'
+import type { Transport } from '@libp2p/interface'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { untilAborted } from '../errors.ts'
+
+const DNS_FAMILIES: Readonly<Record<string, number>> = { dns: 0, dns4: 4, dns6: 6 }
+/** Protocols that check the server's certificate against the name. */
+const TLS_PROTOCOLS = new Set(['tls', 'wss', 'https'])
+/** A slow name delays the other bootstrap addresses by at most this long. */
+const EXPAND_TIMEOUT_MS = 1_000
+
+interface DnsName {
+  readonly host: string
+  readonly family: number
+}
+
+/** Resolves the DNS names in multiaddrs for all transports. Concurrent lookups are shared, and nothing is cached. */
+export class NameResolver {
+  readonly #checkDial: (host: string, ip: string) => void
+  readonly #inFlight = new Map<string, Promise<LookupAddress[]>>()
+
+  /** `checkDial` throws if the address must not be dialled. */
+  constructor(checkDial: (host: string, ip: string) => void) {
+    this.#checkDial = checkDial
+  }
+
+  /** Makes the transport try each permitted address of a name until a handshake succeeds. */
+  attach(transport: Transport): Transport {
+    const dial = transport.dial.bind(transport)
+    transport.dial = async (address, options) => {
+      const name = nameOf(address)
+      if (name === undefined) return dial(address, options)
+      const records = await this.#lookUp(name, options.signal)
+      if (usesTls(address)) {
+        // The transport needs the name and picks an address itself, so all of them must be permitted.
+        for (const record of records) this.#checkDial(name.host, record.address)
+        return dial(address, options)
+      }
+      const errors: unknown[] = []
+      for (const record of dialOrder(records)) {
+        try {
+          this.#checkDial(name.host, record.address)
+          return await dial(withIp(address, record), options)
+        } catch (error) {
+          errors.push(error)
+          if (options.signal.aborted) break
+        }
+      }
+      throw errors.length === 1 ? errors[0] : new AggregateError(errors, `no address of ${name.host} answered`)
+    }
+    return transport
+  }
+
+  /** Returns one address per record if the name stands for several hosts, and otherwise `target` itself. */
+  async expand(target: string): Promise<string[]> {
+    try {
+      const address = multiaddr(target)
+      const name = nameOf(address)
+      if (name === undefined || usesTls(address) || target.includes('/p2p/')) return [target]
+      const records = await this.#lookUp(name, AbortSignal.timeout(EXPAND_TIMEOUT_MS))
+      // One record per IP family is a single host.
+      if (new Set(records.map(({ family }) => family)).size === records.length) return [target]
+      return records.map((record) => withIp(address, record).toString())
+    } catch {
+      // Dialling the target reports the error.
+      return [target]
+    }
+  }
+
+  #lookUp({ host, family }: DnsName, signal: AbortSignal): Promise<LookupAddress[]> {
+    const key = `${family} ${host}`
+    let lookup = this.#inFlight.get(key)
+    if (lookup === undefined) {
+      lookup = new Promise<LookupAddress[]>((resolve, reject) => {
+        dns.lookup(host, { family, all: true }, (error, records) => (error ? reject(error) : resolve(records)))
+      }).finally(() => this.#inFlight.delete(key))
+      this.#inFlight.set(key, lookup)
+    }
+    return untilAborted(lookup, `Resolving ${host}`, signal)
+  }
+}
+
+/** Undefined for a relayed address: its name belongs to the relay, which is dialled separately. */
+function nameOf(address: Multiaddr): DnsName | undefined {
+  const [first, ...rest] = address.getComponents()
+  if (first?.value === undefined || rest.some(({ name }) => name === 'p2p-circuit')) return undefined
+  const family = DNS_FAMILIES[first.name]
+  return family === undefined ? undefined : { host: first.value, family }
+}
+
+function usesTls(address: Multiaddr): boolean {
+  return address.getComponents().some(({ name }) => TLS_PROTOCOLS.has(name))
+}
+
+function withIp(address: Multiaddr, record: LookupAddress): Multiaddr {
+  return multiaddr(`/ip${record.family}/${record.address}`).encapsulate(multiaddr(address.getComponents().slice(1)))
+}
+
+/** IPv4 first, from a random start, so that the same silent addresses do not use up the timeout of every dial. */
+function dialOrder(records: readonly LookupAddress[]): LookupAddress[] {
+  const start = Math.floor(Math.random() * records.length)
+  return [...records.slice(start), ...records.slice(0, start)].sort((a, b) => a.family - b.family)
+}
