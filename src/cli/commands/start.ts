@@ -152,7 +152,7 @@ function printConfig(output: Output, { origins }: Settings): void {
 const EXAMPLES = `
 Examples:
   $ phoenix start --listen /ip4/0.0.0.0/tcp/4001 --name first
-  $ phoenix start --bootstrap /ip4/192.0.2.5/tcp/4001/p2p/12D3KooW… --agents ./inspect/agents.ts
+  $ phoenix start --bootstrap /ip4/192.0.2.5/tcp/4001/p2p/12D3KooW… --agents ./agents.ts
   $ PHOENIX_LIMITS_MESSAGE_BYTES=1048576 phoenix start --print-config
 
 The module of --agents:
