@@ -24,8 +24,11 @@ export type AgentEvent =
   | { kind: 'shed'; agent: string; priority: Priority; count: number; peer: string }
   /** Messages spilled to disk before the last restart are now being handled. */
   | { kind: 'reclaimed'; agent: string; messages: number }
-  /** A handler on this node threw or rejected. `error` is the original value, which need not be an `Error`. */
-  | { kind: 'handler-failed'; agent: string; type: string; id: string; attempt: number; error: unknown }
+  /**
+   * A handler on this node threw or rejected. `error` is the original value, which need not be an `Error`. `topic` is
+   * set for a publication.
+   */
+  | { kind: 'handler-failed'; agent: string; type: string; topic?: string; id: string; attempt: number; error: unknown }
   /** A subscription with a handler has missed publications, and continues after them. `details` are those of `ERR_GAP`. */
   | { kind: 'subscription-gap'; owner: string; pattern: string; message: string; details: Record<string, unknown> }
   /** A subscription with a handler cannot read. It tries again unless it is `closed`. */

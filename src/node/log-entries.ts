@@ -77,7 +77,7 @@ export function messageOf(event: NodeEvent): string {
   switch (event.kind) {
     case 'handler-failed':
       return (
-        `handler-failed: agent "${event.agent}" threw on "${event.type}" ` +
+        `handler-failed: agent "${event.agent}" threw on "${event.topic ?? event.type}" ` +
         `(message ${event.id}, attempt ${event.attempt}): ${describeThrown(event.error)}`
       )
     case 'handler-stuck':

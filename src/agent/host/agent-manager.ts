@@ -393,7 +393,8 @@ export class AgentManager {
       permits: (item, type) => registry.permits(item, type),
       protection: this.#components.protection,
       handlerFailed: (message, attempt, error) => {
-        emit({ kind: 'handler-failed', agent: name, type: message.type, id: message.id, attempt, error })
+        const { type, id, routing: { topic } = {} } = message
+        emit({ kind: 'handler-failed', agent: name, type, ...(topic && { topic }), id, attempt, error })
         recorder.failed(message, attempt, error)
       },
       handlerStuck: ({ type, id }, runningMs, reason) =>

@@ -65,7 +65,10 @@ describe('a subscription with a handler', () => {
       await kit.until(() => kit.kinds('dead-letter').length > 0)
       assert.deepEqual(sorted(reader.done), [0, 2, 3])
       assert.deepEqual(reader.attempts(1), [1, 2, 3, 4])
-      assert.equal(kit.kinds('handler-failed').length, 4)
+      assert.deepEqual(
+        kit.kinds('handler-failed').map(({ topic }) => topic),
+        new Array(4).fill('orders.eu')
+      )
 
       await kit.mesh.advance(5_000)
       const { deadLetters } = kit.mesh.nodes[keeper]!
