@@ -134,7 +134,9 @@ export const groups: readonly Target[] = [
     name: 'raft recovery record',
     read: decodeRecovery,
     write: encodeRecovery,
-    values: [{ restored: true, request: 'id', restoreId: 'id', epoch: 2 ** 50, announcer: 'a', former: ['a', 'b'] }],
+    values: [
+      { restored: true, request: 'id', restoreId: 'id', recoveryIndex: 2 ** 50, announcer: 'a', former: ['a', 'b'] }
+    ],
     codes: ['ERR_CORRUPT']
   }),
   target({
