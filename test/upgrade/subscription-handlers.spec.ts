@@ -32,4 +32,39 @@ needs('git', 'tar').describe('subscription handlers and queue groups beside the 
     for (let attempt = 1; attempt <= 4; attempt++) for await (const _ of member) break
     await until('the dead letter of the group', async () => (await lettersOf(node))[0]?.attempts === 4)
   })
+
+  for (const durable of [true, 'replicated'] as const) {
+    it(`leave a position with finished messages that the release resumes without loss: durable ${durable}`, async function () {
+      this.timeout(240_000)
+      const released = await importFrom(releaseRoot(LATEST_RELEASE))
+      await using folder = await temporaryFolder()
+      await using voter = await current.createNode({
+        dataDir: `${folder.path}/voter`,
+        controlPlane: { expect: 1 },
+        logger: false
+      })
+      const options = {
+        dataDir: `${folder.path}/reader`,
+        bootstrap: voter.multiaddrs.map(String),
+        logger: false
+      } as const
+      const named = { durable, name: 'audit', delivery: 'at-least-once' } as const
+      const shop = await voter.agent('shop')
+      {
+        await using node = await current.createNode(options)
+        await node.ready()
+        let finished = 0
+        const ledger = await node.agent('ledger')
+        await ledger.subscribe('orders', ({ data }, ctx) => (data === 0 ? ctx.postpone(3_600_000) : finished++), named)
+          .ready
+        for (const data of [0, 1, 2]) await shop.publish('orders', data, { durable, timeout: 60_000 })
+        await until('the later messages', () => finished === 2)
+      }
+      await using older: current.Node = await released.createNode(options)
+      const read: unknown[] = []
+      for await (const { data } of (await older.agent('ledger')).subscribe('orders', named))
+        if (read.push(data) === 3) break
+      assert.deepEqual(read, [0, 1, 2])
+    })
+  }
 })
