@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import type { QueryParameters } from '../../protocols/http2/query.ts'
 import { parseJobOptions } from '../jobs/filter-text.ts'
 import { systemClock } from '../system/clock.ts'
-import { count, duration, milliseconds, withSession } from './options.ts'
+import { count, duration, examples, milliseconds, withSession } from './options.ts'
 import type { SessionFlags } from './session.ts'
 
 export type JobFlags = SessionFlags & { json?: boolean; timeout?: number; limit?: number; discardSteps?: boolean }
@@ -12,13 +12,13 @@ export type JobFlags = SessionFlags & { json?: boolean; timeout?: number; limit?
 const TIMEOUT = 'how long to wait for the control plane (default: 10000)'
 const RESULT_TIMEOUT = 'how long to wait for the job; 0 only checks (default: no limit)'
 
-/** Adds a command to `group`. Each example is the text after the command's name. */
-export function jobsCommand(group: Command, name: string, description: string, ...examples: string[]): Command {
+/** Adds a command to `group`. Each usage is the text of an example after the command's name. */
+export function jobsCommand(group: Command, name: string, description: string, ...usages: string[]): Command {
   const path = group.name() === 'jobs' ? name : `${group.name()} ${name}`
-  const lines = examples.map((example) => `\n  $ phoenix jobs ${path} ${example}`.trimEnd())
+  const lines = usages.map((usage) => `jobs ${path} ${usage}`.trimEnd())
   return withSession(group.command(name, { isDefault: name === 'list' }).description(description))
     .option('--timeout <ms>', name === 'result' ? RESULT_TIMEOUT : TIMEOUT, milliseconds)
-    .addHelpText('after', `\nExample${lines.length > 1 ? 's' : ''}:${lines.join('')}`)
+    .addHelpText('after', examples(...lines))
     .hook('preAction', (command) => {
       // An unset shell variable leaves an empty value. Without quotes, it makes the next flag the value.
       for (const [key, value] of Object.entries(command.opts()))
