@@ -69,6 +69,4 @@ export interface AgentNode {
   readonly discovery: Pick<Discovery, 'discover' | 'onChange'>
   /** Reports a message that a typed subscription skipped. */
   invalidPublication(owner: string, pattern: string, error: Error): void
-  /** Withdraws the calling agent from the mesh, and resolves once that is announced. */
-  closeAgent(): Promise<void>
 }

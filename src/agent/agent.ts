@@ -84,6 +84,8 @@ export class Agent {
   readonly #inbox: Inbox
   readonly #sends: AgentSender
   readonly #requests: Templates
+  /** Withdraws the agent from the mesh, and resolves once that is announced. */
+  readonly #withdraw: () => Promise<void>
   /** Open subscriptions. Allocated lazily because most agents have none. */
   #subscriptions: Set<UnsealedSubscription> | undefined
   #closed = false
@@ -104,7 +106,8 @@ export class Agent {
     state: AgentState,
     inbox: Inbox,
     sends: Templates,
-    requests: Templates
+    requests: Templates,
+    withdraw: () => Promise<void>
   ) {
     this.name = name
     this.instance = instance
@@ -113,6 +116,7 @@ export class Agent {
     this.#inbox = inbox
     this.#sends = new AgentSender(node, sends)
     this.#requests = requests
+    this.#withdraw = withdraw
   }
 
   /**
@@ -498,7 +502,7 @@ export class Agent {
 
   async #close(): Promise<void> {
     this.#closed = true
-    const announced = this.#node.closeAgent()
+    const announced = this.#withdraw()
     this.#inbox.close()
     await announced
   }

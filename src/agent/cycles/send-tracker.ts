@@ -12,8 +12,6 @@ import type { AgentNode, AwaitedJob, JobWaits } from '../agent-port.ts'
 import type { RunOwner } from '../work-item.ts'
 import { type Interest, isPending, watch } from './watched-promise.ts'
 
-type Node = Omit<AgentNode, 'closeAgent'>
-
 /** Sends that are watched between two calls of `refill`, separately for fast handlers and for all others. */
 const WATCH_BUDGET = 256
 const FAST_RUN_MS = 100
@@ -105,7 +103,7 @@ export class SendTracker implements JobWaits {
   }
 
   /** Wraps the operations that wait for another handler. */
-  wrap(node: Node): Node {
+  wrap(node: AgentNode): AgentNode {
     return {
       ...node,
       sendReliably: (template, data, overrides) => {

@@ -78,7 +78,7 @@ export interface AgentManagerComponents extends MailboxComponents {
   shedder: LoadShedder
   localState: LocalStateMonitor
   work: AgentMetrics
-  node: Omit<AgentNode, 'closeAgent'>
+  node: AgentNode
   emit: (event: AgentChange | AgentEvent | DeliveryEvent) => void
   authority: Pick<Authorizer, 'mayHost' | 'roles' | 'refusalOfOwn'>
   tracer: Tracer
@@ -362,11 +362,10 @@ export class AgentManager {
     const { hops } = origin
     const source = sourceOf(self, name, origin.source)
     const routing = hops === undefined ? {} : { hops }
-    const closing: AgentNode = Object.assign(Object.create(node) as AgentNode, { closeAgent: () => this.#close(agent) })
     const protect = hops === undefined ? this.#components.protect : this.#components.protectProxy
     const sends = new Templates(source, lineage, 'point-to-point', limits, routing, consensus.groupFor, protect)
     const requests = new Templates(source, lineage, 'request-response', limits, routing, undefined, protect)
-    const agent = new Agent(name, instance, closing, state, inbox, sends, requests)
+    const agent: Agent = new Agent(name, instance, node, state, inbox, sends, requests, () => this.#close(agent))
     return agent
   }
 

@@ -63,7 +63,7 @@ export interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'inva
   keyOf: (agent: string) => string
 }
 
-export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'closeAgent'> {
+export function agentNode(components: AgentNodeComponents): AgentNode {
   const { clock, resolver, delivery, jobs, caller, pubsub, publications } = components
   const { authority, identity, self, policy, sealer, unsealing, readers, keyOf, tracer } = components
   /** Open subscriptions, each with its authorization check, which is repeated when the rules change. */

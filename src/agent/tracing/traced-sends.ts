@@ -10,13 +10,11 @@ import type { Attributes, SettledJob, Tracer } from '../../telemetry/types.ts'
 import { withSpan } from '../../telemetry/with-span.ts'
 import type { AgentNode } from '../agent-port.ts'
 
-type Node = Omit<AgentNode, 'closeAgent'>
-
 /**
  * Wraps an `AgentNode` so that sampled sends, requests, streams and publications get tracing spans. The sampled paths
  * are separate functions, because a closure in the wrapper would allocate a context for every message.
  */
-export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: string) => string): Node {
+export function tracedSends(node: AgentNode, tracer: Tracer, transportTo: (peer: string) => string): AgentNode {
   return {
     ...node,
     // Each path has a function of its own, so that the compiler inlines the call of an unsampled message.
@@ -50,8 +48,8 @@ export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: stri
 
 function recordedSend(
   tracer: Tracer,
-  send: Node['post'],
-  ...[template, data, overrides]: Parameters<Node['post']>
+  send: AgentNode['post'],
+  ...[template, data, overrides]: Parameters<AgentNode['post']>
 ): Promise<Receipt> {
   const { name: destination, attributes } = template
   const facts = { ...described(attributes), 'phoenix.durable': template.replicated ? 'replicated' : undefined }
@@ -87,8 +85,8 @@ function recordOutcome(tracer: Tracer, receipt: StoredReceipt, agent: string, ty
 
 function recordedPublish(
   tracer: Tracer,
-  node: Node,
-  ...[source, topic, data, options, parent]: Parameters<Node['publish']>
+  node: AgentNode,
+  ...[source, topic, data, options, parent]: Parameters<AgentNode['publish']>
 ): Promise<PublishResult> {
   const attributes = {
     'cloudevents.event_type': options.type,
