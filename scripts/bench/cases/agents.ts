@@ -28,6 +28,8 @@ function burst(keys: number): Case {
     ...sideBySide,
     name: `agent-map-${keys / 1_000}k`,
     unit: 'keys/s',
+    // Slices would be smaller bursts.
+    measureBoth: undefined,
     ours: write('application'),
     against: [{ job: write('nats-kv'), atLeast: GOAL }]
   }

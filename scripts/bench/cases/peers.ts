@@ -1,6 +1,6 @@
 /** Side-by-side cases: the mesh against other messaging systems through their usual Node.js clients. */
 import { missingPrograms } from '../baselines/broker.ts'
-import { measurePair } from '../harness/pair.ts'
+import { measureInSlices, measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Pattern } from '../harness/types.ts'
@@ -19,6 +19,7 @@ export function timed(contender: string, pattern: Pattern, more: Partial<Job> = 
 export const sideBySide = {
   sideBySide: true as const,
   measure: (it: Job) => measurePair(it, DEADLINE_MS),
+  measureBoth: measureInSlices,
   value: rate,
   lacks: missingPrograms('nats-server') ?? missingPrograms('openssl')
 }

@@ -1,4 +1,4 @@
-import { measurePair } from '../harness/pair.ts'
+import { measureInSlices, measurePair } from '../harness/pair.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Measurement, Pattern } from '../harness/types.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
@@ -11,6 +11,7 @@ function againstRelease(pattern: Pattern, messages: number, inFlight: number): C
     name: `release-${pattern}`,
     unit,
     measure: measurePair,
+    measureBoth: measureInSlices,
     value: rate,
     ours,
     against: [latestRelease({ ours, unit })]
@@ -42,6 +43,7 @@ const replicated: Case = {
   name: 'release-replicated',
   unit: 'jobs/s',
   measure: measurePair,
+  measureBoth: measureInSlices,
   value: rate,
   ours: replicatedJobs.ours,
   kind: 'ours one-way',

@@ -2,7 +2,7 @@
 
 import { missingPrograms } from '../baselines/broker.ts'
 import { natsCanSync } from '../baselines/nats-cluster.ts'
-import { measurePair } from '../harness/pair.ts'
+import { measureInSlices, measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'
 import type { Job } from '../harness/types.ts'
 import { timed } from './peers.ts'
@@ -26,6 +26,7 @@ export const replicatedJobs: Case = {
   sideBySide: true,
   unit: 'jobs/s',
   measure: (it) => measurePair(it),
+  measureBoth: measureInSlices,
   value: rate,
   ours: queue('jobs'),
   against: [...(lacks !== undefined || natsCanSync() ? [SYNCED] : []), UNSYNCED, { job: queue('rabbitmq'), atLeast: 2 }]

@@ -2,7 +2,7 @@
 
 import { missingPrograms } from '../baselines/broker.ts'
 import { natsCanSync } from '../baselines/nats-cluster.ts'
-import { measurePair } from '../harness/pair.ts'
+import { measureInSlices, measurePair } from '../harness/pair.ts'
 import type { Job } from '../harness/types.ts'
 import { timed } from './peers.ts'
 import { type Case, rate } from './types.ts'
@@ -21,6 +21,7 @@ export const replicatedTopics: Case = {
   sideBySide: true,
   unit: 'messages/s',
   measure: (it) => measurePair(it),
+  measureBoth: measureInSlices,
   value: rate,
   ours: stream('topics'),
   against: lacks === undefined && !natsCanSync() ? [UNSYNCED] : [SYNCED, UNSYNCED]

@@ -35,6 +35,8 @@ export interface Case {
   sideBySide?: true
   unit: string
   measure(job: Job): Promise<Measurement>
+  /** Replaces `measure` for the comparison with the latest release, which must resolve small differences. */
+  measureBoth?: ((first: Job, second: Job) => Promise<[Measurement, Measurement]>) | undefined
   value(measurement: Measurement): number
   /** Combines the values of all runs. Default: the median. */
   summarize?(values: readonly number[]): number

@@ -9,7 +9,7 @@ export interface Row {
   unit: string
   value: number
   baseline: number
-  /** Ratio of the two medians. */
+  /** Ratio of the two medians, or the median of the runs' ratios if both sides were measured together. */
   ratio: number
   runs: number
   /** The result of each run, in order. A row with an absolute target has none for its baseline. */
@@ -70,9 +70,28 @@ export class Comparison {
     this.#progress = progress
   }
 
-  /** Interleaves the contenders and reverses their order in every other run, so that drift affects all alike. */
   async compare(it: Case, pace: Pace): Promise<Row[]> {
     const baselines = it.against.slice(0, pace.baselines)
+    const release = baselines.find((against) => 'job' in against && against.job.released)
+    if (release === undefined || !('job' in release) || it.measureBoth === undefined) {
+      return this.#interleaved(it, baselines, pace)
+    }
+    const others = baselines.filter((against) => against !== release)
+    const rows = others.length === 0 ? [] : await this.#interleaved(it, others, pace)
+    const [ours, theirs]: [Measurement[], Measurement[]] = [[], []]
+    for (let run = 1; run <= pace.runs; run++) {
+      this.#progress(`${it.name} against the release, run ${run}`)
+      const jobs: [Job, Job] = [paced(it.ours, pace), paced(release.job, pace)]
+      const [our, their] =
+        run % 2 === 0 ? (await it.measureBoth(jobs[1], jobs[0])).reverse() : await it.measureBoth(...jobs)
+      ours.push(our!)
+      theirs.push(their!)
+    }
+    return [...rows, pairedRow(it, release, ours, theirs)]
+  }
+
+  /** Interleaves the contenders and reverses their order in every other run, so that drift affects all alike. */
+  async #interleaved(it: Case, baselines: readonly ComparedWith[], pace: Pace): Promise<Row[]> {
     const jobs = [...baselines.map((against) => ('job' in against ? against.job : undefined)), it.ours]
     const measured: Measurement[][] = jobs.map(() => [])
     for (let run = 1; run <= pace.runs; run++) {
@@ -121,6 +140,12 @@ function row(it: Case, against: ComparedWith, ours: Measurement[], theirs: Measu
     ...(ours[0]!.p99 !== undefined && theirs[0]?.p99 !== undefined && { p99: both(({ p99 }) => p99!) }),
     ...(extra === undefined ? {} : { extra })
   }
+}
+
+/** The two sides of a run met the same conditions and different runs did not, so the ratios are taken first. */
+function pairedRow(it: Case, against: ComparedWith, ours: Measurement[], theirs: Measurement[]): Row {
+  const ratio = median(ours.map((our, run) => it.value(our) / it.value(theirs[run]!)))
+  return { ...row(it, against, ours, theirs), ratio, ...aim(against, ratio) }
 }
 
 function extraOf(ours: Measurement[]): Record<string, number> | undefined {

@@ -1,5 +1,6 @@
 import { deepStrictEqual } from 'node:assert/strict'
-import type { Calls, Finished, Ran } from './calls.ts'
+import type { Calls } from './calls.ts'
+import { median } from './compare.ts'
 import { LossyLoopback } from './lossy.ts'
 import { Forked } from './process.ts'
 import { acquireProcess, releaseProcess } from './process-pool.ts'
@@ -9,45 +10,111 @@ import type { Job, Measurement } from './types.ts'
 const CHILD = new URL('./child.ts', import.meta.url)
 /** The longest round of a timed warm-up. */
 const ROUND_SECONDS = 0.2
+/** The slices of each version, and the share of the job's messages in one of them. */
+const SLICES = 30
+const SLICE_SHARE = 0.1
 
-interface Phase {
-  ran: Ran
-  finished: Finished
-  seconds: number
-}
+type Phase = Omit<Measurement, 'peakMiB'>
 
-/** Runs a job between two processes and verifies the received data. `deadline` is the timeout per phase, in ms. */
-export async function measurePair(job: Job, deadline?: number): Promise<Measurement> {
-  using lossy = job.loss === undefined ? undefined : new LossyLoopback(job.loss)
-  const begin = () =>
-    lossy ? new Forked<Calls>(CHILD, undefined, lossy.whereabouts) : acquireProcess<Calls>(CHILD, job, deadline)
-  const [receiver, sender] = [begin(), begin()]
-  let again = false
-  try {
-    await Promise.all([receiver.calls.load(job), sender.calls.load(job)])
-    const address = await receiver.calls.listen(job)
-    await sender.calls.connect(job, address)
-    const run = (messages: number) => phase(messages, job.copies ?? 1, receiver.calls, sender.calls)
-    const messages = await warmUp(job, run)
-    if (isProfiling()) await Promise.all([receiver.calls.profile(job), sender.calls.profile(job)])
-    const { ran, finished, seconds } = await run(messages)
-    const peaks = [await sender.calls.close(), await receiver.calls.close()]
-    again = job.used === true && lossy === undefined
+/** The two processes of a job. */
+class Pair implements Disposable {
+  readonly #job: Job
+  readonly #lossy: LossyLoopback | undefined
+  readonly #receiver: Forked<Calls>
+  readonly #sender: Forked<Calls>
+  #isReusable = false
+
+  constructor(job: Job, deadline: number | undefined) {
+    const lossy = job.loss === undefined ? undefined : new LossyLoopback(job.loss)
+    const begin = () =>
+      lossy ? new Forked<Calls>(CHILD, undefined, lossy.whereabouts) : acquireProcess<Calls>(CHILD, job, deadline)
+    this.#job = job
+    this.#lossy = lossy
+    this.#receiver = begin()
+    this.#sender = begin()
+  }
+
+  /** Connects and warms up. Returns the number of messages to measure. */
+  async start(): Promise<number> {
+    const [job, receiver, sender] = [this.#job, this.#receiver.calls, this.#sender.calls]
+    await Promise.all([receiver.load(job), sender.load(job)])
+    await sender.connect(job, await receiver.listen(job))
+    const messages = await warmUp(job, (count) => this.run(count))
+    if (isProfiling()) await Promise.all([receiver.profile(job), sender.profile(job)])
+    return messages
+  }
+
+  /** Sends the messages and verifies the received data. */
+  async run(messages: number): Promise<Phase> {
+    await this.#receiver.calls.expect(messages * (this.#job.copies ?? 1))
+    const ran = await this.#sender.calls.run(messages)
+    const finished = await this.#receiver.calls.finished()
+    deepStrictEqual(finished.account, ran.account, 'the received data differs from the sent data')
     return {
       messages,
-      seconds,
+      seconds: Math.max(Number(ran.at - ran.from), Number(finished.at - ran.from)) / 1e9,
       ...finished.latency,
       ...ran.latency,
       cpuSeconds: ran.cpuSeconds + finished.cpuSeconds,
       receiverSeconds: finished.cpuSeconds,
-      peakMiB: peaks[0]! + peaks[1]!,
       ...(finished.extra === undefined ? {} : { extra: finished.extra })
     }
-  } finally {
-    for (const child of [receiver, sender]) {
-      if (again) releaseProcess(CHILD, child)
+  }
+
+  /** Returns the peak memory of both ends in MiB. */
+  async close(): Promise<number> {
+    const peakMiB = (await this.#sender.calls.close()) + (await this.#receiver.calls.close())
+    this.#isReusable = this.#job.used === true && this.#lossy === undefined
+    return peakMiB
+  }
+
+  [Symbol.dispose](): void {
+    for (const child of [this.#receiver, this.#sender]) {
+      if (this.#isReusable) releaseProcess(CHILD, child)
       else child.end()
     }
+    this.#lossy?.[Symbol.dispose]()
+  }
+}
+
+/** Runs a job between two processes. `deadline` is the timeout per phase, in ms. */
+export async function measurePair(job: Job, deadline?: number): Promise<Measurement> {
+  using pair = new Pair(job, deadline)
+  const measured = await pair.run(await pair.start())
+  return { ...measured, peakMiB: await pair.close() }
+}
+
+/**
+ * Measures two versions of a job in alternating slices. The speed of a shared machine drifts by more than a tenth
+ * within seconds, so only short slices meet the same conditions. Each slice ends with empty queues, which lowers
+ * both rates.
+ */
+export async function measureInSlices(first: Job, second: Job): Promise<[Measurement, Measurement]> {
+  using one = new Pair(first, undefined)
+  using other = new Pair(second, undefined)
+  const whole = Math.min(await one.start(), await other.start())
+  const messages = Math.max(Math.ceil(whole * SLICE_SHARE), first.seconds === undefined ? 1 : first.messages)
+  const [ones, others]: [Phase[], Phase[]] = [[], []]
+  while (ones.length < SLICES) {
+    ones.push(await one.run(messages))
+    others.push(await other.run(messages), await other.run(messages))
+    ones.push(await one.run(messages))
+  }
+  return [
+    { ...total(ones), peakMiB: await one.close() },
+    { ...total(others), peakMiB: await other.close() }
+  ]
+}
+
+/** Latencies are the medians of the slices' percentiles. */
+function total(slices: readonly Phase[]): Phase {
+  const sum = (field: 'messages' | 'seconds' | 'cpuSeconds') => slices.reduce((all, slice) => all + slice[field], 0)
+  const typical = (field: 'p50' | 'p99') => median(slices.map((slice) => slice[field]!))
+  return {
+    messages: sum('messages'),
+    seconds: sum('seconds'),
+    cpuSeconds: sum('cpuSeconds'),
+    ...(slices[0]!.p50 !== undefined && { p50: typical('p50'), p99: typical('p99') })
   }
 }
 
@@ -61,12 +128,4 @@ async function warmUp(job: Job, run: (messages: number) => Promise<Phase>): Prom
     seconds = (await run(messages)).seconds
   }
   return Math.max(job.messages, Math.ceil((messages / seconds) * job.seconds.measured))
-}
-
-async function phase(messages: number, copies: number, receiver: Calls, sender: Calls): Promise<Phase> {
-  await receiver.expect(messages * copies)
-  const ran = await sender.run(messages)
-  const finished = await receiver.finished()
-  deepStrictEqual(finished.account, ran.account, 'the received data differs from the sent data')
-  return { ran, finished, seconds: Math.max(Number(ran.at - ran.from), Number(finished.at - ran.from)) / 1e9 }
 }

@@ -84,7 +84,7 @@ export const COSTS: Tables = {
 }
 
 const AGAINST_RELEASE = [
-  ...['peer-one-way', 'peer-durable', 'peer-requests', 'peer-lone-warm', 'peer-publish'],
+  ...['peer-one-way', 'peer-acknowledged', 'peer-durable', 'peer-requests', 'peer-lone-warm', 'peer-publish'],
   ...['agent-fan-out', 'agent-tokens', 'agent-map-60k', 'replicated-jobs', 'replicated-topics'],
   ...['consensus-etcd', 'consensus-lone-etcd', 'consensus-reads-etcd']
 ]
@@ -92,7 +92,7 @@ const AGAINST_RELEASE = [
 /** The working tree against the latest release, in the same run. */
 export const RELEASE: Tables = {
   release: AGAINST_RELEASE.map((name) => {
-    const [, measured] = Object.values(SIDE_BY_SIDE)
+    const [, measured] = Object.values({ ...SIDE_BY_SIDE, ...BOUNDS })
       .flat()
       .find(([id]) => id.startsWith(`${name}/`))!
     return [`${name}/release`, measured, '']
