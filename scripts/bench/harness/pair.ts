@@ -11,7 +11,7 @@ const CHILD = new URL('./child.ts', import.meta.url)
 /** The longest round of a timed warm-up. */
 const ROUND_SECONDS = 0.2
 /** The slices of each version, and the share of the job's messages in one of them. */
-const SLICES = 30
+const SLICES = 20
 const SLICE_SHARE = 0.1
 
 type Phase = Omit<Measurement, 'peakMiB'>
@@ -92,7 +92,8 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
 export async function measureInSlices(first: Job, second: Job): Promise<[Measurement, Measurement]> {
   using one = new Pair(first, undefined)
   using other = new Pair(second, undefined)
-  const whole = Math.min(await one.start(), await other.start())
+  // A pair that starts first and then idles stays faster than the other, even with the same code.
+  const whole = Math.min(...(await Promise.all([one.start(), other.start()])))
   const messages = Math.max(Math.ceil(whole * SLICE_SHARE), first.seconds === undefined ? 1 : first.messages)
   const [ones, others]: [Phase[], Phase[]] = [[], []]
   while (ones.length < SLICES) {
