@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { type Case, job, latestRelease, rate } from '../../scripts/bench/cases/types.ts'
+import { Comparison } from '../../scripts/bench/harness/compare.ts'
+import { measureInSlices } from '../../scripts/bench/harness/pair.ts'
+
+describe('the comparison with the latest release', () => {
+  const ours = job({ contender: 'ours', pattern: 'requests', messages: 100 })
+  const pace = { runs: 3, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
+  const measured = (messages: number) => ({ messages, seconds: 1, cpuSeconds: 1, peakMiB: 1 })
+
+  it('takes the ratio within each run, and measures other baselines separately', async () => {
+    const rates = [
+      { ours: 100, release: 125 },
+      { ours: 200, release: 100 },
+      { ours: 360, release: 400 }
+    ]
+    const first: string[] = []
+    const sideOf = ({ released }) => (released ? 'release' : 'ours')
+    const it: Case = {
+      name: 'case',
+      unit: 'requests/s',
+      measure: async ({ contender }) => measured(contender === 'ours' ? 30 : 10),
+      measureBoth: async (one, other) => {
+        const run = rates[first.push(sideOf(one)) - 1]!
+        return [measured(run[sideOf(one)]), measured(run[sideOf(other)])]
+      },
+      value: rate,
+      ours,
+      against: [{ job: { ...ours, contender: 'peer' } }, latestRelease({ ours, unit: 'requests/s' })]
+    }
+    const rows = await new Comparison(() => {}).compare(it, pace)
+    assert.deepEqual(
+      rows.map((row) => [row.case, row.ratio, row.met]),
+      [
+        ['case/peer', 3, undefined],
+        ['case/release', 0.9, false]
+      ]
+    )
+    assert.deepEqual(first, ['ours', 'release', 'ours'])
+  })
+
+  it('gives both versions the same number of messages [slow]', async function () {
+    this.timeout(60_000)
+    for (const { messages, seconds, p50, p99 } of await measureInSlices(ours, ours)) {
+      assert.equal(messages, 200)
+      assert.ok(seconds > 0 && p50! > 0 && p99! >= p50!, `${seconds} s, p50 ${p50}, p99 ${p99}`)
+    }
+  })
+})
