@@ -99,7 +99,7 @@ function resultOf(row: Row): string {
   return `${rounded(row.value)} ${row.unit} ${range(row.samples.value, rounded)}`
 }
 
-/** The ratio of the medians, and the range of the ratios within each run. */
+/** The row's ratio, and the range of the ratios within each run. */
 function ratioOf({ ratio, samples }: Row): string {
   const ratios = samples.value.map((value, run) => value / samples.baseline[run]!)
   return `${figure(ratio)} ${range(ratios, figure)}`
