@@ -16,7 +16,7 @@ describe('the comparison with the latest release', () => {
     ]
     const first: string[] = []
     const sideOf = ({ released }) => (released ? 'release' : 'ours')
-    const it: Case = {
+    const benchmark: Case = {
       name: 'case',
       unit: 'requests/s',
       measure: async ({ contender }) => measured(contender === 'ours' ? 30 : 10),
@@ -28,7 +28,7 @@ describe('the comparison with the latest release', () => {
       ours,
       against: [{ job: { ...ours, contender: 'peer' } }, latestRelease({ ours, unit: 'requests/s' })]
     }
-    const rows = await new Comparison(() => {}).compare(it, pace)
+    const rows = await new Comparison(() => {}).compare(benchmark, pace)
     assert.deepEqual(
       rows.map((row) => [row.case, row.ratio, row.met]),
       [
