@@ -102,6 +102,10 @@ export interface Inbound {
   readonly lease?: Lease | undefined
   /** Set for a replicated job. */
   readonly job?: JobOutput | undefined
+  /** For a publication: tells its subscription or queue group from the agent's others, also after a restart. */
+  readonly subscription?: string | undefined
+  /** Whether the message is a replayed dead letter. Undefined if only its `attempt` of 1 can show that. */
+  readonly isReplay?: boolean | undefined
   /** Copies the message out of its receive buffer. Call it before queueing the message. */
   detach(): void
   /** Returns the sender's credit. Call it once a bounded queue holds the message. */
