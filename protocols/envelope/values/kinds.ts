@@ -160,7 +160,7 @@ function find(value: unknown, kinds: number, path: string, above: readonly unkno
       const fault = find(part, kinds, path + step, [...above, value])
       if (fault !== undefined) return fault
     }
-    return survey(value) & kinds ? { path, reason: describe(value) } : undefined
+    return survey(value) & kinds ? { path, reason: describeRefused(value) } : undefined
   } catch {
     return { path, reason: 'a value that throws when it is read' }
   }
@@ -186,11 +186,13 @@ function* partsOf(value: unknown): Iterable<[step: string, part: unknown]> {
   }
 }
 
-function stepTo(key: string): string {
+/** The JSONPath segment for a property. */
+export function stepTo(key: string): string {
   return /^[A-Za-z_][A-Za-z0-9_]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`
 }
 
-function describe(value: unknown): string {
+/** Names a value that cannot be encoded, for an error message. */
+export function describeRefused(value: unknown): string {
   if (typeof value === 'string') return 'text with a lone surrogate'
   if (typeof value !== 'object' || value === null) return `a ${typeof value}`
   if (Array.isArray(value) && Object.getPrototypeOf(value) === Array.prototype) return 'an array with holes'

@@ -92,9 +92,7 @@ class PlainForm {
       return value
     }
     this.converted = true
-    if (Object(result).toJSON !== method) return this.of(result)
-    // The method returned `this` or `{ ...this }`, and must not be called again.
-    return this.of(Object.fromEntries(Object.entries(result as object).filter(([, item]) => item !== method)))
+    return this.of(withoutMethod(result, method))
   }
 
   #copy(value: object): object {
@@ -134,8 +132,14 @@ class PlainForm {
   }
 }
 
+/** A `toJSON` method that returned `this` or `{ ...this }` must not be called again on its result. */
+export function withoutMethod(result: unknown, method: () => unknown): unknown {
+  if (Object(result).toJSON !== method) return result
+  return Object.fromEntries(Object.entries(result as object).filter(([, item]) => item !== method))
+}
+
 /** The result can always be encoded. An error's own `toJSON` takes precedence, and the missing fields are added to it. */
-function plainError(error: Error, outer: readonly Error[]): unknown {
+export function plainError(error: Error, outer: readonly Error[]): unknown {
   if (outer.includes(error)) return '[Circular]'
   if (outer.length >= MAX_NESTED_ERRORS) return '[Truncated]'
   const form = new PlainForm(true, [...outer, error])
@@ -178,7 +182,7 @@ function prototypeOf(value: object): object {
 }
 
 /** `toJSON` applies only to values that the encoders reject, so a value's encoding never depends on its siblings. */
-function needsToJson(value: object): value is { toJSON(): unknown } {
+export function needsToJson(value: object): value is { toJSON(): unknown } {
   if (!('toJSON' in value) || typeof value.toJSON !== 'function' || ArrayBuffer.isView(value)) return false
   const container = containerOf(value)
   return container === undefined || (container === 'Object' && Object.keys(value).includes('toJSON'))

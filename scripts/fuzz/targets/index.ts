@@ -11,6 +11,7 @@ import { replicatedTopics } from './replicated-topics.ts'
 import { roles } from './roles.ts'
 import { schemas } from './schemas.ts'
 import { security } from './security.ts'
+import { steps } from './steps.ts'
 import { storage } from './storage.ts'
 import { structures } from './structures.ts'
 import type { Target } from './target.ts'
@@ -33,5 +34,6 @@ export const targets: readonly Target[] = [
   ...monitoring,
   ...waits,
   ...jobs,
+  ...steps,
   ...replicatedTopics
 ]

@@ -1,0 +1,223 @@
+/**
+ * Encodes the error of a failed step, so that a later attempt can throw it again and take the same branch. An error is
+ * stored as a MessagePack map of its fields, which the leader can show without restoring it.
+ */
+
+import { isDate, isMap, isNativeError, isSet } from 'node:util/types'
+import { containerOf } from '../../../protocols/envelope/bytes/realm.ts'
+import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
+import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
+import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
+import { isBytes } from '../../../protocols/envelope/values/kinds.ts'
+import { needsToJson, withoutMethod } from '../../../protocols/envelope/values/plain-form.ts'
+import { isTypedArray } from '../../../protocols/envelope/values/typed-arrays.ts'
+import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
+import type { Value } from '../../../protocols/replicated-jobs/messages.ts'
+
+const MAX_BYTES = 32_768
+const MAX_LEVELS = 16
+/** A container keeps one entry for this many characters that a text at its level keeps. */
+const CHARS_PER_ENTRY = 8
+
+/** The key of a `Marker`. A field of this name is not stored, so data cannot pass for a marker. */
+const MARKER = '\0class'
+
+/** Says how to restore the map that holds it. */
+interface Marker {
+  readonly type: string
+  /** The fields of an error that were not own and enumerable. */
+  readonly hidden?: readonly string[]
+  /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
+  readonly brands?: readonly string[]
+}
+
+/** Subclasses come before their base classes. */
+const CLASSES = new Map<string, new (...args: never[]) => Error>(
+  Object.entries({
+    RemoteError,
+    MeshError,
+    DOMException,
+    AggregateError,
+    EvalError,
+    RangeError,
+    ReferenceError,
+    SyntaxError,
+    TypeError,
+    URIError,
+    Error
+  })
+)
+
+const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'ok', 'headers']
+/** These are kept even if they are inherited or not enumerable, and they are the last to be cut. */
+const ERROR_FIELDS = ['name', 'code', 'message', 'stack', 'cause', 'errors', 'status', 'statusCode', 'response']
+/** HTTP clients keep credentials in `config` and `request`. */
+const OMITTED_FIELDS = ['config', 'request', MARKER]
+const OMITTED: unique symbol = Symbol('omitted')
+
+type Fields = Record<string, unknown>
+
+/** Stores any thrown value within `MAX_BYTES`. Never throws. */
+export function encodeStepError(error: unknown): Value {
+  for (let chars = Number.POSITIVE_INFINITY; ; chars = Math.min(chars / 2, 2 * MAX_BYTES)) {
+    const pruner = new Pruner()
+    const plain = pruner.copy(error, chars)
+    if (pruner.isFull) continue
+    const data = pack(plain === OMITTED ? toRemoteShape(error).message.slice(0, 1_000).toWellFormed() : plain)
+    if (data.length <= MAX_BYTES) return { code: DataCode.messagepack, data }
+  }
+}
+
+/** Returns a new copy of the thrown value. Throws `ERR_MALFORMED` if `value` is not valid data. */
+export function decodeStepError(value: Value): unknown {
+  return restore(readDataCopy(value.data, 0, value.code))
+}
+
+/**
+ * Copies the plain data of a thrown value. Texts are cut at `chars` characters, and containers in proportion. A field
+ * gets half of its object's `chars` and a list item an eighth, so an error's own primitive fields are cut last.
+ */
+class Pruner {
+  /** A lower bound of the encoded size, which ends the work on a large value early. */
+  #bytes = 0
+  readonly #outer: object[] = []
+
+  get isFull(): boolean {
+    return this.#bytes > MAX_BYTES
+  }
+
+  copy(value: unknown, chars: number): unknown {
+    this.#bytes++
+    if (this.isFull || typeof value === 'function' || typeof value === 'symbol') return OMITTED
+    if (typeof value === 'string') return this.#cut(value, chars)
+    if (typeof value === 'bigint') return value.toString(16).length <= chars ? value : OMITTED
+    if (typeof value !== 'object' || value === null) return value
+    if (chars < CHARS_PER_ENTRY || this.#outer.length >= MAX_LEVELS || this.#outer.includes(value)) return OMITTED
+    this.#outer.push(value)
+    try {
+      return this.#copyObject(value, chars)
+    } catch {
+      // A proxy, an iterator or `toJSON` threw.
+      return OMITTED
+    } finally {
+      this.#outer.pop()
+    }
+  }
+
+  #cut(text: string, chars: number): string {
+    this.#bytes += Math.min(text.length, chars)
+    return this.isFull ? '' : text.slice(0, chars).toWellFormed()
+  }
+
+  #copyObject(value: object, chars: number): unknown {
+    if (value instanceof Error || isNativeError(value)) return this.#copyError(value, chars)
+    if (isDate(value)) return Number.isNaN(value.getTime()) ? OMITTED : new Date(value.getTime())
+    if (isBytes(value)) {
+      const bytes = value.subarray(0, Math.min(chars, MAX_BYTES))
+      this.#bytes += bytes.length
+      return Buffer.isBuffer(value) ? { [MARKER]: { type: 'Buffer' }, bytes } : bytes
+    }
+    if (isTypedArray(value)) {
+      if (value.byteLength > chars) return OMITTED
+      this.#bytes += value.byteLength
+      return value
+    }
+    if (Array.isArray(value)) return this.#copyItems(value, chars)
+    if (isSet(value)) return new Set(this.#copyItems(value, chars))
+    if (isMap(value)) return new Map(this.#copyItems(value, chars).filter(Array.isArray) as [unknown, unknown][])
+    if (containerOf(value) === 'Object') return this.#copyFields(value, Object.keys(value), chars)
+    return this.#copyInstance(value, chars)
+  }
+
+  /** Other instances are left out, because clients and sockets hold credentials. */
+  #copyInstance(value: object, chars: number): unknown {
+    const type = Reflect.get(value, Symbol.toStringTag)
+    if (type === 'Headers') {
+      const headers = Object.fromEntries(value as Headers)
+      return { ...this.#copyFields(headers, Object.keys(headers), chars), [MARKER]: { type } }
+    }
+    if ('headers' in value && ('status' in value || 'statusCode' in value)) {
+      const fields = this.#copyFields(value, RESPONSE_FIELDS, chars)
+      return type === 'Response' ? { ...fields, [MARKER]: { type } } : fields
+    }
+    if (needsToJson(value)) return this.copy(withoutMethod(value.toJSON(), value.toJSON), chars)
+    const isThrown = this.#outer.length === 1
+    return isThrown ? this.#copyFields(value, [...ERROR_FIELDS, ...Object.keys(value)], chars) : OMITTED
+  }
+
+  #copyError(error: Error, chars: number): Fields {
+    const own = new Set(Object.keys(error))
+    const fields = this.#copyFields(error, [...ERROR_FIELDS, ...own], chars)
+    const [type = 'Error'] = CLASSES.entries().find(([, base]) => error instanceof base) ?? []
+    const hidden = ERROR_FIELDS.filter((key) => key in fields && !own.has(key))
+    const brands = Object.getOwnPropertySymbols(error)
+      .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
+      .flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
+    return { ...fields, [MARKER]: { type, hidden, brands: this.#copyItems(brands, chars) } }
+  }
+
+  #copyItems(items: Iterable<unknown>, chars: number): unknown[] {
+    const copies: unknown[] = []
+    for (const item of items) {
+      if (this.isFull || copies.length >= chars / CHARS_PER_ENTRY) break
+      const copy = this.copy(item, chars / 8)
+      copies.push(copy === OMITTED ? undefined : copy)
+    }
+    return copies
+  }
+
+  #copyFields(value: object, keys: readonly string[], chars: number): Fields {
+    const entries = [...new Set(keys)]
+      .filter((key) => key.length <= chars && !OMITTED_FIELDS.includes(key))
+      .map((key): [string, unknown] => [key, propertyOf(value, key)])
+      .filter(([key, field]) => field !== undefined || Object.hasOwn(value, key))
+    const maxEntries = chars / CHARS_PER_ENTRY
+    if (entries.length > maxEntries) entries.sort((a, b) => rankOf(...a) - rankOf(...b))
+    // Without a prototype, `__proto__` is an ordinary key.
+    const fields: Fields = Object.create(null)
+    for (const [key, field] of entries.slice(0, maxEntries)) {
+      const copy = this.copy(field, chars / 2)
+      if (copy !== OMITTED) fields[this.#cut(key, chars)] = copy
+    }
+    return fields
+  }
+}
+
+/** The order in which fields are kept if not all fit: the usual ones, numbers and flags, texts, and objects. */
+function rankOf(key: string, field: unknown): number {
+  if (ERROR_FIELDS.includes(key)) return 0
+  return typeof field === 'object' && field !== null ? 3 : typeof field === 'string' ? 2 : 1
+}
+
+function restore(data: unknown): unknown {
+  if (typeof data !== 'object' || data === null) return data
+  if (Array.isArray(data)) return data.map(restore)
+  if (data instanceof Set) return new Set(Array.from(data, restore))
+  if (data instanceof Map) return new Map(Array.from(data, ([key, item]) => [restore(key), restore(item)]))
+  if (containerOf(data) !== 'Object') return data
+  const { [MARKER]: marker, ...stored } = data as Fields
+  const fields = Object.fromEntries(Object.entries(stored).map(([key, field]) => [key, restore(field)]))
+  try {
+    return marker === undefined ? fields : instanceOf(marker as Marker, fields)
+  } catch {
+    // The constructor rejects the fields, as `Response` does for status 0. They are still enough to branch on.
+    return fields
+  }
+}
+
+function instanceOf({ type, hidden = [], brands = [] }: Marker, fields: Fields): unknown {
+  if (type === 'Buffer') return fields['bytes'] instanceof Uint8Array ? Buffer.from(fields['bytes']) : fields
+  if (type === 'Headers') return new Headers(fields as Record<string, string>)
+  if (type === 'Response') return new Response(null, fields)
+  // The constructors are bypassed, because those of the mesh derive fields that are stored.
+  const error: Error =
+    type === 'DOMException'
+      ? new DOMException(String(fields['message']), String(fields['name']))
+      : Object.setPrototypeOf(new Error(), (CLASSES.get(type) ?? Error).prototype)
+  delete error.stack
+  for (const [key, value] of Object.entries(fields)) {
+    Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })
+  }
+  for (const brand of brands) Reflect.set(error, Symbol.for(brand), true)
+  return error
+}
