@@ -50,6 +50,7 @@ export type { ContractHandlers, OperationHandler } from './agent/handlers/contra
 export type { AgentKey, AgentKeys, RevokedKey } from './agent/host/keys.ts'
 export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
 export type { GatherOptions, GatherResult } from './agent/sending/gather.ts'
+export type { Stored, StoredData, StoredKey, StoredParts } from './agent/stored.ts'
 export type {
   AgentHandlers,
   AgentState,

@@ -4,6 +4,7 @@ import type { Message, Payload } from '../../protocols/envelope/message/message.
 import type { StepContext } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
 import type { SubscribeOptions, Subscription } from '../pubsub/common/types.ts'
+import type { Stored } from './stored.ts'
 
 /** Options of `agent.close()`. */
 export interface CloseOptions extends WaitOptions {
@@ -52,12 +53,27 @@ export interface Context {
    * without the call. A repeated name is numbered in call order. Outside a replicated job, it just calls `fn`.
    * A replicated MCP or A2A task counts as one if its operation is `idempotent`.
    *
-   * Rejects with what `fn` throws, and then stores nothing. `ERR_UNREPRESENTABLE` and `ERR_MESSAGE_TOO_LARGE` mean that
-   * the value cannot be stored. Unless the handler catches them, the job fails without a retry.
+   * In a job, every attempt gets the stored copy, which `Stored` describes. A class instance returns as the result of
+   * its `toJSON()`, or as a plain object of its fields and getters. `ERR_UNREPRESENTABLE` and `ERR_MESSAGE_TOO_LARGE`
+   * mean that the value cannot be stored. Unless the handler catches them, the job fails without a retry.
+   *
+   * Rejects with what `fn` throws. That error is stored too, and is thrown again after an interruption, with its fields
+   * but not its class. So branch on `name`, `code` or `status`. A retry of the job runs the failed step again.
    *
    * @example
    * const plan = await ctx.step('plan', ({ signal, idempotencyKey }) => model(topic, { signal, idempotencyKey }))
    */
+  step<T>(
+    name: unknown extends T
+      ? string
+      : [Awaited<T>, Stored<Awaited<T>>] extends [Stored<Awaited<T>>, Awaited<T>]
+        ? never
+        : string,
+    fn: (context: StepContext) => T
+  ): Promise<Stored<Awaited<T>>>
+  // No name fits the overload above if the type stays the same or is still generic. One must fit for `unknown`, because
+  // the compiler checks the name once before it has inferred `T`.
+  /** Plain data keeps its type, and so does a type that is still generic. */
   step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>>
   /**
    * Submits a replicated job, and resolves with its result or rejects with its error. A later attempt finds the same
