@@ -114,7 +114,7 @@ function sharedOf({ security: _, ...said }: AttributeSet): string {
   return canonicalize(said) ?? ''
 }
 
-/** Excludes fields that relays may change: the trace, `hops` and `settled`. */
+/** Excludes fields that relays may change: the trace, `hops`, `settled` and `replayed`. */
 function ownOf({ id, ms, counter, time, extra }: Stated): string {
   if (id === undefined && time === undefined && extra === undefined) return `[${ms},${counter}]`
   const { correlation, key, deadline, sequence, series, extensions } = extra ?? {}

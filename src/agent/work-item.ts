@@ -16,6 +16,11 @@ export function isCausal(item: WorkItem): boolean {
   return item.message.guarantee?.ordering === 'causal'
 }
 
+/** Whether the item is a replayed dead letter. Its attempt number cannot show that. */
+export function isReplay({ message }: Pick<WorkItem, 'message'>): boolean {
+  return (message as WireMessage).extra?.replayed === true
+}
+
 /** Whether the sender takes the item back without counting an attempt. */
 export function isReturnable(item: WorkItem): boolean {
   if (isCall(item)) return item.returnable === true

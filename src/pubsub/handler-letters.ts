@@ -26,7 +26,7 @@ export class HandlerLetters {
     this.#c = components
   }
 
-  attach(subscription: OpenSubscription, { queue, name }: SubscribeOptions): void {
+  attach(subscription: OpenSubscription, { queue, name, durable }: SubscribeOptions): void {
     const { owner: agent, pattern, signal } = subscription
     // The lowest free number is the same after a restart, if the program subscribes in the same order.
     const used = new Set(this.#named({ agent, pattern }).map(([, reader]) => reader.subscription))
@@ -35,7 +35,10 @@ export class HandlerLetters {
     const reader = queue === undefined ? { agent, pattern, subscription: name ?? number } : { agent: queue }
     this.#readers.set(subscription, reader)
     signal.addEventListener('abort', () => this.#readers.delete(subscription))
+    // A named subscription keeps its position, and therefore its id, when its pattern changes.
+    const own = name === undefined ? [agent, pattern, number] : [agent, name, durable]
     subscription.policy = {
+      id: JSON.stringify(queue === undefined ? own : [queue]),
       maxRetries: this.#c.limits.queue.maxRetries,
       giveUp: (...failure) => this.#keep(subscription, reader, ...failure)
     }

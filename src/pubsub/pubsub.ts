@@ -28,7 +28,7 @@ import { Drain } from './drain.ts'
 import { createLocalWay } from './local/local-way.ts'
 import { LogWay } from './log/log-way.ts'
 import { PublishAckTracker } from './publish-ack-tracker.ts'
-import { withoutDeadline } from './queue/queue-letters.ts'
+import { encodeReplay } from './queue/queue-letters.ts'
 import { QueueWay } from './queue/queue-way.ts'
 import { PubSubReceiver } from './receiver.ts'
 import { createReliableWay, type ReliableWay } from './reliable/reliable-way.ts'
@@ -300,7 +300,7 @@ export class PubSub {
     const { agent: queue } = reader
     // A leader of release 0.2.0 kept the dead letters of replicated publications on its own disk.
     if (message.guarantee?.replicated && this.#replicated.topics.isMember) {
-      const bytes = withoutDeadline(message, this.context.clock.now())
+      const bytes = encodeReplay(message, this.context.clock.now())
       const { publisher } = this.#replicated.topics
       if (await publisher.replay(queue, authorOf(message.source).peer, message.routing!.topic!, bytes)) return
     }

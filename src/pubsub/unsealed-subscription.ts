@@ -74,6 +74,11 @@ export class UnsealedSubscription implements Subscription {
     return this.#inner.position
   }
 
+  /** See `HandlerPolicy.id`. Undefined unless a handler reads the subscription. */
+  get handlerId(): string | undefined {
+    return this.#inner.policy?.id
+  }
+
   offsets(): LogProgress[] {
     return this.#inner.offsets?.() ?? []
   }

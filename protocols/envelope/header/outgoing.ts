@@ -18,6 +18,8 @@ export interface Extra {
   key?: string | undefined
   hops?: number | undefined
   deadline?: number | undefined
+  /** True if the message is a replayed dead letter. */
+  replayed?: boolean | undefined
   /** Merged with the extensions of the attribute set. */
   extensions?: Message['extensions']
   /** Sequence number in the total order, starting at 1. */

@@ -43,21 +43,21 @@ export async function replayTo(
   offer: (publisher: string, topic: string, bytes: Uint8Array, settled: Settled) => void
 ): Promise<void> {
   const failure = await new Promise<Parameters<Settled>[0]>((settled) =>
-    offer(authorOf(message.source).peer, message.routing!.topic!, withoutDeadline(message, now), settled)
+    offer(authorOf(message.source).peer, message.routing!.topic!, encodeReplay(message, now), settled)
   )
   if (failure !== undefined) throw replayError(reader, failure)
 }
 
-/** A signature or seal covers the deadline, so a protected publication keeps it. Throws `ERR_TTL`. */
-export function withoutDeadline(message: WireMessage, now: number): Uint8Array {
+/**
+ * Marks the publication as a replay and removes its deadline. A signature or seal covers the deadline, so a protected
+ * publication keeps it. Throws `ERR_TTL`.
+ */
+export function encodeReplay(message: WireMessage, now: number): Uint8Array {
   const outgoing = message.outgoing()
-  const deadline = outgoing.extra?.deadline
-  if (deadline === undefined) return encodeStandalone(outgoing)
-  if (message.declaredSecurity?.proof === undefined) {
-    return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline: undefined } })
-  }
-  if (now <= deadline) return encodeStandalone(outgoing)
-  throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
+  const deadline = message.declaredSecurity?.proof === undefined ? undefined : outgoing.extra?.deadline
+  if (deadline !== undefined && now > deadline)
+    throw new MeshError('ERR_TTL', `The ttl of the protected publication ${message.id} has expired. Publish it again.`)
+  return encodeStandalone({ ...outgoing, extra: { ...outgoing.extra, deadline, replayed: true } })
 }
 
 export function poisonedEvent(

@@ -342,7 +342,7 @@ export class DeadLetterQueue implements DeadLetters {
       if (pipeline !== undefined) return await this.#feed(entry, () => this.#components.feed(pipeline[0], message.data))
       if (topic !== undefined) return await this.#feed(entry, () => this.queueGroups!.replay(head, message))
       const draft = Draft.of(message.outgoing())
-      draft.extra = { ...draft.extra, deadline: undefined }
+      draft.extra = { ...draft.extra, deadline: undefined, replayed: true }
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
       return await this.#resend(entry, draft, head)
     } catch (error) {

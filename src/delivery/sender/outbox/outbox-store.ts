@@ -108,7 +108,7 @@ export class OutboxStore {
   #decode(bytes: Uint8Array, reference: OutboxReference | undefined): SendProgress & { draft: Draft } {
     const { message, ...progress } = decodeRecord(bytes, this.#decoder)
     const draft = Draft.of(message.outgoing())
-    if (reference?.keepsDeadline === false) draft.extra = { ...draft.extra, deadline: undefined }
+    if (reference?.keepsDeadline === false) draft.extra = { ...draft.extra, deadline: undefined, replayed: true }
     return { ...progress, accepted: reference?.accepted ?? progress.accepted, draft }
   }
 

@@ -22,7 +22,7 @@ import {
   type LetterRecord
 } from '../../../delivery/sender/dead-letters/dead-letter-record.ts'
 import { Draft } from '../../../messaging/outgoing/message-builder.ts'
-import { withoutDeadline } from '../../queue/queue-letters.ts'
+import { encodeReplay } from '../../queue/queue-letters.ts'
 import { selectorOf } from '../core/topic-log.ts'
 import type { Consumer } from '../core/topic-table.ts'
 import type { Intake } from './intake.ts'
@@ -195,7 +195,7 @@ export class GroupLetters {
     }
     const queue = replayNameOf(consumer)
     const batch = new BatchWriter()
-    batch.add(topic, withoutDeadline(message, clock.now()))
+    batch.add(topic, encodeReplay(message, clock.now()))
     const { exceptions } = await this.#intake.publish({ publisher, session, serial: 1, queue }, batch.finish(), remove)
     const refusal = exceptions[0]?.[1]
     return typeof refusal === 'object' ? refusal : undefined
