@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -7,9 +7,13 @@ import { join } from 'node:path'
 const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
 /** The last release without replicated jobs and topics. */
 export const SECOND_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
+/** The last release without steps and children. */
+export const RELEASE_0_2 = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
+/** The last release that stores only the values of steps, and not their errors. */
+export const RELEASE_0_3 = '4290d05de3e325f6a3de7adf5256bf1bf3bc8321'
+export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, RELEASE_0_2, RELEASE_0_3]
 /** Benchmarks compare the working tree with this release. */
-export const LATEST_RELEASE = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
-export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, LATEST_RELEASE]
+export const LATEST_RELEASE: string = RELEASES.at(-1)!
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'
@@ -40,7 +44,10 @@ function install(root: string, commit: string): void {
   const staging = mkdtempSync(`${root}-`)
   try {
     execFileSync('tar', ['-x', '-C', staging], { input: archive(commit) })
-    execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: staging })
+    // A release that bundles its libraries lists them as development dependencies.
+    const bundles = 'bundleDependencies' in JSON.parse(readFileSync(join(staging, 'package.json'), 'utf8'))
+    const scope = bundles ? '--include=dev' : '--omit=dev'
+    execFileSync('npm', ['ci', scope, '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: staging })
     writeFileSync(join(staging, COMPLETE_MARKER), '')
     publish(staging, root)
   } finally {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { localSession } from '../../src/cli/session.ts'
 import { startDashboard } from '../../src/dashboard/server.ts'
@@ -11,7 +11,7 @@ import { needs } from '../kit/programs.ts'
 needs('chromium', 'git', 'tar').describe('the Jobs view with a voter of 0.2.0 [slow]', () => {
   it('keeps what that release offers, and says why the rest is unavailable', async function () {
     this.timeout(240_000)
-    const release = await importFrom(releaseRoot(LATEST_RELEASE))
+    const release = await importFrom(releaseRoot(RELEASE_0_2))
     await using folder = await temporaryFolder()
     await using voter = await release.createNode({ logger: false, dataDir: folder.path, controlPlane: { expect: 1 } })
     await using node = await createNode({ logger: false, bootstrap: voter.multiaddrs.map(String) })

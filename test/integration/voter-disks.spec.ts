@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { freePort } from '../kit/free-port.ts'
@@ -95,8 +95,8 @@ describe('a rolling update that waits only for /readyz [slow]', function () {
     }
   })
 
-  needs('git', 'tar').it('upgrades voters of the latest release', async () => {
-    const released = await import(pathToFileURL(join(releaseRoot(LATEST_RELEASE), 'src/index.ts')).href)
+  needs('git', 'tar').it('upgrades voters of 0.2.0', async () => {
+    const released = await import(pathToFileURL(join(releaseRoot(RELEASE_0_2), 'src/index.ts')).href)
     await using root = await temporaryFolder()
     const { optionsOf, ready } = await votersIn(root.path)
     const nodes: Node[] = await Promise.all(VOTERS.map((i) => released.createNode(optionsOf(i))))

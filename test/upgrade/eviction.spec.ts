@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -15,7 +15,7 @@ needs('git', 'tar').describe('the eviction of replicated publications between re
   this.timeout(300_000)
 
   it('keeps a voter of 0.2.0 in step, and spares a quiet topic once that voter is upgraded', async () => {
-    const released = await importFrom(releaseRoot(LATEST_RELEASE))
+    const released = await importFrom(releaseRoot(RELEASE_0_2))
     await using root = await temporaryFolder()
     await using client: Node = await released.createNode(LOCAL)
     const voters: Node[] = []

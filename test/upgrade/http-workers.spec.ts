@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { plainNode } from '../kit/plain-http.ts'
 import { needs } from '../kit/programs.ts'
@@ -10,7 +10,7 @@ needs('git', 'tar').describe('HTTP workers under a voter of 0.2.0 [slow]', funct
   this.timeout(120_000)
 
   it('finish a job at another gateway, and get a job again at no charge if its gateway stops', async () => {
-    const { createNode } = await import(String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), 'src/index.ts'))))
+    const { createNode } = await import(String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), 'src/index.ts'))))
     await using root = await temporaryFolder()
     const listen = ['/ip4/127.0.0.1/tcp/0']
     await using voter = await createNode({ listen, logger: false, dataDir: root.path, controlPlane: { expect: 1 } })

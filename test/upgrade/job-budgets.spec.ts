@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
@@ -10,7 +10,7 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
 
-const released = async (file: string) => import(String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), file))))
+const released = async (file: string) => import(String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), file))))
 
 needs('git', 'tar').describe('the budgets of replicated jobs during an upgrade [slow]', function () {
   this.timeout(300_000)

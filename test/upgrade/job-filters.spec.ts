@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { collect } from '../jobs/kit.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -11,7 +11,7 @@ needs('git', 'tar').describe('the filters of replicated jobs during an upgrade [
   this.timeout(300_000)
 
   it('are refused by a voter of 0.2.0, and leave it readable until a purge', async () => {
-    const released = await import(String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), 'src/index.ts'))))
+    const released = await import(String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), 'src/index.ts'))))
     const local = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false } as const
     await using root = await temporaryFolder()
     await using client = await createNode(local)

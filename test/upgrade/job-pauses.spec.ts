@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
@@ -11,7 +11,7 @@ needs('git', 'tar').describe('pauses of replicated jobs during an upgrade [slow]
   this.timeout(300_000)
 
   it('are refused until every voter is upgraded, and then hold the jobs of a worker of 0.2.0', async () => {
-    const released = await import(String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), 'src/index.ts'))))
+    const released = await import(String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), 'src/index.ts'))))
     const local = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false } as const
     const wait = { timeout: 60_000 }
     await using root = await temporaryFolder()

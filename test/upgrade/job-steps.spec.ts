@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
@@ -12,7 +12,7 @@ needs('git', 'tar').describe('steps and children during an upgrade [slow]', func
 
   it('fail before their first call while any voter runs 0.2.0, and then work with its clients and workers', async () => {
     const { createNode: createReleased } = await import(
-      String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), 'src/index.ts')))
+      String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), 'src/index.ts')))
     )
     const local = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false } as const
     const wait = { timeout: 60_000 }

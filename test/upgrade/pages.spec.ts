@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { needs } from '../kit/programs.ts'
@@ -16,7 +16,7 @@ needs('git', 'tar').describe('snapshots with the checksums of pages [slow]', fun
   this.timeout(300_000)
 
   it('are installed by a voter of 0.2.0, which also opens a folder that has one', async () => {
-    const released = await import(String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), 'src/index.ts'))))
+    const released = await import(String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), 'src/index.ts'))))
     await using root = await temporaryFolder()
     await using client = await createNode({ listen: ['/ip4/127.0.0.1/tcp/0'], logger: false })
     const voters: Node[] = []

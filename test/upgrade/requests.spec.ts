@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { createNode } from '../../src/index.ts'
 import { needs } from '../kit/programs.ts'
 
@@ -10,7 +10,7 @@ needs('git', 'tar').describe("a handler's maxDuration in a mesh with 0.2.0 [slow
   this.timeout(120_000)
 
   it('is ignored by an old caller, and covers an old instance of the pool', async () => {
-    const release = await import(String(pathToFileURL(join(await releaseRoot(LATEST_RELEASE), 'src/index.ts'))))
+    const release = await import(String(pathToFileURL(join(await releaseRoot(RELEASE_0_2), 'src/index.ts'))))
     const options = { listen: ['/ip4/127.0.0.1/tcp/0'], logger: false, limits: { requestTimeout: 1_500 } } as const
     await using old = await release.createNode(options)
     await using node = await createNode({ ...options, bootstrap: old.multiaddrs })

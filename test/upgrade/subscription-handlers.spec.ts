@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LATEST_RELEASE, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import * as current from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -8,10 +8,10 @@ import { until } from '../kit/until.ts'
 
 const lettersOf = (node: current.Node) => Array.fromAsync(node.deadLetters.list())
 
-needs('git', 'tar').describe('subscription handlers and queue groups beside the latest release [slow]', () => {
+needs('git', 'tar').describe('subscription handlers and queue groups beside 0.2.0 [slow]', () => {
   it('keep a letter that the leader cannot keep, and retry on an older member', async function () {
     this.timeout(240_000)
-    const released = await importFrom(releaseRoot(LATEST_RELEASE))
+    const released = await importFrom(releaseRoot(RELEASE_0_2))
     await using folder = await temporaryFolder()
     const options = { dataDir: folder.path, controlPlane: { expect: 1 }, logger: false }
     await using older: current.Node = await released.createNode(options)
@@ -36,7 +36,7 @@ needs('git', 'tar').describe('subscription handlers and queue groups beside the 
   for (const durable of [true, 'replicated'] as const) {
     it(`leave a position with finished messages that the release resumes without loss: durable ${durable}`, async function () {
       this.timeout(240_000)
-      const released = await importFrom(releaseRoot(LATEST_RELEASE))
+      const released = await importFrom(releaseRoot(RELEASE_0_2))
       await using folder = await temporaryFolder()
       await using voter = await current.createNode({
         dataDir: `${folder.path}/voter`,

@@ -1,6 +1,6 @@
 /** Measures the import of a package and the start of a node, in a new process without a compile cache. */
 import { execFile } from 'node:child_process'
-import { readFile, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
@@ -28,13 +28,9 @@ const LIBP2P = `
 let built: Promise<unknown> | undefined
 let bundledRelease: Promise<string> | undefined
 
-/** The release is installed without build tools, so this adds the bundler of its lock file and runs its own script. */
+/** The release is installed with its build tools, but without running its scripts. */
 async function bundleRelease(): Promise<string> {
   const cwd = releaseRoot(LATEST_RELEASE)
-  const { version } = JSON.parse(await readFile(join(cwd, 'package-lock.json'), 'utf8')).packages[
-    'node_modules/rolldown'
-  ]
-  await run('npm', ['install', '--prefer-offline', '--no-save', '--prefix', 'scripts', `rolldown@${version}`], { cwd })
   await rm(join(cwd, 'dist'), { recursive: true, force: true })
   await run(process.execPath, ['scripts/bundle-package.js'], { cwd })
   return cwd

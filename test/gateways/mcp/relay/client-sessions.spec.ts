@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import type { StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import { z } from 'zod'
-import { LATEST_RELEASE, releaseRoot } from '../../../../scripts/release.ts'
+import { RELEASE_0_2, releaseRoot } from '../../../../scripts/release.ts'
 import type { McpSessionOptions, Node } from '../../../../src/index.ts'
 import { needs } from '../../../kit/programs.ts'
 import { until } from '../../../kit/until.ts'
@@ -119,7 +119,7 @@ describe("a hosted MCP server with sessions: 'per-client' [slow]", () => {
 
   needs('git', 'tar').it('separates the calls that come through a gateway of 0.2.0', async () => {
     await startHost()
-    const { createNode } = await import(join(releaseRoot(LATEST_RELEASE), 'src/index.ts'))
+    const { createNode } = await import(join(releaseRoot(RELEASE_0_2), 'src/index.ts'))
     const old: Node = await createNode({ ...GATEWAY, bootstrap: seed.multiaddrs })
     scope.defer(() => old.stop({ drain: false }))
     await until('the host', () => old.agents('s').length === 1)
