@@ -121,6 +121,8 @@ export interface RemoteErrorShape {
   thrown?: boolean | undefined
   /** The `details` of a handler's error, as JSON with tagged forms. */
   detailsJson?: string | undefined
+  /** Only in the error of a replicated job: the child whose failure caused it. */
+  child?: { readonly agent: string; readonly id: string } | undefined
 }
 
 /** An error from a remote node, with its original class, code and message. */
@@ -130,6 +132,8 @@ export class RemoteError extends MeshError {
   override readonly retryable: boolean
   /** True if a handler threw it. The code then describes the handler's failure, not a delivery failure. */
   readonly thrown: boolean
+  /** Set for the error of a child, and for that of a job which such an error has failed. */
+  declare readonly child?: { readonly agent: string; readonly id: string }
 
   constructor(shape: RemoteErrorShape, details?: Record<string, unknown>) {
     super('ERR_HANDLER', shape.message, details && { details })
@@ -137,6 +141,7 @@ export class RemoteError extends MeshError {
     this.code = shape.code
     this.retryable = shape.retryable
     this.thrown = shape.thrown === true
+    if (shape.child !== undefined) this.child = shape.child
   }
 }
 
@@ -176,9 +181,9 @@ export function describeThrown(error: unknown): string {
 }
 
 /** Reads a property of any value. Returns undefined if a getter or a proxy throws. */
-export function propertyOf(value: unknown, key: string): unknown {
+export function propertyOf(value: unknown, key: PropertyKey): unknown {
   try {
-    return (value as Record<string, unknown> | undefined)?.[key]
+    return (value as Record<PropertyKey, unknown> | undefined)?.[key]
   } catch {
     return undefined
   }

@@ -12,6 +12,8 @@ export const EMPTY: Uint8Array = new Uint8Array(0)
 /** Bytes of an encoded map of a call, an error or setbacks. */
 const MAX_MAP_BYTES = 131_072
 
+const CHILD = f.lenient(f.map({ agent: f.string, id: f.string }))
+
 export function malformed(expected: string): MeshError {
   return f.malformed('control plane message', expected)
 }
@@ -33,7 +35,8 @@ export function boundedError({
   message,
   retryable,
   thrown,
-  detailsJson
+  detailsJson,
+  child
 }: RemoteErrorShape): RemoteErrorShape {
   const cut = (text: string): string => text.slice(0, MAX_ERROR_CHARS).toWellFormed()
   return {
@@ -42,7 +45,8 @@ export function boundedError({
     message: cut(message),
     retryable: retryable === true,
     thrown: thrown === true,
-    ...(isDetailsJson(detailsJson) && { detailsJson })
+    ...(isDetailsJson(detailsJson) && { detailsJson }),
+    ...(CHILD.decode(child) && { child: { agent: cut(child!.agent), id: cut(child!.id) } })
   }
 }
 

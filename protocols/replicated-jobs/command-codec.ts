@@ -16,6 +16,10 @@ const UpdateTag = { byId: 16, byAlias: 32 } as const
 
 const SETBACK_FIELDS = new Map(Object.entries(SETBACKS))
 
+export function versionOf({ version, progressBytes }: CommandLimits): number {
+  return version ?? (progressBytes === undefined ? 1 : 2)
+}
+
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(
   time: number,
@@ -23,7 +27,7 @@ export function encodeCommand(
   sections: readonly Section[],
   sizeHint = 256
 ): Uint8Array {
-  const out = new ByteWriter(sizeHint).number(limits.progressBytes === undefined ? 1 : 2).number(time)
+  const out = new ByteWriter(sizeHint).number(versionOf(limits)).number(time)
   out.number(limits.backlog).number(limits.backlogBytes).number(limits.retention).number(limits.finishedBytes)
   out.number(limits.ttl)
   if (limits.progressBytes !== undefined) out.number(limits.progressBytes)
@@ -66,7 +70,8 @@ export function decodeCommand(bytes: Uint8Array): Command {
     retention: input.number(),
     finishedBytes: input.number(),
     ttl: input.number(),
-    progressBytes: version === 1 ? undefined : input.number()
+    progressBytes: version === 1 ? undefined : input.number(),
+    ...(version > 2 && { version })
   }
   const items: Command['items'][number][] = []
   const text = (): string => input.text(MAX_TEXT_BYTES)

@@ -11,7 +11,7 @@ export const REPLICATED_JOBS_FEATURE = 'replicated-jobs'
 export const JOBS_GROUP = 'jobs'
 
 /** The highest version of commands and snapshots. */
-export const COMMAND_VERSION = 2
+export const COMMAND_VERSION = 3
 
 /** The calls of a client that need this release on every voter. */
 export const NEW_CALLS: readonly string[] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
@@ -36,6 +36,8 @@ export const ID_BYTES = 128
 export const MAX_PROGRESS_BYTES = 64 * 2 ** 20
 /** The same for its steps. Each is charged `RECORD_OVERHEAD` more than its size. */
 export const MAX_STEP_BYTES = 64 * 2 ** 20
+/** The most steps that a record names as not reached. */
+export const MAX_UNREACHED = 20
 
 /** The leader's answer for each job of a submission. */
 export const Admission = {
@@ -77,5 +79,7 @@ export const Verdict = {
   /** Like `keep`, but there was no room for the reported steps. */
   full: 3,
   /** The job is paused. The worker returns it, unless it has started. */
-  recall: 4
+  recall: 4,
+  /** Like `drop`, and the job goes on without this run. Earlier releases take it for `drop`. */
+  moved: 5
 } as const

@@ -8,6 +8,9 @@ export interface AttemptError {
   readonly name: string
   readonly code: string
   readonly message: string
+  /** The HTTP status and the provider's id of the failed request, if the error has them. */
+  readonly status?: number | undefined
+  readonly requestId?: string | undefined
   /** Present if the handler threw the error. */
   readonly stack?: string | undefined
   readonly cause?: AttemptError | undefined
@@ -37,26 +40,55 @@ export interface JobAttempt {
     | 'blocked'
     | 'cancelled'
   readonly error?: AttemptError | undefined
+  /** The step or child whose error the handler threw or wrapped, or else a step that was running when it failed. */
+  readonly step?: string | undefined
 }
+
+/** The error of an attempt as its worker reports it. */
+export type Trace = AttemptError & Pick<JobAttempt, 'step'>
 
 export const MAX_HISTORY_ATTEMPTS = 10
 export const MAX_HISTORY_BYTES = 20_480
 export const MAX_TRACE_BYTES = 4_096
 const MAX_CAUSES = 4
+/** Where the common HTTP and model clients put these facts. */
+const STATUS_PATHS = ['status', 'statusCode', 'response.status', '$metadata.httpStatusCode']
+const REQUEST_ID_PATHS = [
+  'requestId',
+  'requestID',
+  'request_id',
+  '$metadata.requestId',
+  ...['headers', 'responseHeaders', 'response.headers'].flatMap((at) => [`${at}.x-request-id`, `${at}.request-id`])
+]
 const READABLE_ATTEMPT = f.lenient(f.map({ attempt: f.count, endedAt: f.count }))
 
 /** Shortens the texts of any thrown value until it fits `MAX_TRACE_BYTES`. Never throws. */
-export function encodeTrace(error: unknown): string {
+export function encodeTrace(error: unknown, step?: string): string {
   for (let chars = MAX_TRACE_BYTES; ; chars >>= 1) {
-    const json = JSON.stringify(traceOf(error, chars, MAX_CAUSES))
+    const json = JSON.stringify({ ...traceOf(error, chars, MAX_CAUSES), step: step?.slice(0, chars).toWellFormed() })
     if (Buffer.byteLength(json) <= MAX_TRACE_BYTES) return json
   }
 }
 
 /** An invalid trace is ignored, so that the outcome itself still counts. */
-export function decodeTrace(json: unknown): AttemptError | undefined {
+export function decodeTrace(json: unknown): Trace | undefined {
   const value = parseWithin(json, MAX_TRACE_BYTES)
-  return typeof propertyOf(value, 'message') === 'string' ? JSON.parse(encodeTrace(value)) : undefined
+  const step = propertyOf(value, 'step')
+  if (typeof propertyOf(value, 'message') !== 'string') return undefined
+  return JSON.parse(encodeTrace(value, typeof step === 'string' ? step : undefined))
+}
+
+function fieldsAt(error: unknown, paths: readonly string[]): unknown[] {
+  return paths.map((path) => path.split('.').reduce(memberOf, error))
+}
+
+/** Also reads a header of a `Headers` object. */
+function memberOf(value: unknown, key: string): unknown {
+  try {
+    return propertyOf(value, Symbol.toStringTag) === 'Headers' ? (value as Headers).get(key) : propertyOf(value, key)
+  } catch {
+    return undefined
+  }
 }
 
 function traceOf(error: unknown, chars: number, causes: number): AttemptError {
@@ -65,10 +97,13 @@ function traceOf(error: unknown, chars: number, causes: number): AttemptError {
   const stack = propertyOf(error, 'stack')
   // A failed connection is an `AggregateError` with an empty message.
   const cause = propertyOf(error, 'cause') ?? propertyOf(propertyOf(error, 'errors'), '0') ?? undefined
+  const requestId = fieldsAt(error, REQUEST_ID_PATHS).find((field) => typeof field === 'string')
   return {
     name: cut(name),
     code: cut(code),
     message: cut(message),
+    status: fieldsAt(error, STATUS_PATHS).find(Number.isInteger) as number | undefined,
+    requestId: requestId && cut(requestId),
     // A stack begins with the message, which must not push out the frames.
     stack:
       typeof stack === 'string'

@@ -8,9 +8,9 @@ import type { Extra } from '../envelope/header/outgoing.ts'
 import type { RemoteErrorShape } from '../errors.ts'
 import { ERROR } from '../paged-groups/fields.ts'
 import { type AnyCall, type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
-import { MAX_ITEMS, MAX_SCHEDULE_BYTES, MAX_TEXT_BYTES } from './constants.ts'
+import { MAX_ITEMS, MAX_SCHEDULE_BYTES, MAX_TEXT_BYTES, MAX_UNREACHED } from './constants.ts'
 import { VALUE, type Value } from './fields.ts'
-import type { JobAttempt } from './history.ts'
+import type { AttemptError, JobAttempt } from './history.ts'
 
 export type { Value }
 
@@ -76,7 +76,14 @@ export const SETBACKS = {
   /** Applies to the attempt that is running. */
   portable: f.optional(PORTABLE),
   /** Set for a turn, whose parts are evicted with its record, because they are its outcome. */
-  isTurn: f.unchecked<boolean | undefined>()
+  isTurn: f.unchecked<boolean | undefined>(),
+  /** For a success: the positions of the stored steps that its handler did not reach. */
+  unreached: f.optional(f.list(f.count, MAX_UNREACHED)),
+  /** For `requeued` in version 3: the job starts no earlier than this time. */
+  dueAt: optionalCount,
+  /** For `progress`, which has no other setbacks: the members of its `Part`. */
+  step: optionalText,
+  repeated: optionalCount
 }
 
 /** What earlier attempts have left behind. Each update other than progress repeats it in full. */
@@ -123,8 +130,10 @@ export interface CommandLimits {
   readonly finishedBytes: number
   /** The lifetime of a job without a `ttl`. */
   readonly ttl: number
-  /** The progress of all unfinished jobs. Exactly the commands of version 2 have it. */
+  /** The progress of all unfinished jobs. Commands have it from version 2 on. */
   readonly progressBytes?: number | undefined
+  /** Set from version 3 on. */
+  readonly version?: number | undefined
 }
 
 /** What the leader knew about a submitter. `zone` holds its node's zone and role; see `joinOrigin`. */
@@ -237,6 +246,14 @@ export interface RunFailure extends Pick<RunSuccess, 'trace'> {
   readonly isFinal?: boolean | undefined
 }
 
+/** One part of a job's progress. */
+export interface Part extends Value {
+  /** The name of the step that produced it. */
+  readonly step?: string | undefined
+  /** For a portable run: how many of the attempt's parts, up to this one, repeat those of stored steps. */
+  readonly repeated?: number | undefined
+}
+
 /** What a worker says about one attempt that it holds. */
 export interface RunReport {
   readonly agent: string
@@ -247,7 +264,8 @@ export interface RunReport {
   readonly phase: 'queued' | 'claiming' | 'running' | 'ended'
   /** The number of the first of `parts` within the attempt. */
   readonly firstPart: number
-  readonly parts: readonly Value[]
+  /** They have more than their values only if `steps.labelsParts` is set. */
+  readonly parts: readonly Part[]
   /** Set in the phase `ended`. */
   readonly outcome: RunOutcome | undefined
   /** Only from a run that has loaded its steps. */
@@ -263,6 +281,8 @@ export interface ReportedSteps {
   readonly unsaved: readonly Uint8Array[]
   /** The run only waits for its children. */
   readonly isWaiting: boolean
+  /** The report has the `step` and `repeated` of each part. Only version 3 has them. */
+  readonly labelsParts?: boolean | undefined
 }
 
 export const STEP = b.struct({
@@ -276,18 +296,56 @@ export const STEP = b.struct({
   value: VALUE
 })
 
-export type StoredStep = Readonly<b.Infer<typeof STEP>>
+/** Each kind uses some of the members. The others are 0, false or empty. */
+export const STEP_DETAILS = b.struct({
+  /**
+   * A call's outcome is a `value`, an `error`, or a `reference` to the result in the child's record. A `race` is a call
+   * that began while others were open. A `retry` is the handler's request for another attempt.
+   */
+  kind: b.indexed(['value', 'error', 'reference', 'race', 'retry'] as const),
+  /** When the call began, its caller had seen the positions below this one. */
+  seen: b.count,
+  /** The classes of the value's byte arrays. */
+  byteTypes: b.text(65_536),
+  /** A digest of a child's agent, type and data. */
+  digest: b.bytes(32),
+  /** The progress that the step produced, including that of its nested steps. */
+  parts: b.list(b.struct({ step: text, value: VALUE })),
+  /** The error fails the job without a retry if the handler lets it through. */
+  isFinal: b.flag,
+  /** When the child failed, by the leader's clock. */
+  failedAt: b.count,
+  /** For a `retry`, or the `error` of an outer step: the positions of the errors and races that no longer count. */
+  retried: b.list(b.count),
+  /** The errors among them whose calls the next attempt is certain to make. */
+  wanted: b.list(b.count),
+  /** For a `race`: the number of calls that the caller had begun before. */
+  ordinal: b.count
+})
 
-/** A stored step, without its value. */
+export type StepDetails = Readonly<b.Infer<typeof STEP_DETAILS>>
+
+/** Only version 3 has `details`, and only a step that needs them. The `key` of a `race` is that of its outer step. */
+export type StoredStep = Readonly<b.Infer<typeof STEP>> & { readonly details?: StepDetails | undefined }
+
+/** The latest outcome of a step. */
 export interface JobStep {
   /** A repeated name has its number, as in `read#2`. A nested step has a path, as in `outer/inner`. */
   readonly name: string
   readonly attempt: number
   readonly startedAt: number
   readonly endedAt: number
-  /** The size of its value. */
+  /** The size of its value or error. */
   readonly bytes: number
+  /** What it returned. Absent if it threw, or if `truncated` is set. */
+  readonly value?: unknown
+  /** What it threw. */
+  readonly error?: AttemptError
+  /** Set if the value is left out, because it exceeds 64 KiB or because later steps have 4 MiB of values. */
+  readonly truncated?: true
 }
+
+export type WireStep = Omit<JobStep, 'value'> & { readonly value?: Value }
 
 export interface StepsReply {
   /** The job's sequence number and the generation of its steps. They make the keys of steps unique. */
@@ -298,8 +356,10 @@ export interface StepsReply {
   readonly bytes: number
   /** There is no room for another step, so the worker need not pay for one. */
   readonly isFull: boolean
-  /** The next steps, encoded. One that is lost is empty. */
+  /** The next steps, encoded. One that is lost, or that the worker's version lacks, is empty. */
   readonly steps: readonly Uint8Array[]
+  /** The version of the group. 0.3.0 leaves it out. */
+  readonly version?: number | undefined
 }
 
 const REPORT_HEADER = {
@@ -317,7 +377,9 @@ const REPORT_HEADER = {
   /** The worker knows `Verdict.recall`. 0.2.0 takes it for `drop`. */
   recalls: optionalFlag,
   /** One entry for each run. */
-  portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS))
+  portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS)),
+  /** The position of a successful run, and those of the steps that it did not reach. None means that it called no step. */
+  unreached: f.optional(f.list(f.tuple(f.count, f.list(f.count, MAX_UNREACHED)), MAX_ITEMS))
 }
 
 export type ReportHeader = Readonly<f.MapShape<typeof REPORT_HEADER>>
@@ -346,14 +408,16 @@ export interface MovedRun extends Pick<RunReport, 'time' | 'attempt'> {
   readonly deadline: number | undefined
   readonly lease: number
   readonly nextPart: number
+  /** The latest parts of the attempt, oldest first. Undefined if the job has no steps, and from 0.3.0. */
+  readonly parts?: readonly Part[] | undefined
 }
 
 export const JOB_STATES = ['scheduled', 'waiting', 'running', 'succeeded', 'failed', 'cancelled'] as const
 
 export type WireState = (typeof JOB_STATES)[number]
 
-/** The job that a duplicate has met. `finishedAt` is 0 for an unfinished one. */
-export type ExistingJob = readonly [state: WireState, finishedAt: number]
+/** The job that a duplicate has met. `finishedAt` is 0 for an unfinished one. Only a child can have other data. */
+export type ExistingJob = readonly [state: WireState, finishedAt: number, hasOtherData?: boolean]
 
 /** For each batch, the `Admission` of each of its jobs, or why it was refused as a whole. */
 export type Admissions = Uint8Array | RemoteErrorShape
@@ -442,9 +506,10 @@ export const OPERATIONS = {
   report: REPORT_HEADER,
   resync: { epoch: f.count },
   pages: PAGES,
-  get: { ...ADDRESS, data: f.flag, steps: optionalFlag },
-  /** A worker loads the steps of its run, from this position on. */
-  steps: { ...ADDRESS, attempt: f.count, from: f.count },
+  /** `outcomes` adds the values and errors to the `steps`. */
+  get: { ...ADDRESS, data: f.flag, steps: optionalFlag, outcomes: optionalFlag },
+  /** A worker loads the steps of its run, from this position on. It reads those of this `version`, by default 2. */
+  steps: { ...ADDRESS, attempt: f.count, from: f.count, version: optionalCount },
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
   takeover: { ...ADDRESS, key: TEXT, from: optionalText },
   cancel: ADDRESS,
@@ -504,7 +569,8 @@ export interface WireRecord extends JobAddress {
   readonly error: RemoteErrorShape | undefined
   /** Only in the reply to `get`. */
   readonly history?: readonly JobAttempt[] | undefined
-  readonly steps?: readonly JobStep[] | undefined
+  readonly steps?: readonly WireStep[] | undefined
+  readonly unreachedSteps?: readonly string[] | undefined
   readonly traceId: string | undefined
   readonly data: Value | undefined
   readonly truncated: boolean
@@ -517,7 +583,7 @@ export interface WireRecord extends JobAddress {
 export interface PollReply {
   /** Undefined if the job is unknown. */
   readonly record: WireRecord | undefined
-  readonly parts: readonly (Value & { readonly sequence: number; readonly attempt: number })[]
+  readonly parts: readonly (Part & { readonly sequence: number; readonly attempt: number })[]
   /** The sequence number of the job's latest part. */
   readonly last: number
   /** How many of the job's oldest parts were dropped. Earlier releases leave it out. */

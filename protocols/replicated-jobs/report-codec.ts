@@ -7,12 +7,13 @@ import { pack } from '../envelope/messagepack/messagepack.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
-import type { RunOutcome, RunReport, Value } from './messages.ts'
+import type { Part, RunOutcome, RunReport, Value } from './messages.ts'
 import { decodeStep } from './step-codec.ts'
 
 const PHASES = ['queued', 'claiming', 'running', 'ended'] as const
 const MAX_DELAY_MS = 86_400_000
 const NO_PARTS: readonly Value[] = []
+const StepFlag = { isWaiting: 1, labelsParts: 2 } as const
 
 export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
   const out = new ByteWriter(64 * runs.length + 16).number(runs.length)
@@ -24,10 +25,12 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
     if (outcome !== undefined) writeOutcome(out, outcome)
     last = agent
   }
-  for (const [position, { steps }] of runs.entries()) {
+  for (const [position, { steps, parts }] of runs.entries()) {
     if (steps === undefined) continue
-    out.number(position).number(Number(steps.isWaiting)).number(steps.first).number(steps.unsaved.length)
+    const flags = (steps.isWaiting ? StepFlag.isWaiting : 0) | (steps.labelsParts ? StepFlag.labelsParts : 0)
+    out.number(position).number(flags).number(steps.first).number(steps.unsaved.length)
     for (const step of steps.unsaved) out.bytes(step)
+    if (steps.labelsParts) for (const { step = '', repeated = 0 } of parts) out.text(step).number(repeated)
   }
   return out.view()
 }
@@ -69,13 +72,22 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
   }
   for (let position = -1; !input.done; ) {
     position = input.number(runs.length - 1, position + 1)
-    const [isWaiting, first, length] = [input.number(1) === 1, input.number(2 ** 32), input.number(partsLeft)]
+    const [flags, first, length] = [input.number(3), input.number(2 ** 32), input.number(partsLeft)]
     const unsaved = Array.from({ length }, () => input.bytes(input.left))
     partsLeft -= length
     for (const step of unsaved) decodeStep(step)
-    runs[position] = { ...runs[position]!, steps: { first, unsaved, isWaiting } }
+    const run = runs[position]!
+    const steps = { first, unsaved, isWaiting: (flags & StepFlag.isWaiting) !== 0 }
+    runs[position] =
+      flags & StepFlag.labelsParts
+        ? { ...run, steps: { ...steps, labelsParts: true }, parts: run.parts.map((part) => readLabel(input, part)) }
+        : { ...run, steps }
   }
   return runs
+}
+
+function readLabel(input: ByteReader, part: Value): Part {
+  return { ...part, step: input.text(MAX_TEXT_BYTES) || undefined, repeated: input.number() || undefined }
 }
 
 function readOutcome(input: ByteReader): RunOutcome {

@@ -1,15 +1,45 @@
 /** Encodes and decodes one step. It has the same bytes in a report, in the log and in the reply to `steps`. */
 
-import { ByteWriter } from '../envelope/bytes/bytes.ts'
-import { codecOf } from '../envelope/control/binary-fields.ts'
-import { STEP, type StoredStep } from './messages.ts'
+import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { EMPTY } from '../paged-groups/fields.ts'
+import { STEP, STEP_DETAILS, type StepDetails, type StoredStep } from './messages.ts'
+
+/** What a step without details stands for. */
+export const NO_DETAILS: StepDetails = {
+  kind: 'value',
+  seen: 0,
+  byteTypes: '',
+  digest: EMPTY,
+  parts: [],
+  isFinal: false,
+  failedAt: 0,
+  retried: [],
+  wanted: [],
+  ordinal: 0
+}
 
 /** The value may be large, so the buffer has its size from the start. */
 export function encodeStep(step: StoredStep): Uint8Array {
-  const out = new ByteWriter(step.key.length + 3 * step.name.length + step.value.data.length + 24)
+  const { key, name, value, details } = step
+  const out = new ByteWriter(key.length + 3 * name.length + value.data.length + (details === undefined ? 24 : 64))
   STEP.write(out, step)
+  if (details !== undefined) STEP_DETAILS.write(out, details)
   return out.view()
 }
 
-/** The value is a view of the input. Throws `ERR_MALFORMED`. */
-export const decodeStep = codecOf(STEP).decode
+/** The values are views of the input. Throws `ERR_MALFORMED`. */
+export function decodeStep(bytes: Uint8Array): StoredStep {
+  const input = new ByteReader(bytes)
+  const step = STEP.read(input)
+  if (input.done) return step
+  const details = STEP_DETAILS.read(input)
+  input.end()
+  return { ...step, details }
+}
+
+/** The step as a worker of version 2 reads it. Anything but a value is empty, like a lost step, so its call runs again. */
+export function withoutDetails(bytes: Uint8Array): Uint8Array {
+  const { details, ...step } = decodeStep(bytes)
+  if (details === undefined) return bytes
+  return details.kind === 'value' ? encodeStep(step) : EMPTY
+}

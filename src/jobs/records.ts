@@ -1,6 +1,6 @@
 /** Lookups and error messages that `node.jobs`, the command line and the HTTP gateway share. */
 
-import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
+import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import type { GetJobOptions, JobError, JobRecord, JobState, Jobs, JobUpdate, WatchJobOptions } from './types.ts'
 
@@ -35,6 +35,11 @@ export function noJob(agent: string, id: string): MeshError {
 export const MAY_HAVE_COMMITTED: RemoteErrorShape = toRemoteShape(
   new MeshError('ERR_ABORTED', 'The job may have committed before it was cancelled. Its worker did not answer.')
 )
+
+/** The child whose failure an error reports. */
+export function childOf(error: unknown): JobName | undefined {
+  return error instanceof RemoteError ? error.child : undefined
+}
 
 export const STEP_CALLS = 'A job that calls ctx.step() or ctx.child()'
 
@@ -95,7 +100,9 @@ export function failureOf(job: JobRecord): JobError {
 export function unchangedError(job: JobRecord, action: 'cancel' | 'retry'): MeshError {
   const { agent, id, state } = job
   const rule =
-    action === 'cancel' ? 'Only an unfinished job can be cancelled' : 'Only a failed or cancelled job can be retried'
+    action === 'cancel'
+      ? 'Only an unfinished job, or one with unfinished children, can be cancelled'
+      : 'Only a failed or cancelled job can be retried'
   const message = `${describeJob(job)} is in the state "${state}". ${rule}.`
   return new MeshError('ERR_CONFLICT', message, { details: { agent, id, state } })
 }

@@ -14,6 +14,8 @@ export interface JobError {
   readonly message: string
   /** The `details` of a `MeshError` that the handler threw for its caller. */
   readonly details?: Readonly<Record<string, unknown>> | undefined
+  /** The child whose error the handler threw or wrapped. */
+  readonly child?: { readonly agent: string; readonly id: string } | undefined
 }
 
 /** What the control plane knows about a replicated job. Times are ms since 1970, on the clock of the group's leader. */
@@ -52,6 +54,11 @@ export interface JobRecord {
   readonly history?: readonly JobAttempt[] | undefined
   /** The last 1,000 stored steps, oldest first. Present only if `get()` was called with `steps: true`. */
   readonly steps?: readonly JobStep[] | undefined
+  /**
+   * Up to 20 stored steps and children that the successful attempt did not reach, for example because a deployment has
+   * renamed them. Only `get()` returns them.
+   */
+  readonly unreachedSteps?: readonly string[] | undefined
   /** The W3C trace id, if the job is part of a trace. */
   readonly traceId: string | undefined
   /** The job that submitted this one with `ctx.child()`. */
@@ -66,10 +73,10 @@ export interface JobRecord {
 
 /**
  * One step of a job. Pass the last `sequence` as `after` to resume. Only progress raises the sequence, so a `'state'`
- * update repeats the one before it.
+ * update repeats the one before it. `step` names the step that produced the progress.
  */
 export type JobUpdate = (
-  | { readonly kind: 'progress'; readonly attempt: number; readonly progress: Payload }
+  | { readonly kind: 'progress'; readonly attempt: number; readonly step?: string; readonly progress: Payload }
   | { readonly kind: 'state'; readonly state: JobState; readonly job: JobRecord }
 ) & {
   readonly sequence: number
@@ -80,7 +87,7 @@ export type JobUpdate = (
 export interface GetJobOptions extends WaitOptions {
   /** Includes the job's data in the record. Default false. */
   data?: boolean | undefined
-  /** Includes the job's steps, without their values. Default false. */
+  /** Includes the job's steps with their values or errors. Default false. */
   steps?: boolean | undefined
 }
 
@@ -212,11 +219,14 @@ export interface Jobs {
   list(options?: ListJobsOptions): AsyncIterable<JobRecord>
   /** Counts the jobs of each agent that has any. */
   counts(options?: WaitOptions): Promise<JobCounts[]>
-  /** Cancels an unfinished job and aborts its handler's signal. Resolves with false if it is unknown or finished. */
+  /**
+   * Cancels an unfinished job and aborts its handler's signal. It cancels the job's unfinished descendants, even if the
+   * job has finished. Resolves with false if there was nothing to cancel.
+   */
   cancel(agent: string, id: string, options?: WaitOptions): Promise<boolean>
   /**
-   * Queues a failed or cancelled job again, with all its retries, after its failed and cancelled children. Resolves with
-   * false for any other job.
+   * Queues a failed or cancelled job again, with all its retries, after the failed and cancelled children that it still
+   * wants. A due time in the future stays. Resolves with false for any other job.
    */
   retry(agent: string, id: string, options?: RetryJobOptions): Promise<boolean>
   /** Groups the matching failed jobs by agent, type and error code, largest group first. */
@@ -224,7 +234,8 @@ export interface Jobs {
   /**
    * Retries the matching failed jobs, oldest first, or the cancelled ones with `state: 'cancelled'`. Like `cancelAll()`
    * and `purge()`, it leaves out jobs that arrive or end during the call, and resolves with the number of matching jobs
-   * that it changed. An error has the number so far in `details.count`.
+   * that it changed. An error has the number so far in `details.count`. Unless the filter has `parent`, it leaves out
+   * the children that their parents no longer want.
    */
   retryAll(
     filter: BulkJobOptions & RetryJobOptions,

@@ -1,7 +1,7 @@
 /** Names the steps of a handler, and defines what a replicated job needs to run them. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { MeshError } from '../../protocols/errors.ts'
+import { type MeshError, propertyOf } from '../../protocols/errors.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 
 /** The argument of a step's function. */
@@ -14,6 +14,8 @@ export interface StepContext {
 
 /** The characters of a name that a job's record and a child's id show. */
 const SHOWN_CHARS = 300
+/** A child's id ends with this many characters of its key. */
+export const CHILD_KEY_CHARS = 12
 
 /** The calls with one name within one step. */
 interface Series {
@@ -35,15 +37,10 @@ export class Step {
   readonly name: string
   /** Identifies the step within its job. */
   readonly path: string
-  /** The calls within this step that have not ended. */
-  nested = 0
-  /** The step has ended the attempt, for example with `ctx.postpone()`, so what it returns is not its value. */
-  isVoid = false
   /** An earlier call with this name was open when this one began. */
   readonly overlaps: boolean
-  /** How long its function has run without an open call within it, in ms, and since when it does so again. */
-  ownMs = 0
-  ownSince = 0
+  /** It is the step of an HTTP worker that neither reports nor reads errors, so it may stay open after it has failed. */
+  forgetsErrors = false
   readonly #root: Step
   readonly #series: Series
   readonly #number: number
@@ -75,8 +72,8 @@ export class Step {
   }
 
   /**
-   * Follows the call to its end. A loop that catches its error may repeat the work or skip it, so the later calls keep
-   * their paths only in an attempt in which this one throws again. They would otherwise get each other's values.
+   * Follows the call to its end. A loop that catches its error may repeat the work or skip it. If a retry runs the call
+   * again and it succeeds, the later calls therefore get other paths, and not each other's values.
    */
   async follow<T>(call: Promise<T>): Promise<T> {
     const series = this.#series
@@ -95,7 +92,7 @@ export class Step {
   }
 
   childId(parentId: string, key: string): string {
-    return `${shown(`${parentId}/${this.name}`)}@${key.slice(-12)}`
+    return `${shown(`${parentId}/${this.name}`)}@${key.slice(-CHILD_KEY_CHARS)}`
   }
 }
 
@@ -103,12 +100,36 @@ function shown(text: string): string {
   return text.slice(0, SHOWN_CHARS).toWellFormed()
 }
 
-/** Submits a child, and resolves with the function that waits for its result. */
-export type SubmitChild = (context: StepContext, parent?: Parent) => Promise<() => Promise<unknown>>
+/** Set on the receipt of a child that an earlier attempt has submitted with other data. */
+export const OTHER_DATA: unique symbol = Symbol('other data')
+
+const FAILED_AT = Symbol('failed at')
+
+/** Notes on the error of a job when that job failed, by the leader's clock. */
+export function withFailedAt<E extends Error>(error: E, time: number): E {
+  return Object.defineProperty(error, FAILED_AT, { value: time })
+}
+
+export function failedAtOf(error: unknown): number | undefined {
+  return propertyOf(error, FAILED_AT) as number | undefined
+}
+
+export interface ChildCall {
+  readonly agent: string
+  readonly type: string | undefined
+  readonly data: unknown
+  /** Resolves once the voters have the child. One that had failed by the time `failedBy` runs again. */
+  submit(context: StepContext, parent: Parent | undefined, failedBy: number | undefined): Promise<SubmittedChild>
+}
+
+export interface SubmittedChild {
+  readonly hasOtherData: boolean
+  result(): Promise<unknown>
+}
 
 export interface StepRunner {
   step(step: Step, work: (context: StepContext) => unknown): Promise<unknown>
-  child(step: Step, submit: SubmitChild): Promise<unknown>
+  child(step: Step, child: ChildCall): Promise<unknown>
 }
 
 /** The slot of a handler that runs a replicated job. */
@@ -125,4 +146,6 @@ export interface RunSlot {
   advanced(): void
   /** Ends the run at no charge, and aborts `ctx.signal`. */
   interrupt(reason: MeshError): void
+  /** Frees the slot and the key for good, because the handler will never return. */
+  abandon(): void
 }

@@ -91,6 +91,23 @@ export function messageOf(event: NodeEvent): string {
         `job-step-ambiguous: job ${event.id} of agent "${event.agent}" started the step "${event.step}" while another ` +
         "with that name was running. A retry could swap their values. Put the item's id into the name."
       )
+    case 'job-step-retried':
+      return (
+        `job-step-retried: job ${event.id} of agent "${event.agent}" asked for another attempt after "${event.step}" ` +
+        `had failed. That call will run again, but "${event.later}", which followed it, is stored and stands. If it ` +
+        'cleaned up or fell back, end the job with ctx.term() or return, instead of throwing or postponing.'
+      )
+    case 'job-child-mismatch':
+      return (
+        `job-child-mismatch: job ${event.id} of agent "${event.agent}" passed other data to its child "${event.step}" ` +
+        "than an earlier attempt, and gets the result for the earlier data. Put the item's id into the name, and " +
+        'compute changing data in a step.'
+      )
+    case 'job-steps-unreached':
+      return (
+        `job-steps-unreached: job ${event.id} of agent "${event.agent}" succeeded without reaching its stored steps ` +
+        `${event.steps.map((step) => `"${step}"`).join(', ')}. A step that a deployment has renamed runs again.`
+      )
     case 'send-cycle':
       return cycleMessage(event)
     case 'state-stalled':

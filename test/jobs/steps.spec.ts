@@ -66,7 +66,7 @@ for (const kind of ['receive', 'handle'] as const) {
       await serve(mesh.nodes[6], handler)
       assert.equal(await jobs.result('worker', id), 'done')
       assert.deepEqual(calls, [0, 1, 2, 3])
-      assert.deepEqual(errors, ['ERR_STOPPED', 'ERR_STOPPED'])
+      assert.deepEqual(errors, [])
       const { history } = (await jobs.get('worker', id))!
       assert.deepEqual(
         history!.map(({ outcome }) => outcome),
@@ -191,7 +191,7 @@ describe('steps', () => {
     })
     for (const repeats of [true, false])
       assert.deepEqual(await jobs.result('worker', (await front.send('worker', repeats, REPLICATED)).id), [
-        'a',
+        repeats ? 'a' : 'skipped',
         'b',
         'c'
       ])
@@ -295,8 +295,10 @@ describe('steps', () => {
     const { mesh, front, jobs, until } = kit
     const gates = [Promise.withResolvers(), Promise.withResolvers()]
     const outcomes: unknown[] = []
+    const signals: AbortSignal[] = []
     let calls = 0
     const handler = (index) => async (_, ctx) => {
+      signals[index] = ctx.signal
       const value = ctx.step('call', () => ++calls && (index === 0 ? gates[0]!.promise : 'second'))
       outcomes[index] = await value.catch(({ code }) => code)
       return gates[1]!.promise
@@ -309,8 +311,9 @@ describe('steps', () => {
     await until(() => outcomes[1])
     gates[0]!.resolve('first')
     mesh.heal()
-    await until(() => outcomes[0])
-    assert.deepEqual(outcomes, ['ERR_ABORTED', 'second'])
+    await until(() => signals[0]!.aborted)
+    await mesh.advance(1_000)
+    assert.deepEqual([...outcomes], [undefined, 'second'])
     assert.deepEqual(
       (await jobs.get('worker', id, { steps: true }))!.steps!.map(({ attempt }) => attempt),
       [2]

@@ -61,7 +61,11 @@ async function repeat(
     const run = new Run(context, transaction, deliveryRecord, locks)
     let result: unknown
     try {
-      result = await handler(context.message, run)
+      const returned = handler(context.message, run)
+      // A handler whose job has moved never returns, and must not keep its locks.
+      result = await (context.inbound.job === undefined
+        ? returned
+        : Promise.race([returned, context.inbound.job.stranded]))
     } catch (error) {
       if (!(await run.end())) throw error
     }

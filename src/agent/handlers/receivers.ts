@@ -341,6 +341,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
           context.interrupt(reason)
           context.abort(reason)
         },
+        finish: () => finish(),
         released: () => {
           this.#host.timerQueue.remove(context)
           ended?.()
@@ -348,6 +349,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         }
       })
     const finish = (): void => {
+      if (finished) return
       finished = true
       slot?.close()
       context.renew = undefined

@@ -238,7 +238,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       }
       if (call.control !== undefined) call.control.renew = renew
       const interrupt = (reason: MeshError): void => call.interrupt!(INTERRUPTED, reason)
-      slot = this.lend(call.job, { maxDuration: this.maxDuration, renew, interrupt, released: () => timer?.cancel() })
+      const released = (): void => timer?.cancel()
+      slot = this.lend(call.job, { maxDuration: this.maxDuration, renew, interrupt, released, finish: () => finish() })
     }
     let finished = false
     let returned: (() => void) | undefined

@@ -16,6 +16,8 @@ export interface SlotRun {
   /** Restarts `maxDuration`. */
   renew(): void
   interrupt(reason: MeshError): void
+  /** Ends the run as if its handler had returned. */
+  finish(): void
   /** Suspends `maxDuration`. */
   released(): void
 }
@@ -73,5 +75,9 @@ export class Slot implements RunSlot {
 
   interrupt(reason: MeshError): void {
     this.#run.interrupt(reason)
+  }
+
+  abandon(): void {
+    this.#run.finish()
   }
 }

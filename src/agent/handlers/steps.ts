@@ -1,14 +1,23 @@
 /** Implements `ctx.step()` and `ctx.child()` for one call of a handler. */
 
 import type { Payload } from '../../../protocols/envelope/message/message.ts'
+import { RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
-import { PARENT, type TurnOptions } from '../../messaging/options/replicated-options.ts'
-import { Step, type StepContext, type StepRunner, type SubmitChild } from '../../messaging/step.ts'
+import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
+import {
+  type ChildCall,
+  failedAtOf,
+  OTHER_DATA,
+  Step,
+  type StepContext,
+  type StepRunner,
+  withFailedAt
+} from '../../messaging/step.ts'
 import type { Receipt, WaitOptions } from '../../messaging/types.ts'
 import type { ChildOptions, Context } from '../types.ts'
-import type { WorkItem } from '../work-item.ts'
+import { isCall, isReplay, type WorkItem } from '../work-item.ts'
 
 export interface StepHost {
   /** Sends as the handler's agent. */
@@ -30,16 +39,17 @@ export class Steps {
     this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal)
   }
 
-  async step<T>(name: string, work: (context: StepContext) => T): Promise<Awaited<T>> {
+  async step<T>(name: string, work: (context: StepContext) => T, forgetsErrors = false): Promise<Awaited<T>> {
     checkName(name)
     if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
     const step = this.#root.next(name)
+    step.forgetsErrors = forgetsErrors
     return (await step.follow(this.#runner.step(step, (context) => step.run(() => work(context))))) as Awaited<T>
   }
 
   async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
     const host = this.#host
-    const { message } = this.#item
+    const { message, job } = this.#item
     const { timeout, signal: given, ...rest } = options
     checkName(name)
     if (typeof agent !== 'string') throw invalidOption('agent', "a name, as in ctx.child('read-1', 'reader', data)")
@@ -47,25 +57,43 @@ export class Steps {
     const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
     if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
     const step = this.#root.next(name)
-    const submit: SubmitChild = async ({ idempotencyKey, signal: own }, parent) => {
+    const priority = rest.priority ?? (job && message.routing?.priority)
+    const submit: ChildCall['submit'] = async ({ idempotencyKey, signal: own }, parent, failedBy) => {
       const id = step.childId(message.id, idempotencyKey)
       const signal = given === undefined ? own : AbortSignal.any([own, given])
       // A job outlasts an outage of the voters, and a request does not.
       const bounds = { signal, timeout: parent && Number.POSITIVE_INFINITY }
-      await host.send(agent, data, { ...rest, ...bounds, id, durable: 'replicated', [PARENT]: parent })
-      return () => host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout })
+      const family = { ...(priority && { priority }), [PARENT]: parent, [RERUN_FAILED_BY]: failedBy }
+      const receipt = await host.send(agent, data, { ...rest, ...bounds, ...family, id, durable: 'replicated' })
+      const result = (): Promise<unknown> =>
+        host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout }).catch((error: unknown) => {
+          throw error instanceof RemoteError ? childError(error, agent, id) : error
+        })
+      return { result, hasOtherData: OTHER_DATA in receipt }
     }
-    return (await step.follow(this.#runner.child(step, submit))) as T
+    return (await step.follow(this.#runner.child(step, { agent, type: rest.type, data, submit }))) as T
   }
 }
 
+/** The text of a child's own handler stays. Any other, such as that of an expired ttl, would read as the parent's. */
+function childError(error: RemoteError, agent: string, id: string): RemoteError {
+  const { thrown, code, details, child: grandchild } = error
+  const isOwnText = thrown || code === 'ERR_TERMINATED' || grandchild !== undefined
+  const message = isOwnText ? error.message : `Child "${id}" of agent "${agent}" failed. ${error.message}`
+  const named = new RemoteError({ ...toRemoteShape(error), message, thrown, child: { agent, id } }, details)
+  return withFailedAt(named, failedAtOf(error) ?? 0)
+}
+
 /** Outside a replicated job nothing is stored. The keys still repeat when the message is delivered again. */
-function unstored({ message: { source, id, time }, target }: WorkItem, signal: AbortSignal): StepRunner {
-  const origin = JSON.stringify([target, source, id, time])
+function unstored(item: WorkItem, signal: AbortSignal): StepRunner {
+  const { source, id, time } = item.message
+  const origin = JSON.stringify([(isCall(item) ? undefined : item.subscription) ?? item.target, source, id, time])
+  // Any other repeat may follow a fallback, which a second run of the failed child would pay for again.
+  const failedBy = isReplay(item) ? Number.POSITIVE_INFINITY : undefined
   const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: keyOf(step, origin) })
   return {
     step: async (step, work) => work(contextOf(step)),
-    child: async (step, submit) => (await submit(contextOf(step)))()
+    child: async (step, { submit }) => (await submit(contextOf(step), undefined, failedBy)).result()
   }
 }
 

@@ -3,7 +3,13 @@
 import type { Clock } from '../../base/ports.ts'
 import type { SendOverrides } from '../../delivery/sender/sends/send-policy.ts'
 import { checkMessage } from '../../messaging/options/options.ts'
-import { checkRerun, PARENT, TURN_NOTE, type TurnOptions } from '../../messaging/options/replicated-options.ts'
+import {
+  checkRerun,
+  PARENT,
+  RERUN_FAILED_BY,
+  TURN_NOTE,
+  type TurnOptions
+} from '../../messaging/options/replicated-options.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { parentOf } from '../../messaging/trace-context.ts'
 import type { SendOptions } from '../../messaging/types.ts'
@@ -39,7 +45,9 @@ export function overridesOf(clock: Clock, template: Template, options: TurnOptio
   const overrides = { id, time, parent, extra, key, constraints, ttl, timeout, signal, stamped: undefined }
   const note = template.replicated ? options[TURN_NOTE] : undefined
   const parentJob = template.replicated ? options[PARENT] : undefined
-  return (note ?? parentJob) === undefined && !rerun ? overrides : { ...overrides, note, rerun, parentJob }
+  const rerunFailedBy = template.replicated ? options[RERUN_FAILED_BY] : undefined
+  if ((note ?? parentJob ?? rerunFailedBy) === undefined && !rerun) return overrides
+  return { ...overrides, note, rerun, rerunFailedBy, parentJob }
 }
 
 /**

@@ -25,6 +25,7 @@ import { checkObject } from '../../consensus/options.ts'
 import { type CallOptions, DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { checkWait, checkWaitKeys, isCount } from '../../messaging/options/options.ts'
 import type { Templates } from '../../messaging/options/templates.ts'
+import { withFailedAt } from '../../messaging/step.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/job-control.ts'
@@ -82,7 +83,8 @@ export class JobsApi implements TurnJobs {
   async get(agent: string, id: string, options: GetJobOptions = {}): Promise<JobRecord | undefined> {
     checkCall(agent, id, options, 'data', 'steps')
     const [data, steps] = [flagOf('data', options.data), flagOf('steps', options.steps)]
-    const record = await this.#call<WireRecord | undefined>({ op: 'get', agent, id, data, steps }, options)
+    const call = { op: 'get', agent, id, data, steps, outcomes: steps } as const
+    const record = await this.#call<WireRecord | undefined>(call, options)
     return record && this.#recordOf(record)
   }
 
@@ -119,7 +121,7 @@ export class JobsApi implements TurnJobs {
       if (error?.code === 'ERR_UNFINISHED' && record.state === 'succeeded' && !hasCommittedResult(error, result))
         throw new RemoteError(error)
       if (record.state === 'succeeded') return record
-      if (record.state === 'failed') throw fromAnswerShape(record.error!)
+      if (record.state === 'failed') throw withFailedAt(fromAnswerShape(record.error!), record.finishedAt!)
       if (record.state !== 'cancelled') continue
       const doubt = error?.code === 'ERR_ABORTED' ? ` ${error.message}` : ''
       throw new MeshError('ERR_ABORTED', `Job "${id}" was cancelled.${doubt}`, { details: { agent, id } })
@@ -146,7 +148,8 @@ export class JobsApi implements TurnJobs {
       for (const part of parts) {
         const skipped = skipping(part.sequence - 1 - sequence)
         sequence = part.sequence
-        yield { kind: 'progress', sequence, attempt: part.attempt, progress: this.#decode(part), ...skipped }
+        const { attempt, step } = part
+        yield { kind: 'progress', sequence, attempt, ...(step && { step }), progress: this.#decode(part), ...skipped }
       }
       if (!isFinal || sequence < last) continue
       yield { kind: 'state', sequence, state, job: this.#recordOf(record), ...skipping(dropped - sequence) }
@@ -410,14 +413,21 @@ export class JobsApi implements TurnJobs {
     return value && readDataWithin(new Uint8Array(value.data), value.code, this.#components.decoding)
   }
 
-  #recordOf({ data, truncated, progress, result, error, priority, ...record }: WireRecord): JobRecord {
+  #recordOf({ data, truncated, progress, result, error, priority, steps, ...record }: WireRecord): JobRecord {
     const details = decodeDetails(error?.detailsJson)
     return {
       ...record,
       priority: priority as Priority,
       progress: this.#decode(progress),
       result: this.#decode(result),
-      error: error && { name: error.name, code: error.code, message: error.message, ...(details && { details }) },
+      error: error && {
+        name: error.name,
+        code: error.code,
+        message: error.message,
+        ...(details && { details }),
+        ...(error.child && { child: error.child })
+      },
+      ...(steps && { steps: steps.map((step) => (step.value ? { ...step, value: this.#decode(step.value) } : step)) }),
       ...(data !== undefined && { data: this.#decode(data) }),
       ...(truncated && { truncated })
     }

@@ -28,6 +28,7 @@ import type { SendOverrides } from '../../delivery/sender/sends/send-policy.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft, type MessageBuilder } from '../../messaging/outgoing/message-builder.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
+import { OTHER_DATA } from '../../messaging/step.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { ControlReply } from '../leader/job-control.ts'
 import { encodeValue, timeOf } from '../values.ts'
@@ -65,7 +66,8 @@ interface PendingJob extends Submitted {
   readonly job: Submission
   /** Undefined for a generated id. */
   readonly equal: EqualSends | undefined
-  readonly rerun: boolean
+  /** A time stands for `RERUN_FAILED_BY`. */
+  readonly rerun: boolean | number
   readonly resolve: (receipt: Receipt) => void
   /** The calls that have carried it. */
   sends: number
@@ -98,7 +100,7 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     const since = overrides?.timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY
     const { attributes } = template
     const equal = overrides?.id === undefined ? undefined : this.#addSend(agent, job)
-    const rerun = overrides?.rerun === true
+    const rerun = overrides?.rerunFailedBy ?? overrides?.rerun === true
     const pending = { attributes, job, equal, rerun, resolve, reject, since, sends: 0, isQueued: true, gone: false }
     this.#shares.add(agent, 1)
     this.enqueue(pending)
@@ -208,17 +210,15 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
       const mayBeNew = admission === Admission.stored || (admission === Admission.repeated && sends > 1)
       const isNew = mayBeNew && !equal?.isStored
       if (isNew && equal !== undefined) equal.isStored = true
-      const state = known?.[0]
-      // A leader of an earlier release does not say the state, so the retry finds out.
-      const mayHaveFailed = state === undefined || state === 'failed' || state === 'cancelled'
-      if (pending.rerun && !mayBeNew && mayHaveFailed) reruns.push(this.#rerun(pending, agent, known?.[1]))
-      else this.#resolve(pending, agent, isNew, state)
+      if (!mayBeNew && needsRerun(pending, known)) reruns.push(this.#rerun(pending, agent, known))
+      else this.#resolve(pending, agent, isNew, known?.[0], known?.[2])
     }
     return reruns
   }
 
-  /** Queues the job that ended at `finishedAt`. If its record has expired meanwhile, the send stays unsettled. */
-  async #rerun(pending: PendingJob, agent: string, finishedAt: number | undefined): Promise<void> {
+  /** Queues the job, if it has not ended again since. If its record has expired meanwhile, the send stays unsettled. */
+  async #rerun(pending: PendingJob, agent: string, known: ExistingJob | undefined): Promise<void> {
+    const [, finishedAt, hasOtherData] = known ?? []
     const { source } = pending.attributes
     const caller = isForeign(source) ? agentOf(source) : undefined
     const call = { op: 'retry', agent, id: pending.job.id, finishedAt, caller } as const
@@ -227,16 +227,23 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     try {
       const { changed, state } = await this.leader.call<ControlReply>(call, { isWanted: () => !pending.gone, repeated })
       this.answeredAt = this.clock.monotonic()
-      if (state !== undefined && !pending.gone) this.#resolve(pending, agent, changed || inDoubt, state)
+      if (state !== undefined && !pending.gone) this.#resolve(pending, agent, changed || inDoubt, state, hasOtherData)
     } catch (error) {
       this.fail(pending, error)
     }
   }
 
-  #resolve(pending: PendingJob, agent: string, isNew: boolean, state: WireState | undefined): void {
+  #resolve(
+    pending: PendingJob,
+    agent: string,
+    isNew: boolean,
+    state: WireState | undefined,
+    hasOtherData = false
+  ): void {
     const status = isNew ? 'stored' : 'duplicate'
+    const receipt = new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, state)
     this.settle(pending)
-    pending.resolve(new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, state))
+    pending.resolve(hasOtherData ? Object.assign(receipt, { [OTHER_DATA]: true }) : receipt)
   }
 
   protected release({ attributes, equal }: PendingJob): void {
@@ -248,6 +255,12 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     if (sends === 0) return { id, outcome: 'The job was not stored.' }
     return { id, outcome: `The job may have been stored: send it again with the id "${id}".` }
   }
+}
+
+function needsRerun({ rerun }: PendingJob, known: ExistingJob | undefined): boolean {
+  if (typeof rerun === 'number') return known?.[0] === 'failed' && known[1] <= rerun
+  // A leader of an earlier release does not say the state, so the retry finds out.
+  return rerun && (known === undefined || known[0] === 'failed' || known[0] === 'cancelled')
 }
 
 function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {

@@ -1,5 +1,6 @@
 /** The replicated state of all jobs. It holds no payloads, only references to the pages that do. */
 
+import { versionOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import {
   Admission,
   ID_BYTES,
@@ -169,7 +170,9 @@ export class JobTable {
   apply(command: Command, page: number): Uint8Array {
     const { time, items } = command
     const results = new Uint8Array(items.length)
-    if (this.version === 1 && command.limits.progressBytes !== undefined) this.#upgrade()
+    const version = versionOf(command.limits)
+    if (this.version === 1 && version > 1) this.#upgrade()
+    this.version = Math.max(this.version, version)
     this.retain(page)
     for (let left = MAX_SWEEP; left > 0 && this.due.next <= time; left--) this.#becomeDue(this.due.first)
     for (const [i, item] of items.entries()) {
@@ -351,7 +354,7 @@ export class JobTable {
     else if (kind === 'delayed') {
       this.#unlink(row)
       this.#delay(row, time + update.amount, Status.retrying)
-    } else if (kind === 'requeued') this.#requeue(row, time + update.amount)
+    } else if (kind === 'requeued') this.#requeue(row, update, time)
     else {
       const { history = '', error, isTurn } = (this.version > 1 && update.setbacks) || {}
       if (isTurn && this.progress.has(row)) this.progress.get(row)!.next = 0
@@ -414,10 +417,12 @@ export class JobTable {
     if (holdsKey) this.#passKey(rows.key[row]!)
   }
 
-  #requeue(row: number, expiresAt: number): void {
+  #requeue(row: number, { amount: ttl, setbacks }: Update, time: number): void {
+    const dueAt = Math.max(time, (this.version > 2 && setbacks?.dueAt) || 0)
     this.finished.remove(row)
-    this.rows.endsAt[row] = expiresAt
-    this.#enqueue(row)
+    this.rows.endsAt[row] = dueAt + ttl
+    if (dueAt > time) this.#delay(row, dueAt, Status.scheduled)
+    else this.#enqueue(row)
     this.#account(row, 1)
   }
 
@@ -496,7 +501,8 @@ export class JobTable {
     const skipped = amount - (attempt === progress.attempt ? progress.next : 0)
     if (skipped < 0) return false
     const before = progress.bytes
-    const bytes = data.length + (this.version === 1 ? RECORD_OVERHEAD : id.length + partOverhead(item))
+    const label = (this.version > 2 && update.setbacks?.step) || ''
+    const bytes = data.length + (this.version === 1 ? RECORD_OVERHEAD : id.length + label.length + partOverhead(item))
     if (this.version === 1) {
       const isFull = this.backlogBytes > PROGRESS_HEADROOM * limits.backlogBytes + MAX_PROGRESS_BYTES
       progress.trim(isFull ? 0 : MAX_PROGRESS_BYTES - bytes, this.#release)

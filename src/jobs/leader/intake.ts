@@ -132,11 +132,13 @@ export class Intake {
     const judge = (known: StoredJob): number => {
       if (known.job.id !== job.id || known.attributes.type !== attributes.type) return Admission.idReused
       const isEqual = isEqualValue(known.job, job) && Buffer.compare(known.job.note ?? EMPTY, job.note ?? EMPTY) === 0
-      // A retry of the parent finds its child, even if it passes different data.
+      // A retry of the parent finds its child, even if its data has a new timestamp. Its worker reports the difference.
       const isSameChild = job.parent !== undefined && known.job.parent?.sequence === job.parent.sequence
       if (!isEqual && !isSameChild && known.unreadable?.submission === undefined) return Admission.idReused
       const { status, endsAt } = state.table.rows
-      existing.push([STATE_OF[status[row]!]!, state.table.isFinished(row) ? endsAt[row]! : 0])
+      const finishedAt = state.table.isFinished(row) ? endsAt[row]! : 0
+      const hasOtherData = !isEqual && known.unreadable?.submission === undefined
+      existing.push([STATE_OF[status[row]!]!, finishedAt, hasOtherData])
       const isSame = known.attributes.source === attributes.source && known.job.time === job.time
       return isSame ? Admission.repeated : Admission.duplicate
     }

@@ -1,13 +1,14 @@
 /** Cancels, retries and deletes jobs for clients. */
 
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { BulkReply, Call, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import type { BulkReply, Call, Position, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import { handled } from '../../base/deadline.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { type JobScan, pacer } from './job-scan.ts'
 import type { Serving } from './queries.ts'
+import { WantedChildren } from './wanted-children.ts'
 
 /** The answer to `cancel` and `retry`. `state` is the job's state afterwards. */
 export interface ControlReply {
@@ -45,17 +46,18 @@ export class JobControl {
     }
     const effects: Effect[] = []
     if (row === NONE) return { changed: false, state: undefined }
-    if (op !== 'cancel') await this.#retry(row, { id, discardSteps: op === 'restart' }, mayRetry, effects)
-    else await this.#read(row, (stored) => stored.job.id === id && effects.push(this.#abort(row, stored)), id)
-    const changed = (await effects[0]) === true
+    if (op === 'cancel') await this.#cancelUnfinished(row, id, effects)
+    else await this.#retry(row, { id, discardSteps: op === 'restart' }, mayRetry, effects, new WantedChildren(state))
+    const changed = (await Promise.all(effects)).includes(true)
     const current = table.find(agent, id)
     return { changed, state: current === NONE ? undefined : STATE_OF[table.rows.status[current]!] }
   }
 
   /** Serves one page. It waits for commits and workers only after the scan, so that other scans need not. */
   async many(peer: string, call: Scan & Call, isWanted: () => boolean): Promise<BulkReply> {
-    const { queries } = this.#components
+    const { state, queries } = this.#components
     const scan = queries.select(peer, call)
+    const children = new WantedChildren(state)
     const effects: Effect[] = []
     /** The jobs of this page whose change covers their descendants. */
     const roots = new Set<number>()
@@ -66,11 +68,29 @@ export class JobControl {
       else if (call.action !== 'retry')
         await this.#read(row, (job) => scan.matchesRow(row) && effects.push(this.#remove(row, job, call)))
       else if (await this.#isAbandoned(row, roots)) return false
-      else if ((await this.#retry(row, call, mayRetry, effects, scan)) && call.discardSteps) roots.add(row)
+      else if (call.parent === undefined && !(await this.#isWanted(row, children, scan))) return false
+      else if ((await this.#retry(row, call, mayRetry, effects, children, scan)) && call.discardSteps) roots.add(row)
       return effects.length >= PAGE_JOBS
     }
     const before = await queries.scan(isWanted, () => scan.run(visit))
     return { count: (await Promise.all(effects)).filter(Boolean).length, before, index: call.index! }
+  }
+
+  /** Cancels the job, or else the topmost unfinished jobs below it. Each cancellation covers its own descendants. */
+  async #cancelUnfinished(row: number, id: string, effects: Effect[]): Promise<void> {
+    const { sending, state } = this.#components
+    const { rows, family } = state.table
+    const pace = pacer(sending.clock)
+    const positions = [[row, rows.sequence[row]] as const]
+    for (const [at, sequence] of positions) {
+      await pace()
+      const visit = (stored: StoredJob): void => {
+        if (rows.sequence[at] !== sequence || (at === row && stored.job.id !== id)) return
+        if (!state.table.isFinished(at)) effects.push(this.#abort(at, stored))
+        else for (const child of family.childrenOf(at)) positions.push([child, rows.sequence[child]])
+      }
+      await this.#read(at, visit, at === row ? id : undefined)
+    }
   }
 
   /** Cancels the topmost matching ancestor instead, which could otherwise catch the job's error and pay for more. */
@@ -135,21 +155,25 @@ export class JobControl {
   }
 
   /**
-   * Queues the job after its descendants, or it would meet their old errors. Adds its effect to `effects`, and those for
-   * the descendants that `scan` matches.
+   * Queues the job after the descendants that it wants, or it would meet their old errors. Adds its effect to `effects`,
+   * and those for the descendants that `scan` matches.
    */
   async #retry(
     row: number,
     { id, discardSteps, dryRun, index = Number.POSITIVE_INFINITY }: Partial<Scan> & { id?: string },
     mayRetry: (stored: StoredJob) => boolean,
     effects: Effect[],
+    children: WantedChildren,
     scan?: JobScan
   ): Promise<unknown> {
     const { sending, state } = this.#components
     const { rows, family } = state.table
     const sequence = rows.sequence[row]
-    const descendants = dryRun ? [] : discardSteps ? family.descendantsOf(row) : this.#failedBelow(row)
-    const positions = descendants.map((child) => [child, rows.sequence[child]] as const)
+    const positions = dryRun
+      ? []
+      : discardSteps
+        ? family.descendantsOf(row).map((child): Position => [child, rows.sequence[child]!])
+        : await this.#wantedBelow(row, children)
     if (positions.length > 0 && !(await this.#read(row, mayRetry, id))) return false
     const pace = pacer(sending.clock)
     for (const [child, known] of positions) {
@@ -169,14 +193,29 @@ export class JobControl {
   }
 
   /** Deepest first. Nothing awaits the children of a job that has succeeded, and an unfinished job sees to its own. */
-  #failedBelow(row: number): number[] {
-    const { family } = this.#components.state.table
-    const levels = [[row]]
+  async #wantedBelow(row: number, children: WantedChildren): Promise<Position[]> {
+    const { rows, family } = this.#components.state.table
+    const levels: Position[][] = [[[row, rows.sequence[row]!]]]
     for (const level of levels) {
-      const failed = level.flatMap((parent) => [...family.childrenOf(parent)].filter((child) => this.#hasFailed(child)))
-      if (failed.length > 0) levels.push(failed)
+      const wanted: Position[] = []
+      for (const [parent] of level) {
+        const failed = [...family.childrenOf(parent)].filter((child) => this.#hasFailed(child))
+        for (const position of failed.map((child): Position => [child, rows.sequence[child]!]))
+          if (await children.isWanted(position[0], parent)) wanted.push(position)
+      }
+      if (wanted.length > 0) levels.push(wanted)
     }
     return levels.slice(1).reverse().flat()
+  }
+
+  /** Whether a bulk retry may run the job. A cancelled parent wants no child, unless the same call retries it. */
+  async #isWanted(row: number, children: WantedChildren, scan: JobScan): Promise<boolean> {
+    const { rows, family } = this.#components.state.table
+    const parent = family.parentOf(row)
+    if (parent === NONE) return true
+    if (rows.status[parent] === Status.cancelled && !(await matches(scan, parent))) return false
+    if (!(await children.isWanted(row, parent))) return false
+    return !this.#hasFailed(parent) || this.#isWanted(parent, children, scan)
   }
 
   /** Whether an ancestor has discarded its steps. It makes new children, so retrying the old ones would pay twice. */
@@ -208,7 +247,10 @@ export class JobControl {
       proposer.requireUpgrade('discardSteps')
       dispatcher.record(send, 'cleared')
     }
-    return this.#effectOf(dispatcher.record(send, 'requeued', stored.job.ttl ?? proposer.limits.ttl))
+    const { at, delay, ttl = proposer.limits.ttl } = stored.job
+    const dueAt = at > 0 ? Math.ceil(at) : stored.submittedAt + delay
+    const isEarly = at + delay > 0 && dueAt > sending.clock.now() && proposer.upgrade(3) > 2
+    return this.#effectOf(dispatcher.record(send, 'requeued', ttl, isEarly ? dueAt : undefined))
   }
 
   #hasFailed(row: number): boolean {

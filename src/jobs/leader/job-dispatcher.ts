@@ -18,7 +18,7 @@ import { hasCode } from '../../delivery/failures.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempts/attempt-runner.ts'
 import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
 import { aliasOf } from '../core/id-index.ts'
-import { MAY_HAVE_COMMITTED } from '../records.ts'
+import { childOf, MAY_HAVE_COMMITTED } from '../records.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
@@ -55,7 +55,7 @@ const BLOCKS_WORKERS = new MeshError(
 )
 /** How long `cancel()` waits for the worker of an exactly-once job. */
 const ABORT_WAIT_MS = 2_000
-/** The least time that a job with steps has to start again after a graceful stop. */
+/** The least time that a job has to start again after its worker has stopped or died. */
 const MOVE_MS = 60_000
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
@@ -301,32 +301,30 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const outcome = outcomeOfError(error)
     const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasStarted) send.closed = send.attempts
-    const extension = outcome === 'interrupted' ? this.#extendTtl(send) : 0
     if (isFinal || (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome))) {
       this.#note(send, error, trace)
       this.fail(send, isFinal ? error : TURN_LOST)
     } else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay, trace)
     else this.#endAdopted(send, this.#note(send, error, trace), error, delay)
-    if (!send.gone && (send.recorded === recorded || extension > 0)) this.record(send, 'waiting', extension)
+    if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
-  /** A running job outlasts its ttl, so one with steps or children must also outlast its move to the next worker. */
-  #extendTtl(send: JobSend): number {
+  /** A running job outlasts its ttl, so it must also outlast its move to the next worker. A turn's ttl bounds its run. */
+  #allowResuming(send: JobSend): void {
     const { sending, state } = this.#components
     const { steps, family } = state.table
     const { extra } = send.draft!
-    const deadline = Math.floor(sending.clock.now()) + MOVE_MS
-    const hasSteps = steps.has(send.row) || family.hasChildren(send.row)
-    if (!hasSteps || extra?.deadline === undefined || extra.deadline >= deadline) return 0
-    send.draft!.extra = { ...extra, deadline }
-    return MOVE_MS
+    if (send.template.attributes.guarantee!.job!.turn && !steps.has(send.row) && !family.hasChildren(send.row)) return
+    send.resumeBy = Math.floor(sending.clock.now()) + MOVE_MS
+    if (extra?.deadline !== undefined && extra.deadline < send.resumeBy)
+      send.draft!.extra = { ...extra, deadline: send.resumeBy }
   }
 
   /** Notes an attempt's error for the record, and returns its outcome. */
   #note(send: JobSend, error: unknown, trace: string | undefined): Outcome {
     const outcome = hasCode(error, 'ERR_TTL') ? this.#foundExpired(send) : outcomeOfError(error)
     send.answered = outcome === 'failed' || outcome === 'postponed'
-    if (outcome === 'failed') send.error = boundedError(toRemoteShape(error))
+    if (outcome === 'failed') send.error = boundedError({ ...toRemoteShape(error), child: childOf(error) })
     if (outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running'))
       this.#log(send, LOGGED_AS[outcome] ?? 'failed', outcome === 'postponed' ? undefined : error, trace)
     return outcome
@@ -341,8 +339,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { attempts: attempt, worker, startedAt = sentAt } = send
     const traced =
       error === undefined ? undefined : (decodeTrace(trace) ?? decodeTrace(encodeTrace(toRemoteShape(error))))
-    send.log = withAttempt(send.log, { attempt, worker, startedAt, endedAt, outcome, error: traced })
+    const failure = traced && { error: { ...traced, step: undefined }, step: traced.step }
+    send.log = withAttempt(send.log, { attempt, worker, startedAt, endedAt, outcome, ...failure })
     send.startedAt = undefined
+    if (outcome === 'interrupted' || outcome === 'crashed') this.#allowResuming(send)
   }
 
   /** The leader's clock decides. If the worker's is ahead, another worker may still take the job. */
@@ -355,14 +355,27 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   // ---- recording ---------------------------------------------------------------------------------------------------
 
-  record(send: JobSend, kind: UpdateKind, amount = 0): number {
-    return this.#record(send, kind, Math.max(send.closed, send.attemptsMade), NO_VALUE, amount)
+  /** `dueAt` is for `requeued`. */
+  record(send: JobSend, kind: UpdateKind, amount = 0, dueAt?: number): number {
+    const { sending, state } = this.#components
+    const extendsTtl = kind === 'waiting' && send.resumeBy > state.table.rows.endsAt[send.row]!
+    const given = extendsTtl ? Math.max(0, send.resumeBy - Math.floor(sending.clock.now())) : amount
+    return this.#record(send, kind, Math.max(send.closed, send.attemptsMade), NO_VALUE, given, dueAt)
   }
 
   /** Returns the update's index in its command. */
-  #record(send: JobSend, kind: UpdateKind, attempt: number, { code, data } = NO_VALUE, amount = 0): number {
-    const { template, id, isAlias, sequence, worker, storedSetbacks } = send
-    const setbacks = template.attributes.guarantee!.job!.turn ? { ...storedSetbacks, isTurn: true } : storedSetbacks
+  #record(
+    send: JobSend,
+    kind: UpdateKind,
+    attempt: number,
+    { code, data } = NO_VALUE,
+    amount = 0,
+    dueAt?: number
+  ): number {
+    const { template, id, isAlias, sequence, worker } = send
+    let setbacks = send.storedSetbacks
+    if (template.attributes.guarantee!.job!.turn) setbacks = { ...setbacks, isTurn: true }
+    if (dueAt !== undefined) setbacks = { ...setbacks, dueAt }
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
     const update = { kind, agent, id, isAlias, sequence, attempt, worker, amount, setbacks, code, data }
@@ -595,7 +608,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   givenUp(send: JobSend, error: unknown): void {
     if (this.#stopped) return
     const final = finalError(send, error as MeshError)
-    const shape = boundedError({ ...toAnswerShape(final), thrown: wasThrown(final) })
+    const shape = boundedError({ ...toAnswerShape(final), thrown: wasThrown(final), child: childOf(final) })
     const { attempts } = send
     this.#settle(send)
     send.error = shape

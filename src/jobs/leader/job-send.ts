@@ -55,6 +55,10 @@ export class JobSend extends PendingSend {
   /** The encoded history of its attempts, and when the current one started, in ms since 1970. */
   log: string | undefined
   startedAt: number | undefined
+  /** Stored with a success: the positions of the steps that its handler did not reach. */
+  unreached: readonly number[] | undefined
+  /** After an interruption, the job may start again until this time, even beyond its ttl. In ms since 1970. */
+  resumeBy = 0
   /** Set while `worker` holds the job without an attempt of this leader: when it last said so, in monotonic ms. */
   adoptedAt: number | undefined
   /** The process that said so, once this node knows it. */
@@ -114,7 +118,7 @@ export class JobSend extends PendingSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
     const { worker, closed, bound, coordinated, home, portable, error, log, startedAt, hasData, setbacks } = this
     const attempts = { worker, closed, bound, coordinated, home, portable, error, log, startedAt }
-    return Object.assign(copy, attempts, { hasData, setbacks })
+    return Object.assign(copy, attempts, { hasData, setbacks, resumeBy: this.resumeBy })
   }
 
   /** The worker that has the job now, as far as this leader knows. */
@@ -162,10 +166,22 @@ export class JobSend extends PendingSend {
 
   /** Undefined if there are none, which is the common case. */
   get storedSetbacks(): StoredSetbacks | undefined {
-    const { closed, error, bound, coordinated, home, portable, log } = this
-    if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable) === undefined) return undefined
+    const { closed, error, bound, coordinated, home, portable, log, unreached } = this
+    if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable ?? unreached) === undefined)
+      return undefined
     const { retries, crashes, blocks, failedOn } = this.history.charges
-    return { retries, crashes, blocks, failedOn, closed, error, bound, coordinated, home, portable, history: log }
+    const charged = { retries, crashes, blocks, failedOn }
+    return {
+      ...charged,
+      closed,
+      error,
+      bound,
+      coordinated,
+      home,
+      portable,
+      history: log,
+      ...(unreached && { unreached })
+    }
   }
 }
 

@@ -167,7 +167,7 @@ export class Leadership implements TableObserver {
     const isExempt = (row: number): boolean => {
       const send = dispatcher.get(row)
       if (send === undefined) return this.#mayBeHeld(row)
-      return send.gone || send.holder !== undefined || (send.draft!.extra?.deadline ?? 0) > time
+      return send.gone || send.holder !== undefined || send.resumeBy > time
     }
     const rows = table.expired(time, MAX_EXPIRED, isExempt)
     this.#expireAt = Number.POSITIVE_INFINITY

@@ -28,7 +28,8 @@ export class JobProposer extends Proposer<Section> {
   readonly #limits: CommandLimits
   readonly #state: JobState
   readonly #clock: Clock
-  #isUpgraded = false
+  /** The version of the next command, unless the table is ahead. */
+  #wanted = 1
   /** In monotonic ms. */
   #largeBatchAt = Number.NEGATIVE_INFINITY
   #hurriedAt = Number.NEGATIVE_INFINITY
@@ -56,9 +57,10 @@ export class JobProposer extends Proposer<Section> {
     return stepBytes.fits(Math.min(this.#limits.backlogBytes / 4 + MAX_STEP_BYTES, onDisk), agent, bytes)
   }
 
-  /** Moves the group to version 2, if all its members read that. */
-  upgrade(): void {
-    this.#isUpgraded ||= this.version > 1
+  /** Moves the group to `version`, or as far towards it as all its members read. Returns the version that it will have. */
+  upgrade(version = 2): number {
+    if (this.#wanted < version) this.#wanted = Math.max(this.#wanted, Math.min(version, this.version))
+    return (this.#wanted = Math.max(this.#wanted, this.#state.version))
   }
 
   /** Throws `ERR_UNSUPPORTED` while a voter runs 0.2.0. `what` names the call. */
@@ -68,7 +70,7 @@ export class JobProposer extends Proposer<Section> {
 
   /** Call before adding a change that only version 2 has. Throws like `requireVoters`. */
   requireUpgrade(what: string): void {
-    if (!this.#isUpgraded) this.requireVoters(what)
+    if (this.#wanted === 1) this.requireVoters(what)
     this.upgrade()
   }
 
@@ -119,14 +121,15 @@ export class JobProposer extends Proposer<Section> {
     const within = (bytes: number): number =>
       isAdmitted ? limits.backlogBytes : Math.max(0, Math.min(limits.backlogBytes, bytes))
     if (this.#state.version > 1 || room < added || this.#isNearLimit(limits, added)) this.upgrade()
-    if (!this.#isUpgraded) {
+    if (this.#wanted === 1) {
       const allowed = within(backlogBytes + Math.min(room, EXCESS_FACTOR * room))
       return encodeCommand(time, { ...limits, backlogBytes: allowed }, sections, size)
     }
     const onDisk = Math.floor(Math.max(progressBytes + room, this.disks.maxPending))
     const progress = Math.min(MAX_ALL_PROGRESS, Math.floor(limits.backlogBytes / 4) + MAX_PROGRESS_BYTES, onDisk)
     const allowed = within(backlogBytes - progressBytes + room)
-    return encodeCommand(time, { ...limits, backlogBytes: allowed, progressBytes: progress }, sections, size)
+    const version = this.#wanted
+    return encodeCommand(time, { ...limits, backlogBytes: allowed, progressBytes: progress, version }, sections, size)
   }
 
   /** Below its limits the table needs no version 2, and its voters can still be rolled back. */

@@ -27,7 +27,7 @@ import type { JobCounts, JobFailureGroup } from '../types.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
-import { describeSteps } from './step-reader.ts'
+import { describeSteps, nameSteps } from './step-reader.ts'
 
 type FlowCounts = Pick<Flow, 'agent' | 'type' | 'counts'>
 
@@ -90,7 +90,7 @@ export class Queries {
     const { state, access } = this.#components
     const row = state.table.find(call.agent, call.id)
     const sequence = state.table.rows.sequence[row]
-    const isAllowed = row === NONE || (await this.rights(peer, call, call.op === 'poll').allows(row))
+    const isAllowed = row === NONE || (await this.rights(peer, call, isForParent(call)).allows(row))
     if (state.table.rows.sequence[row] !== sequence) return NONE
     if (isAllowed) return row
     throw access.notOwner(peer, call.caller, `Job "${call.id}"`)
@@ -119,8 +119,18 @@ export class Queries {
     await confirm()
     return this.#reads.run(async () => {
       const record = isWanted() ? await this.#find(peer, call, call.data) : undefined
-      if (record === undefined || !call.steps) return record
-      return { ...record, steps: await describeSteps(state, state.table.find(call.agent, call.id)) }
+      if (record === undefined) return undefined
+      const row = state.table.find(call.agent, call.id)
+      const hasSteps = record.state === 'succeeded' && state.table.steps.has(row)
+      const unreached = hasSteps && (await state.readPartly(row, call.id, ({ update }) => update?.setbacks?.unreached))
+      const unreachedSteps = unreached ? await nameSteps(state, row, unreached) : []
+      // A reader that may not see the history may not see what the steps have returned or thrown either.
+      const outcomes = call.outcomes === true && record.history !== undefined
+      return {
+        ...record,
+        ...(unreachedSteps.length > 0 && { unreachedSteps }),
+        ...(call.steps && { steps: await describeSteps(state, row, outcomes) })
+      }
     })
   }
 
@@ -405,11 +415,16 @@ export class Queries {
     for (let at = 0, bytes = 0; at < wanted.length && bytes < POLL_BYTES; at += 3) {
       const part = await this.#part(wanted[at]!, wanted[at + 1]!)
       if (part === undefined) break
-      found.push({ sequence: first + at / 3 + 1, attempt: part.attempt, ...copied(part) })
+      found.push({ sequence: first + at / 3 + 1, attempt: part.attempt, step: part.setbacks?.step, ...copied(part) })
       bytes += part.data.length
     }
     return found
   }
+}
+
+/** The calls that a parent's worker makes about a child. */
+function isForParent(call: CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart'>): boolean {
+  return call.op === 'poll' || (call.op === 'retry' && call.finishedAt !== undefined)
 }
 
 /** A job that succeeds at its first attempt stores no history. */

@@ -2,9 +2,15 @@
 
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
-import { MAX_STEP_BYTES, RECORD_OVERHEAD, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import {
+  MAX_STEP_BYTES,
+  MAX_UNREACHED,
+  RECORD_OVERHEAD,
+  Verdict
+} from '../../../protocols/replicated-jobs/constants.ts'
 import type { ReportHeader, ReportReply, RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
+import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
@@ -12,6 +18,7 @@ import { keyFingerprint } from '../core/id-index.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
+import { goesOn, nameSteps } from './step-reader.ts'
 
 const MAX_WORKERS = 65_536
 /** In place of a row: the peer may not host the agent. The run is dropped, whether or not the job exists. */
@@ -87,6 +94,8 @@ export class ReportHandler {
       if (row === NONE || table.rows.sequence[row] !== sequences[i] || table.rows.status[row] === Status.succeeded) {
         verdicts[i] = Verdict.done
       } else if (verdicts[i] === Verdict.keep && !table.isQueued(row)) verdicts[i] = Verdict.drop
+      if (verdicts[i] === Verdict.drop && runs[i]!.phase === 'running' && goesOn(state, row))
+        verdicts[i] = Verdict.moved
     }
     return { epoch: leadershipIndex, serial, verdicts, ...(header.portables && { portables: true }) }
   }
@@ -128,7 +137,7 @@ export class ReportHandler {
     const stored = state.table.progress.get(send.row)
     // Version 1 cannot record that the worker has dropped parts.
     if (parts.length > 0 && firstPart > (stored?.attempt === attempt ? stored.next : 0)) proposer.upgrade()
-    for (const [i, { code, data }] of parts.entries()) {
+    for (const [i, { code, data, step, repeated }] of parts.entries()) {
       const amount = firstPart + i
       proposer.add({
         kind: 'progress',
@@ -138,15 +147,28 @@ export class ReportHandler {
         attempt,
         worker: peer,
         amount,
-        setbacks: undefined,
+        setbacks:
+          (step ?? repeated) === undefined ? undefined : { ...(step && { step }), ...(repeated && { repeated }) },
         code,
         data
       })
     }
     if (outcome === undefined) return verdict
     if (outcome.ok && stateful !== undefined) dispatcher.keys.succeeded(send.template, peer)
+    const unreached = state.table.steps.has(send.row) ? header.unreached?.find(([at]) => at === position) : undefined
+    if (outcome.ok && unreached !== undefined) this.#noteUnreached(send, unreached[1])
     this.#end(send, outcome)
     return Verdict.drop
+  }
+
+  /** Without `positions`, the handler has called no step at all. */
+  #noteUnreached(send: JobSend, positions: readonly number[]): void {
+    const { state, emit } = this.#components
+    const count = Math.min(state.table.steps.get(send.row)!.length, MAX_UNREACHED)
+    send.unreached = positions.length > 0 ? positions : Array.from({ length: count }, (_, position) => position)
+    void nameSteps(state, send.row, send.unreached).then((steps) => {
+      if (steps.length > 0) emit({ kind: 'job-steps-unreached', agent: send.template.name, id: send.id, steps })
+    })
   }
 
   /** Returns the run's verdict. The table may still refuse a step. */
@@ -163,7 +185,10 @@ export class ReportHandler {
     const bytes = unsaved
       .slice(Math.max(0, length - first))
       .reduce((sum, step) => sum + step.length + RECORD_OVERHEAD, 0)
-    const fits = bytes === 0 || (stored + bytes <= MAX_STEP_BYTES && proposer.hasRoomForSteps(agent, bytes))
+    const hasRoom = bytes === 0 || (stored + bytes <= MAX_STEP_BYTES && proposer.hasRoomForSteps(agent, bytes))
+    // A job that could not store its request for a retry would meet the same stored error for good.
+    const fits =
+      hasRoom || (stored <= MAX_STEP_BYTES && unsaved.length === 1 && decodeStep(unsaved[0]!).details?.kind === 'retry')
     if (!fits || state.version === 1) return Verdict.full
     const update = { kind: 'step', agent, id, sequence: send.sequence, attempt, worker: send.worker } as const
     for (const [i, data] of unsaved.entries()) {

@@ -1,10 +1,21 @@
 /** Reads the stored steps of a job, for its worker and for its record. */
 
+import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
-import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Call, JobStep, Parent, StepsReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
-import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { COMMAND_VERSION, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import { type AttemptError, decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
+import type {
+  Call,
+  Parent,
+  StepsReply,
+  StoredStep,
+  Update,
+  Value,
+  WireStep
+} from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { Status } from '../core/rows.ts'
 import { Steps } from '../core/steps.ts'
 import { STEP_CALLS } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
@@ -13,21 +24,33 @@ import type { Dispatching } from './job-dispatcher.ts'
 const REPLY_STEPS = 1_024
 const REPLY_BYTES = 1_048_576
 const SHOWN_STEPS = 1_000
+/** The size of one value in a record, and of all together. */
+const SHOWN_VALUE_BYTES = 65_536
+const SHOWN_BYTES = 4 * 2 ** 20
 /** The pages that are read at a time. */
 const READ_AHEAD = 16
 
-/** Only the current attempt of a job may load its steps or submit its children. Returns the job's row. */
+/** Whether a worker that has lost the job is to hand it over silently, because the job has neither failed nor been cancelled. */
+export function goesOn({ table }: JobState, row: number): boolean {
+  return table.rows.status[row]! < Status.failed
+}
+
+/**
+ * Only the current attempt of a job may load its steps or submit its children. Returns the job's row. A caller of
+ * version 3 gets `ERR_FENCED` in place of `ERR_ABORTED` if the job goes on elsewhere.
+ */
 export function checkAttempt(
   components: Dispatching,
   peer: string,
-  { agent, id, attempt }: Omit<Parent, 'sequence'>
+  { agent, id, attempt, version = 2 }: Omit<Parent, 'sequence'> & { version?: number | undefined }
 ): number {
   const { state, proposer, access, dispatcher } = components
   if (!access.mayHost(peer, agent)) throw new MeshError('ERR_FORBIDDEN', `${peer} may not host agent "${agent}".`)
   proposer.requireUpgrade(STEP_CALLS)
   const row = state.table.find(agent, id)
   if (state.table.isQueued(row) && dispatcher.get(row)?.accepts(peer, attempt) !== false) return row
-  throw new MeshError('ERR_ABORTED', `Job "${id}" was cancelled, or another worker has it now.`)
+  const code = version > 2 && goesOn(state, row) ? 'ERR_FENCED' : 'ERR_ABORTED'
+  throw new MeshError(code, `Job "${id}" was cancelled, or another worker has it now.`)
 }
 
 /** Throws `ERR_STORAGE` if an absent voter may have a step that this one cannot read. */
@@ -37,10 +60,12 @@ export async function loadSteps(
   call: Extract<Call, { op: 'steps' }>
 ): Promise<StepsReply> {
   const { state, proposer, access, confirm } = components
-  const { agent, from } = call
-  if (access.mayHost(peer, agent)) proposer.requireUpgrade(STEP_CALLS)
+  const { agent, from, version = 2 } = call
+  const mayHost = access.mayHost(peer, agent)
+  if (mayHost) proposer.requireUpgrade(STEP_CALLS)
+  const upgrades = mayHost && proposer.upgrade(Math.min(version, COMMAND_VERSION)) > state.version
   // The previous attempt may have steps on their way into the log.
-  await Promise.all([state.version === 1 ? proposer.tick() : proposer.committed, confirm()])
+  await Promise.all([upgrades ? proposer.tick() : proposer.committed, confirm()])
   const row = checkAttempt(components, peer, call)
   const isFull = !proposer.hasRoomForSteps(agent, RECORD_OVERHEAD)
   const steps = state.table.steps.get(row) ?? new Steps()
@@ -51,31 +76,81 @@ export async function loadSteps(
     bytes,
     count,
     isFull,
+    version: state.version,
     steps: [] as Uint8Array[]
   }
   let size = 0
   for await (const found of read(state, steps, from, Math.min(count, from + REPLY_STEPS))) {
     if (found instanceof MeshError) throw found
+    const data = found === undefined ? EMPTY : version > 2 ? found.update.data : withoutDetails(found.update.data)
     // A view would keep its page in memory.
-    reply.steps.push(new Uint8Array(found?.update.data ?? EMPTY))
+    reply.steps.push(new Uint8Array(data))
     size += reply.steps.at(-1)!.length
     if (size >= REPLY_BYTES) break
   }
   return reply
 }
 
-/** The latest steps that can be read, without the results of children. */
-export async function describeSteps(state: JobState, row: number): Promise<JobStep[]> {
-  const steps = state.table.steps.get(row) ?? new Steps()
-  const described: JobStep[] = []
-  for await (const found of read(state, steps, Math.max(0, steps.length - SHOWN_STEPS), steps.length)) {
-    if (found === undefined || found instanceof MeshError) continue
-    const { update, time } = found
-    const { name, isChild, ms, value } = decodeStep(update.data)
-    if (!isChild)
-      described.push({ name, attempt: update.attempt, startedAt: time - ms, endedAt: time, bytes: value.data.length })
+/** The latest outcome of the latest steps that can be read, without children. Without `outcomes`, only their values count. */
+export async function describeSteps(state: JobState, row: number, outcomes: boolean): Promise<WireStep[]> {
+  const latest = new Map<string, WireStep>()
+  const first = Math.max(0, (state.table.steps.get(row)?.length ?? 0) - SHOWN_STEPS)
+  for await (const { key, name, isChild, ms, value, details, attempt, time } of storedSteps(state, row, first)) {
+    const { kind } = details ?? NO_DETAILS
+    if (isChild || (kind !== 'value' && (kind !== 'error' || !outcomes))) continue
+    const step = { name, attempt, startedAt: time - ms, endedAt: time, bytes: value.data.length }
+    latest.delete(key)
+    latest.set(key, outcomes ? { ...step, ...(kind === 'error' ? shownError(value) : shownValue(value)) } : step)
   }
-  return described
+  let bytes = 0
+  const withinLimit = ({ value, ...step }: WireStep): WireStep => {
+    if (value === undefined) return step
+    return (bytes += value.data.length) > SHOWN_BYTES ? { ...step, truncated: true } : { ...step, value }
+  }
+  return [...latest.values()].reverse().map(withinLimit).reverse()
+}
+
+function shownValue({ code, data }: Value): Pick<WireStep, 'value' | 'truncated'> {
+  // A view would keep its page in memory.
+  return data.length > SHOWN_VALUE_BYTES ? { truncated: true } : { value: { code, data: new Uint8Array(data) } }
+}
+
+/** A worker has written the bytes, so they may be anything. */
+function shownError({ code, data }: Value): { error: AttemptError } {
+  let error: unknown = 'The stored error cannot be read.'
+  try {
+    if (data.length <= SHOWN_VALUE_BYTES) error = readData(data, code)
+  } catch {
+    // The step is still shown as failed.
+  }
+  return { error: decodeTrace(encodeTrace(error))! }
+}
+
+/** The names of the values among these steps. */
+export async function nameSteps(state: JobState, row: number, positions: readonly number[]): Promise<string[]> {
+  const names: string[] = []
+  for (const at of positions)
+    for await (const { name, details } of storedSteps(state, row, at, at + 1))
+      if (details === undefined || details.kind === 'value' || details.kind === 'reference') names.push(name)
+  return names
+}
+
+export type PlacedStep = StoredStep & { readonly position: number; readonly attempt: number; readonly time: number }
+
+/** Yields the steps of a job that can be read. */
+export async function* storedSteps(
+  state: JobState,
+  row: number,
+  from = 0,
+  to = Number.POSITIVE_INFINITY
+): AsyncGenerator<PlacedStep> {
+  const steps = state.table.steps.get(row) ?? new Steps()
+  let position = from - 1
+  for await (const found of read(state, steps, from, Math.min(to, steps.length))) {
+    position++
+    if (found === undefined || found instanceof MeshError) continue
+    yield { ...decodeStep(found.update.data), position, attempt: found.update.attempt, time: found.time }
+  }
 }
 
 type Found = { update: Update; time: number } | MeshError | undefined

@@ -2,8 +2,14 @@
 
 import { encodeAttributes } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { CallOf, TakeoverReply } from '../../../protocols/replicated-jobs/messages.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import type { CallOf, Part, TakeoverReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
+import type { JobState } from '../replica/job-state.ts'
 import type { Dispatching } from './job-dispatcher.ts'
+
+/** Bounds the parts that the new holder gets. */
+const MAX_PARTS = 16_384
+const MAX_PART_BYTES = 4 * 2 ** 20
 
 /** Invariant: the attempt stays the same, and only its holder changes. Resolves with undefined if it is over. */
 export async function takeOver(
@@ -30,6 +36,23 @@ export async function takeOver(
   if (reply?.run === undefined) return reply
   await roster.enlist(agent, peer)
   // The former holder's last parts have been committed by now.
-  const parts = table.progress.get(row)
-  return { ...reply, run: { ...reply.run, nextPart: parts?.attempt === reply.run.attempt ? parts.next : 0 } }
+  const progress = table.progress.get(row)
+  const nextPart = progress?.attempt === reply.run.attempt ? progress.next : 0
+  const parts = state.version > 2 ? await latestParts(state, row, nextPart) : []
+  const usesSteps = table.steps.has(row) || parts.some(({ step }) => step !== undefined)
+  return { ...reply, run: { ...reply.run, nextPart, parts: usesSteps ? parts : undefined } }
+}
+
+/** The new holder stores the parts of an unfinished step with its outcome. It needs only the labels of the others. */
+async function latestParts({ table, pages }: JobState, row: number, count: number): Promise<Part[]> {
+  const places = count === 0 ? [] : table.progress.get(row)!.parts.slice(-3 * Math.min(count, MAX_PARTS))
+  const parts: Part[] = []
+  for (let at = places.length - 3, bytes = 0; at >= 0 && bytes < MAX_PART_BYTES; at -= 3) {
+    const page = await pages.read(places[at]!).catch(() => undefined)
+    if (page === undefined) break
+    const { code, data, setbacks: { step, repeated } = {} } = page.items[places[at + 1]!] as Update
+    bytes += places[at + 2]!
+    parts.push({ ...(step === undefined ? NO_VALUE : { code, data }), step, repeated })
+  }
+  return parts.reverse()
 }

@@ -7,10 +7,18 @@ import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import type { Portable, RunOutcome, RunReport, RunSuccess, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  MovedRun,
+  Part,
+  Portable,
+  RunOutcome,
+  RunReport,
+  RunSuccess
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import { ATTEMPT_OVER, INTERRUPTED, RETURNED } from '../../agent/work-item.ts'
 import type { Change } from '../../base/core/change.ts'
+import { handled } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/point-to-point/inbound.ts'
@@ -25,7 +33,7 @@ import {
   UNFINISHED,
   unfinished
 } from './commit-records.ts'
-import { JobSteps, type StepsHost, type StepsRun } from './job-steps.ts'
+import { type AttemptEnd, JobSteps, type StepsHost, type StepsRun } from './job-steps.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
@@ -38,6 +46,13 @@ export function withoutResult(cause: unknown): RunSuccess {
   const shape = toRemoteShape(cause)
   const message = `The job succeeded, but its result was not stored. ${shape.message}`
   return { ok: true, result: NO_VALUE, error: boundedError({ ...shape, message }) }
+}
+
+/** A handler asks for another attempt with a throw, `nak()` or `postpone()`. After `term()`, `jobs.retry()` may follow. */
+function endOf(reason: unknown, thrown: boolean): AttemptEnd {
+  const code = thrown || reason === CANCELLED ? undefined : (reason as MeshError | undefined)?.code
+  if (code === 'ERR_POSTPONED') return 'postponed'
+  return thrown || code === 'ERR_HANDLER' || code === 'ERR_TERMINATED' ? 'failed' : 'cut'
 }
 
 export interface RunHost extends StepsHost<JobRun> {
@@ -61,8 +76,10 @@ export interface ReportedRun extends RunAddress {
   readonly key: string
   phase: RunReport['phase']
   outcome: RunOutcome | undefined
-  readonly parts: Value[]
+  readonly parts: Part[]
   firstPart: number
+  /** For a success: the stored steps that were not reached, as in a report's header. */
+  readonly unreached?: readonly number[] | undefined
   readonly portable?: Portable | undefined
   readonly steps?: Pick<JobSteps<JobRun>, 'store' | 'isWaiting'> | undefined
 }
@@ -94,8 +111,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   phase: RunReport['phase'] = 'queued'
   outcome: RunOutcome | undefined
   /** The parts that are not committed yet, and the number of the first. */
-  readonly parts: Value[] = []
+  readonly parts: Part[] = []
   firstPart = 0
+  unreached: readonly number[] | undefined
   /** In monotonic ms. */
   #startedAt: number | undefined
   #blockedMs: number | undefined
@@ -106,6 +124,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   isHome = false
   /** The leader has no use for the run any more. */
   dropped = false
+  /** It was dropped because the job goes on without it. */
+  hasMoved = false
   /** Set for an exactly-once job until the leader has granted the claim. */
   needsClaim = false
   /** The job goes back unstarted, because its claim got no answer in time or the node is stopping. */
@@ -119,6 +139,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   portable: Portable | undefined
   readonly #host: RunHost
   #isLeaving = false
+  /** The attempt began on another gateway. */
+  #isResumed = false
+  /** The parts of this attempt that repeat those of stored steps. */
+  #repeatedParts = 0
+  #stranded: PromiseWithResolvers<never> | undefined
   #stored: PromiseWithResolvers<void> | undefined
   #answered: ((succeeded: boolean) => void) | undefined
   /** The copy of the message whose sender waits for an answer. */
@@ -187,6 +212,15 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.dropped || this.withdrawn || hasEnded || this.#current.lease?.cancelled === true
   }
 
+  /** Continues a portable run that began on another gateway. */
+  async resume(key: string, { lease, nextPart, parts }: MovedRun): Promise<void> {
+    this.portable = [key, lease]
+    this.firstPart = nextPart
+    this.#repeatedParts = parts?.at(-1)?.repeated ?? 0
+    this.reported = this.#isResumed = true
+    if (parts !== undefined) await (this.steps = new JobSteps<JobRun>(this, this.#host)).resume(parts)
+  }
+
   /** A later copy of the message waits for this run, and does not start another. */
   attach(inbound: Inbound): void {
     this.#current.refuse(RETURNED)
@@ -253,9 +287,19 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   stepRunner(signal: AbortSignal): StepRunner | undefined {
     if (this.isTurn && this.message.guarantee!.maxRetries === 0) return undefined
-    this.steps ??= new JobSteps<JobRun>(this, signal, this.#host)
+    this.steps ??= new JobSteps<JobRun>(this, this.#host)
+    this.steps.follow(signal)
     if (this.phase === 'ended' || this.#deferred !== undefined) this.steps.abort(ATTEMPT_OVER)
     return this.steps
+  }
+
+  get stranded(): Promise<never> {
+    return handled((this.#stranded ??= Promise.withResolvers()).promise)
+  }
+
+  strand(reason: MeshError): void {
+    this.#stranded?.reject(reason)
+    this.slot?.abandon()
   }
 
   makePortable(portable: Portable): PortableRun {
@@ -270,7 +314,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     const setLease = (ms: number): void => {
       this.portable = [portable[0], ms]
     }
-    return { nextPart: this.firstPart, mayMove: () => this.#host.keepsPortables, setLease, stored, ended }
+    const nextPart = this.firstPart - this.#repeatedParts
+    return { nextPart, mayMove: () => this.#host.keepsPortables, setLease, stored, ended }
   }
 
   /** A portable run moves with its steps in flight, so it need not end before the next one. */
@@ -294,7 +339,6 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** The parts of a turn are its outcome, so only a turn fails for a part that cannot be kept. */
   addPart(value: unknown): void {
     if (this.phase === 'ended' || this.dropped) return
-    const { parts } = this
     try {
       const part = encodeValue(value, 'progress', this.#host.messageBytes)
       this.#progressBytes += part.data.length + this.id.length + PART_OVERHEAD
@@ -303,12 +347,22 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
           'ERR_LIMIT',
           `The output of task "${this.id}" exceeds its limit of ${formatSize(MAX_PROGRESS_BYTES)}.`
         )
-      this.#openBytes += part.data.length
-      parts.push(part)
+      this.#pushPart(this.isTurn ? part : (this.steps?.label(part) ?? part))
     } catch (error) {
       if (this.isTurn) throw error
-      this.dropPart(this.firstPart + parts.length, error)
+      this.dropPart(this.firstPart + this.parts.length, error)
     }
+  }
+
+  repeatPart(part: Part): void {
+    this.#repeatedParts++
+    this.#pushPart(part)
+  }
+
+  #pushPart(part: Part): void {
+    const { parts } = this
+    this.#openBytes += part.data.length
+    parts.push(this.portable && this.#repeatedParts > 0 ? { ...part, repeated: this.#repeatedParts } : part)
     // The voters are away or slower than the handler, and would not keep more than this anyway.
     if (this.#openBytes + PART_OVERHEAD * parts.length > MAX_PROGRESS_BYTES && parts.length > 1) {
       const count = Math.ceil(parts.length / 8)
@@ -401,7 +455,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   done(): void {
-    if (this.steps?.defers(() => this.done(), true)) return
+    if (this.steps?.defers(() => this.done(), 'succeeded')) return
+    if (this.attempt > 1 && !this.#isResumed && this.phase === 'running') {
+      const unreached = this.steps?.unreached()
+      // In a report, an empty list stands for a handler that has made no call.
+      this.unreached = unreached === undefined ? [] : unreached.length > 0 ? unreached : undefined
+    }
     if (this.#commits > 0) this.#deferred ??= () => this.done()
     else this.#succeed(this.#result)
   }
@@ -414,7 +473,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     // Without a report of its end, the run waits for another gateway.
     if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
       this.dropped ||= this.#host.isStopping && this.#host.keepsPortables
-    if (this.phase === 'ended' || this.steps?.defers(() => this.refuse(reason, delay, thrown))) return
+    if (this.phase === 'ended') return
+    if (this.steps?.defers(() => this.refuse(reason, delay, thrown), endOf(reason, thrown), reason)) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)
     else if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
@@ -422,11 +482,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
+      const { step, child } = this.steps?.failedCall ?? {}
       this.#end({
         ok: false,
-        error: boundedError({ ...shape, thrown }),
+        error: boundedError({ ...shape, thrown, child }),
         delay,
-        trace: thrown ? encodeTrace(error) : undefined,
+        trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step) : undefined,
         isHome: this.isHome,
         isFinal: this.steps?.isFinal(reason)
       })

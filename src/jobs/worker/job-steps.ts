@@ -1,22 +1,18 @@
-/** Runs the steps of one attempt, and waits for its children. */
+/** Runs the steps of one attempt, waits for its children, and ends their calls with the attempt. */
 
-import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
-import { MeshError, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
-import { MAX_STEP_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Parent, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
+import { MeshError, propertyOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import type { Part, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
-import { keyOf } from '../../agent/handlers/steps.ts'
 import { ATTEMPT_OVER } from '../../agent/work-item.ts'
-import { abortable } from '../../base/deadline.ts'
+import { abortable, handled } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import { type RunSlot, Step, type StepContext, type StepRunner, type SubmitChild } from '../../messaging/step.ts'
-import { encodeValue } from '../values.ts'
+import { type ChildCall, type RunSlot, Step, type StepContext, type StepRunner } from '../../messaging/step.ts'
 import type { RunAddress } from './commit-records.ts'
-import { StepOrder } from './step-order.ts'
-import { type KnownStep, StepStore } from './step-store.ts'
+import type { StepOrder, StepOrderHost } from './step-order.ts'
+import { type RetryCause, StepReplay, type StepWarning } from './step-replay.ts'
+import { type FailedCall, OpenCall, StepScope } from './step-scope.ts'
+import type { KnownStep, StepStore } from './step-store.ts'
 
-/** Up to this size of all steps, a child's result is stored as a step too. That keeps its place in `StepOrder`. */
-const KEPT_RESULT_BYTES = MAX_STEP_BYTES / 2
 /** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
 const PARENT_BYTES = 65_536
@@ -26,6 +22,8 @@ const POSTPONE_MS = 10_000
 const WAITING_MS = 1_000
 /** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
 const OWN_WORK_MS = 100
+/** How long steps may go on after their handler has ended. It is enough for a model call. */
+const LINGER_MS = 120_000
 
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
@@ -35,6 +33,8 @@ export interface StepsRun extends RunAddress {
   readonly slot: RunSlot | undefined
   /** The worker is stopping. */
   readonly isLeaving: boolean
+  /** The leader has given the job to another worker. */
+  readonly hasMoved: boolean
   /** If it is set, the steps run outside this node. */
   readonly portable: Portable | undefined
   /** False once an exactly-once job has begun to commit. */
@@ -42,6 +42,9 @@ export interface StepsRun extends RunAddress {
   /** Called when the run gives up its slot. */
   readonly onWaiting: (() => void) | undefined
   refuse(reason: unknown, delay?: number): void
+  repeatPart(part: Part): void
+  /** The handler waits for a call that will never settle. */
+  strand(reason: MeshError): void
 }
 
 export interface StepsHost<Run> {
@@ -49,54 +52,84 @@ export interface StepsHost<Run> {
   readonly messageBytes: number
   /** The sum that `MAX_WAITING_BYTES` bounds. */
   waitingBytes: number
-  /** Asks the leader until it answers or `signal` aborts. */
+  /** Asks the leader until it answers or `signal` aborts. If the attempt is over, it aborts the run before it rejects. */
   readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
   changed(run: Run, urgent: boolean): void
   resultDropped(run: Run, error: RemoteErrorShape): void
-  /** The step's number depends on timing. */
-  ambiguous(run: Run, step: Step): void
+  warn(run: Run, warning: StepWarning): void
 }
 
+/** How an attempt ends. After `failed` and `postponed` the handler has asked for another one, and after `cut` it has not. */
+export type AttemptEnd = 'succeeded' | 'failed' | 'postponed' | 'cut'
+
 /**
- * Each open call is *active*, or waits for a child, a nested call or the handover. Without an active call, the run
- * loses nothing by ending, moving or giving up its slot.
+ * Each open call is *active*, or waits for a child, a nested call, its place in the order or the handover. Without an
+ * active call, the run loses nothing by ending, moving or giving up its slot.
  */
-export class JobSteps<Run extends StepsRun> implements StepRunner {
-  readonly store: StepStore = new StepStore()
+export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost {
+  readonly clock: Clock
+  /** The call to which the attempt's failure is due. */
+  failedCall: FailedCall | undefined
   readonly #run: Run
   readonly #host: StepsHost<Run>
-  readonly #order: StepOrder
+  readonly #replay: StepReplay
+  readonly #scope: StepScope
   readonly #abort = new AbortController()
-  #loaded: Promise<{ origin: string; parent: Parent }> | undefined
-  #active = 0
-  /** The steps whose functions are running, and the children that the voters do not have yet. */
-  readonly #running = new Set<Step>()
-  readonly #unsubmitted = new Set<Step>()
-  /** Each call has its own signal, because adding a listener takes time in proportion to the existing ones. */
-  readonly #open = new Map<Step, AbortController>()
-  /** The errors that a retry would meet again. */
-  readonly #final = new Set<unknown>()
+  readonly #open = new Map<Step, OpenCall>()
+  readonly #active = new Set<OpenCall | StepOrder>()
+  #loaded: Promise<void> | undefined
+  #signal: AbortSignal | undefined
+  /** The failed call that an HTTP worker has named. */
+  #blamed: string | undefined
+  #retry: { scopes: StepScope[]; cause: RetryCause } | undefined
   /** The end of the run, while it waits for calls. */
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #waiting: { bytes: number; since: number } | undefined
   #isReviewDue = false
 
-  constructor(run: Run, signal: AbortSignal, host: StepsHost<Run>) {
+  constructor(run: Run, host: StepsHost<Run>) {
+    const { clock, messageBytes } = host
+    this.clock = clock
     this.#run = run
     this.#host = host
-    this.#order = new StepOrder(host.clock, () => run.slot?.reclaim())
+    this.#scope = new StepScope(this)
+    this.#replay = new StepReplay({
+      clock,
+      messageBytes,
+      run,
+      changed: (isUrgent) => host.changed(run, isUrgent),
+      repeatPart: (part) => run.repeatPart(part),
+      warn: (warning) => host.warn(run, warning),
+      dropped: (error) => host.resultDropped(run, toRemoteShape(error))
+    })
+  }
+
+  /** `signal` is that of the handler. */
+  follow(signal: AbortSignal): void {
+    if (this.#signal !== undefined) return
+    this.#signal = signal
     if (signal.aborted) this.abort(signal.reason)
     else signal.addEventListener('abort', () => this.abort(signal.reason), { once: true })
   }
 
+  /** Continues an attempt that began on another gateway, which has produced `parts`. */
+  async resume(parts: readonly Part[]): Promise<void> {
+    await this.#load()
+    this.#replay.resume(this.#scope, parts)
+  }
+
+  get store(): StepStore {
+    return this.#replay.store
+  }
+
   /** Whether the run has only waited for its children for a while. */
   get isWaiting(): boolean {
-    return this.#waiting !== undefined && this.#host.clock.monotonic() - this.#waiting.since >= WAITING_MS
+    return this.#waiting !== undefined && this.clock.monotonic() - this.#waiting.since >= WAITING_MS
   }
 
   /** Whether the run has its slot, but gives it up once its active calls have ended. */
   get willWait(): boolean {
-    return this.#waiting === undefined && this.#open.size > this.#active
+    return this.#waiting === undefined && this.#open.values().some(({ isChild }) => isChild)
   }
 
   /** Whether the handler has ended before its steps. */
@@ -104,166 +137,256 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     return this.#end !== undefined
   }
 
-  isFinal(error: unknown): boolean {
-    return this.#final.has(error)
+  /** The positions of the stored steps that the handler has not reached. Undefined if it has made no call. */
+  unreached(): number[] | undefined {
+    return this.#loaded && this.#replay.unreached()
   }
 
+  isFinal(error: unknown): boolean {
+    return this.#replay.isFinal(error)
+  }
+
+  blame(name: string): void {
+    this.#blamed = name
+  }
+
+  /** Returns the part with the name of the step whose function is running, which stores a copy. */
+  label(part: Part): Part {
+    const call = this.#open.get(Step.current!)
+    if (call === undefined) return part
+    const labelled = { ...part, step: call.step.name }
+    this.#replay.keepPart(call, labelled)
+    return labelled
+  }
+
+  // ---- calls -------------------------------------------------------------------------------------------------------
+
   step(step: Step, work: (context: StepContext) => unknown): Promise<unknown> {
-    return this.#call(step, false, async (context) => {
-      this.#running.add(step)
+    return this.#call(step, undefined, async (call, context) => {
+      call.isRunning = true
       try {
         return await work(context)
       } finally {
-        this.#running.delete(step)
+        call.isRunning = false
       }
     })
   }
 
-  child(step: Step, submit: SubmitChild): Promise<unknown> {
-    const submitted = (): void => {
-      this.#unsubmitted.delete(step)
-      this.review()
-    }
-    const work = async (context: StepContext, parent: Parent): Promise<unknown> => {
-      const result = await submit(context, parent)
-      submitted()
-      return this.#wait(result(), context.signal).catch(async (error: MeshError) => {
-        const isCancelled = error.code === 'ERR_ABORTED' && error.details?.['id'] !== undefined
-        if (isCancelled || error instanceof RemoteError) this.#final.add(error)
-        if (isCancelled) await this.#checkCancelled()
+  child(step: Step, child: ChildCall): Promise<unknown> {
+    return this.#call(step, child, async (call, context) => {
+      try {
+        const failedAt = this.#replay.failedAt(context.idempotencyKey)
+        const { result, hasOtherData } = await child.submit(context, this.#replay.parent, failedAt)
+        if (hasOtherData) this.#host.warn(this.#run, { kind: 'job-child-mismatch', step: step.name })
+        return await this.#wait(call, result())
+      } catch (error) {
+        const { code, details } = error as MeshError
+        if (error instanceof RemoteError || (code === 'ERR_ABORTED' && details?.['id'] !== undefined))
+          this.#replay.markFinal(error)
+        // This job may have been cancelled with its child, or may have moved. The handler must not then pay for a fallback.
+        if ((code === 'ERR_ABORTED' || error === ATTEMPT_OVER) && !context.signal.aborted)
+          await this.#host.readSteps(this.#run, Number.MAX_SAFE_INTEGER, this.#abort.signal).catch(() => {})
         throw error
-      })
-    }
-    this.#unsubmitted.add(step)
-    return this.#call(step, true, work).finally(submitted)
-  }
-
-  /** A child may have been cancelled with this job. The handler must not then pay for a fallback. */
-  #checkCancelled(): Promise<unknown> {
-    const read = this.#host.readSteps(this.#run, Number.MAX_SAFE_INTEGER, this.#abort.signal)
-    return read.catch((error: MeshError) => error.code === 'ERR_ABORTED' && this.abort(error))
-  }
-
-  #hasOwnWork(step: Step | undefined): boolean {
-    return step !== undefined && this.#open.has(step) && (step.ownMs >= OWN_WORK_MS || this.#hasOwnWork(step.outer))
-  }
-
-  async #call(step: Step, isChild: boolean, work: (context: StepContext, parent: Parent) => unknown): Promise<unknown> {
-    const controller = new AbortController()
-    const { signal } = controller
-    const outer = step.outer!
-    this.#abort.signal.throwIfAborted()
-    if (this.#end !== undefined) throw ATTEMPT_OVER
-    if (!this.#order.called() && step.overlaps) this.#host.ambiguous(this.#run, step)
-    this.#count(outer, 1)
-    this.#open.set(step, controller)
-    try {
-      const { origin, parent } = await (this.#loaded ??= this.#load())
-      const key = keyOf(step, origin)
-      let known = this.store.get(key)
-      const isNew = known === undefined
-      if (known === undefined) {
-        await this.#resume()
-        if (this.#run.isLeaving && this.#run.mayRestart && !this.#hasOwnWork(outer))
-          await this.#wait(new Promise(() => {}), signal)
-        if (this.store.refusal !== undefined) throw this.store.refusal
-        const startedAt = (step.ownSince = this.#host.clock.monotonic())
-        const value = await work({ signal, idempotencyKey: key }, parent)
-        signal.throwIfAborted()
-        if (step.isVoid) throw ATTEMPT_OVER
-        const saved = this.#save(step, key, isChild, startedAt, value)
-        if (saved === undefined) return value
-        known = await saved
-        this.#run.slot?.advanced()
       }
-      await this.#order.wait(known.position, isNew)
-      return readDataCopy(known.value.data, 0, known.value.code)
+    })
+  }
+
+  async #call(step: Step, child: ChildCall | undefined, work: Work): Promise<unknown> {
+    const outer = this.#open.get(step.outer!)
+    if (this.#abort.signal.aborted) return this.#fail(this.#abort.signal.reason)
+    if (this.#end?.isSuccess === false && !this.#hasOwnWork(outer)) {
+      for (let at = outer; at !== undefined; at = at.outer) at.isVoid = true
+      throw ATTEMPT_OVER
+    }
+    const scope = outer === undefined ? this.#scope : (outer.inner ??= new StepScope(this))
+    const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic())
+    const { signal } = call.controller
+    const isTimed = !step.forgetsErrors && !scope.order.called()
+    const rival = isTimed ? scope.open.values().next().value : undefined
+    if (isTimed && step.overlaps) this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
+    this.#opened(call)
+    try {
+      await this.#load()
+      const digest = child && this.#replay.digestOf(child)
+      const { key, known } = this.#replay.begin(call, rival && call.beganAt - rival.beganAt)
+      const run = (): Promise<unknown> => work(call, { signal, idempotencyKey: key })
+      if (known === undefined) return await this.#execute(call, key, digest, run)
+      const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
+      call.hasOutcome = true
+      await this.#awaitTurn(call, known, false, fetched)
+      this.#replay.replayed(call, known, digest)
+      return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
     } catch (error) {
-      throw signal.aborted ? signal.reason : error
+      // A handler that has succeeded must not go on with the loser of a race while its last steps finish.
+      if (call.isDropped) await abortable(new Promise(() => {}), this.#abort.signal).catch(() => {})
+      if (signal.aborted) return await this.#fail(signal.reason)
+      throw error
     } finally {
-      await this.#resume()
-      this.#open.delete(step)
-      // A step with open nested calls was not counted as active.
-      if (step.nested > 0) this.#active++
-      this.#count(outer, -1)
+      await this.#reclaim()
+      this.#closed(call)
     }
   }
 
-  /** Counts a call that begins or ends. An outer step stops being active while any call within it is open. */
-  #count(outer: Step, change: 1 | -1): void {
-    const replacesOuter = this.#open.has(outer) && outer.nested === (change === 1 ? 0 : 1)
-    outer.nested += change
-    if (!replacesOuter) this.#active += change
-    else if (change === 1) outer.ownMs += this.#host.clock.monotonic() - outer.ownSince
-    else outer.ownSince = this.#host.clock.monotonic()
-    this.review()
-  }
-
-  async #load(): Promise<{ origin: string; parent: Parent }> {
-    const { agent, id, time, attempt } = this.#run
+  #load(): Promise<void> {
     const { signal } = this.#abort
     const read = (from: number): Promise<StepsReply> => this.#host.readSteps(this.#run, from, signal)
-    const { sequence, generation } = await abortable(this.store.load(read), signal)
-    return { origin: JSON.stringify([agent, id, time, sequence, generation]), parent: { agent, id, sequence, attempt } }
+    return (this.#loaded ??= abortable(this.#replay.load(read), signal))
   }
 
-  /** Undefined for a child's result that stays only in the child's record. */
-  #save(step: Step, key: string, isChild: boolean, startedAt: number, result: unknown): Promise<KnownStep> | undefined {
-    const { clock, messageBytes } = this.#host
+  /** Runs a call that has no stored outcome, and stores its outcome. */
+  async #execute(
+    call: OpenCall,
+    key: string,
+    digest: Uint8Array | undefined,
+    run: () => Promise<unknown>
+  ): Promise<unknown> {
+    const replay = this.#replay
+    const { signal } = call.controller
+    await this.#reclaim()
+    if (this.#mustMove() && !this.#hasOwnWork(call.outer)) await this.#wait(call, new Promise(() => {}))
+    await replay.whenDecided()
+    signal.throwIfAborted()
+    if (replay.store.refusal !== undefined) throw replay.store.refusal
+    const startedAt = (call.ownSince = this.clock.monotonic())
+    const elapsed = (): number => Math.round(this.clock.monotonic() - startedAt)
+    let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
     try {
-      const value = encodeValue(result, `value of step "${step.name}"`, messageBytes)
-      if (isChild && this.store.bytes + value.data.length > KEPT_RESULT_BYTES) return undefined
-      const saved = this.store.add({
-        key,
-        name: step.name,
-        isChild,
-        ms: Math.round(clock.monotonic() - startedAt),
-        value
-      })
-      this.#host.changed(this.#run, true)
-      return saved
+      value = await run()
+      this.#checkCounts(call)
+      known = replay.saveValue(call, key, elapsed(), value, digest)
     } catch (error) {
-      if (error !== this.store.refusal) this.#final.add(error)
+      signal.throwIfAborted()
+      if (call.isVoid || error === ATTEMPT_OVER || error === replay.store.refusal) throw error
+      // The call has used a part of this node that the stop has closed already.
+      if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) await this.#wait(call, new Promise(() => {}))
+      const failed = replay.saveError(call, key, elapsed(), error, digest)
+      if (failed === undefined) throw error
+      call.hasOutcome = true
+      // An HTTP worker may go on at another gateway, so it is told only what the voters have.
+      await this.#awaitTurn(call, failed, false, this.#run.portable && replay.whenDecided())
+      return this.#settle(call, failed, () => Promise.reject(error))
+    }
+    if (known === undefined) return value
+    call.hasOutcome = true
+    await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
+    this.#run.slot?.advanced()
+    return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
+  }
+
+  #checkCounts({ controller, isVoid }: OpenCall): void {
+    controller.signal.throwIfAborted()
+    if (isVoid) throw ATTEMPT_OVER
+  }
+
+  #mustMove(): boolean {
+    return this.#run.isLeaving && this.#run.mayRestart && this.#end === undefined
+  }
+
+  /** Waits for `ready`, and then for the outcome's place in the order. */
+  async #awaitTurn(
+    call: OpenCall,
+    known: KnownStep,
+    isLatest: boolean,
+    ready: Promise<unknown> | undefined
+  ): Promise<void> {
+    const turn = call.step.forgetsErrors ? undefined : call.scope.order.wait(known.position, isLatest, ready)
+    if (ready !== undefined) await ready
+    if (turn !== undefined) await this.#wait(call, turn)
+    call.controller.signal.throwIfAborted()
+    if (call.isDropped) throw ATTEMPT_OVER
+  }
+
+  async #settle(call: OpenCall, known: KnownStep, read: () => unknown): Promise<unknown> {
+    try {
+      const value = await read()
+      this.#replay.settled(call, known)
+      return value
+    } catch (error) {
+      this.#replay.settled(call, known, error)
       throw error
     }
   }
 
-  async #wait(promise: Promise<unknown>, signal: AbortSignal): Promise<unknown> {
-    this.#active--
+  /** Ends a call of an attempt that is over. If the job goes on, the handler must not notice, so the call never settles. */
+  #fail(reason: MeshError): Promise<never> {
+    const goesOn = reason.code === 'ERR_STOPPED' || reason === POSTPONED || this.#run.hasMoved
+    // The gateway of an HTTP worker is not its handler, and has requests to answer.
+    if (!goesOn || this.#run.portable !== undefined) return Promise.reject(reason)
+    this.#run.strand(reason)
+    return new Promise(() => {})
+  }
+
+  #hasOwnWork(call: OpenCall | undefined): boolean {
+    if (call === undefined || call.isVoid || call.hasOutcome || call.isWaiting) return false
+    const ms = call.ownMs + (call.nested === 0 && call.isRunning ? this.clock.monotonic() - call.ownSince : 0)
+    return ms >= OWN_WORK_MS || this.#hasOwnWork(call.outer)
+  }
+
+  // ---- activity ----------------------------------------------------------------------------------------------------
+
+  #opened(call: OpenCall): void {
+    const { step, scope, outer } = call
+    this.#open.set(step, call)
+    if (!step.forgetsErrors) scope.open.add(call)
+    if (outer !== undefined && outer.nested++ === 0) outer.ownMs += this.clock.monotonic() - outer.ownSince
+    if (outer?.isDropped) this.#drop(call)
+    this.#update(outer)
+    this.#update(call)
+  }
+
+  #closed(call: OpenCall): void {
+    const { step, scope, outer } = call
+    this.#open.delete(step)
+    scope.open.delete(call)
+    if (outer !== undefined && --outer.nested === 0) outer.ownSince = this.clock.monotonic()
+    this.#update(outer)
+    this.#update(call)
+  }
+
+  /** A dropped child is active until the voters have it. */
+  #update(call: OpenCall | undefined): void {
+    if (call === undefined) return
+    const isIdle = call.isWaiting || call.nested > 0 || (call.isDropped && (!call.isChild || call.hasOutcome))
+    if (isIdle || !this.#open.has(call.step)) this.#active.delete(call)
+    else this.#active.add(call)
     this.review()
+  }
+
+  async #wait(call: OpenCall, promise: Promise<unknown>): Promise<unknown> {
+    call.isWaiting = true
+    this.#update(call)
     try {
-      return await abortable(promise, signal)
+      return await abortable(promise, call.controller.signal)
     } finally {
-      this.#active++
+      call.isWaiting = false
+      this.#update(call)
     }
   }
 
-  #reportAbandoned(): void {
-    if (this.#run.portable !== undefined) return
-    const names = [...this.#running].slice(0, 3).map(({ name }) => `"${name}"`)
-    const message = `The worker stopped during step ${names.join(', ')}, which will run again. Raise the drain timeout.`
-    this.#host.resultDropped(this.#run, toRemoteShape(new MeshError('ERR_STOPPED', message)))
+  releasing(order: StepOrder, isReleasing: boolean): void {
+    if (isReleasing) this.#active.add(order)
+    else this.#active.delete(order)
+    this.review()
+  }
+
+  reclaimSlot(): Promise<void> | undefined {
+    return this.#reclaim()
   }
 
   /** The handler's code runs only while the run has its slot. */
-  #resume(): Promise<void> | undefined {
+  #reclaim(): Promise<void> | undefined {
     this.#host.waitingBytes -= this.#waiting?.bytes ?? 0
     this.#waiting = undefined
     return this.#run.slot?.reclaim()
   }
 
-  /** Whether the run must wait for its calls. No retry needs the steps of a success, but its children must be stored. */
-  #isBusy(isSuccess = this.#end?.isSuccess): boolean {
-    return (isSuccess ? this.#unsubmitted.size : this.#active) > 0
-  }
-
   /** Acts at the end of the event loop iteration, when the handler has made its next calls. */
   review(): void {
-    if (this.#isBusy() || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
+    if (this.#active.size > 0 || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
     this.#isReviewDue = true
-    this.#host.clock.endOfIteration(() => {
+    this.clock.endOfIteration(() => {
       this.#isReviewDue = false
-      if (this.#isBusy() || this.#abort.signal.aborted) return
+      if (this.#active.size > 0 || this.#abort.signal.aborted) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
       else if (this.#open.size > 0) this.#idle()
     })
@@ -275,7 +398,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
     const host = this.#host
     const bytes = PARENT_BYTES + run.bytes + this.store.bytes
     if (run.isLeaving && run.mayRestart) {
-      if (this.#open.keys().some((step) => this.#hasOwnWork(step))) return
+      if (this.#open.values().some((call) => this.#hasOwnWork(call))) return
       this.abort(HANDED_OVER)
       run.slot?.interrupt(HANDED_OVER)
     } else if (this.#waiting !== undefined) return
@@ -284,39 +407,106 @@ export class JobSteps<Run extends StepsRun> implements StepRunner {
       run.refuse(POSTPONED, POSTPONE_MS)
       run.slot?.interrupt(POSTPONED)
     } else {
-      this.#waiting = { bytes, since: host.clock.monotonic() }
+      this.#waiting = { bytes, since: this.clock.monotonic() }
       host.waitingBytes += bytes
       run.onWaiting?.()
       run.slot?.release()
     }
   }
 
-  /**
-   * The handler has ended the attempt. Returns true if `finish` is called later, because steps that run in parallel
-   * are paid for already. They get one `maxDuration`.
-   */
-  defers(finish: () => void, isSuccess = false): boolean {
+  // ---- the end of the attempt --------------------------------------------------------------------------------------
+
+  /** The attempt ends. Returns true if `finish` is called later, because steps that are paid for already still run. */
+  defers(finish: () => void, end: AttemptEnd, error?: unknown): boolean {
     if (this.#abort.signal.aborted) return false
-    for (let step = Step.current; step !== undefined; step = step.outer) step.isVoid ||= this.#open.has(step)
-    if (!this.#isBusy(isSuccess) && this.#end === undefined) {
+    if (this.#end !== undefined) return true
+    const scopes = [this.#scope]
+    for (let call = this.#open.get(Step.current!); call !== undefined; call = call.outer) {
+      call.isVoid = true
+      if (call.inner !== undefined) scopes.push(call.inner)
+    }
+    if (end === 'succeeded') this.#dropLosers()
+    else this.#noteFailure(scopes, end, error)
+    if (this.#active.values().every((active) => !(active instanceof OpenCall)) && !this.#isReplaying(end)) {
       this.abort(ATTEMPT_OVER)
       return false
     }
-    const ms = Math.min(this.#run.slot?.maxDuration ?? Number.POSITIVE_INFINITY, DEFAULT_MAX_DURATION_MS)
-    this.#end ??= { finish, isSuccess, timer: this.#host.clock.after(ms, () => this.abort(ATTEMPT_OVER)) }
+    // A handler that polls may postpone beside a long step, which would otherwise never finish.
+    const limit = end === 'postponed' ? DEFAULT_MAX_DURATION_MS : LINGER_MS
+    const timer = this.clock.after(Math.min(this.#run.slot?.maxDuration ?? limit, limit), () =>
+      this.abort(ATTEMPT_OVER)
+    )
+    this.#end = { finish, timer, isSuccess: end === 'succeeded' }
+    this.review()
     return true
+  }
+
+  /** Whether an order is about to release an outcome that a running step or a successful handler still needs. */
+  #isReplaying(end: AttemptEnd): boolean {
+    const isNeeded = (call: OpenCall): boolean => call.outer !== undefined || end === 'succeeded'
+    return this.#open.values().some((call) => call.hasOutcome && !call.isDropped && isNeeded(call))
+  }
+
+  /** The handler may have had a look at its earlier calls. Those of its last round it has only started, so they finish. */
+  #dropLosers(): void {
+    const { round } = this.#scope.order
+    for (const call of this.#open.values()) if (call.outer?.isDropped ?? call.round !== round) this.#drop(call)
+  }
+
+  #drop(call: OpenCall): void {
+    if (call.isRunning || !(call.isChild || call.hasOutcome))
+      this.#reportAborted([call], 'was left running by its handler. Await each step.')
+    call.isDropped = true
+    if (!call.isChild) call.controller.abort(ATTEMPT_OVER)
+    this.#update(call)
+  }
+
+  #noteFailure(scopes: StepScope[], end: AttemptEnd, error: unknown): void {
+    const { order, open } = this.#scope
+    const step = this.#blamed
+    const running = [...this.#open.values()].filter(({ isRunning }) => isRunning)
+    const thrown = this.#scope.blame(error, step)[0]?.source
+    const isInterrupted = end === 'postponed' || (end === 'cut' && propertyOf(error, 'code') !== 'ERR_TIMEOUT')
+    this.failedCall = thrown ?? (isInterrupted ? undefined : running.map(({ step }) => ({ step: step.name })).at(-1))
+    if (step !== undefined) this.failedCall ??= { step }
+    if (end === 'cut') return
+    const isGivenUp = (call: OpenCall): boolean =>
+      end === 'failed' && thrown === undefined && call.isRunning && call.round !== order.round
+    const givenUp = open
+      .values()
+      .filter(isGivenUp)
+      .reduce((highest, { seen }) => Math.max(highest, seen), 0)
+    this.#retry = { scopes, cause: { error, step, isPostponed: end === 'postponed', givenUp } }
+  }
+
+  #reportAborted(calls: readonly OpenCall[], why: string, code: 'ERR_SETTLED' | 'ERR_STOPPED' = 'ERR_SETTLED'): void {
+    if (calls.length === 0 || this.#run.portable !== undefined) return
+    const names = calls.slice(0, 3).map(({ step }) => `"${step.name}"`)
+    this.#host.resultDropped(
+      this.#run,
+      toRemoteShape(new MeshError(code, `The aborted step ${names.join(', ')} ${why}`))
+    )
   }
 
   abort(reason: MeshError): void {
     if (this.#abort.signal.aborted) return
     const end = this.#end
+    const calls = [...this.#open.values()]
+    const running = calls.filter(({ isRunning, isVoid, isDropped }) => isRunning && !isVoid && !isDropped)
     this.#end = undefined
-    if (reason.code === 'ERR_STOPPED' && reason !== HANDED_OVER && this.#running.size > 0) this.#reportAbandoned()
+    if (reason.code === 'ERR_STOPPED' && reason !== HANDED_OVER)
+      this.#reportAborted(running, 'outlasted the stop of its worker. Raise the drain timeout.', 'ERR_STOPPED')
+    else if (reason === ATTEMPT_OVER)
+      this.#reportAborted(running, 'was still running long after its handler had ended.')
+    if (this.#retry !== undefined) this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
     this.#run.slot?.close()
-    void this.#resume()
+    void this.#reclaim()
     this.store.abort(reason)
-    for (const controller of [this.#abort, ...this.#open.values()]) controller.abort(reason)
+    for (const { controller } of [{ controller: this.#abort }, ...calls]) controller.abort(reason)
+    for (const { order } of new Set(calls.map(({ scope }) => scope))) order.stop()
     end?.timer.cancel()
     end?.finish()
   }
 }
+
+type Work = (call: OpenCall, context: StepContext) => Promise<unknown>

@@ -4,7 +4,7 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { msOf } from '../../../protocols/envelope/message/iso-time.ts'
 import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
-import { Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import { COMMAND_VERSION, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type {
   BlockedRun,
   Call,
@@ -26,7 +26,6 @@ import { stoppedError } from '../../base/stopped-error.ts'
 import type { CompanionLocator } from '../../consensus/companion-types.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
-import type { Step } from '../../messaging/step.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { JobEvent } from '../events.ts'
@@ -38,6 +37,7 @@ import { JobCall } from './job-call.ts'
 import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
 import { resumedMessage } from './resumed-message.ts'
+import type { StepWarning } from './step-replay.ts'
 import { NO_ROOM } from './step-store.ts'
 
 export interface JobWorkerComponents {
@@ -163,11 +163,11 @@ export class JobWorker implements RunHost {
     const reply = await client.call<TakeoverReply | undefined>({ op: 'takeover', ...call }, { isWanted })
     if (reply?.run === undefined) return reply?.holder
     const { agent, id } = call
-    const { time, lease, nextPart } = reply.run
+    const { time } = reply.run
+    const run = new JobRun(resumedMessage(agent, id, reply.run), runKey(agent, id, time), time, this)
+    await run.resume(call.key, reply.run)
     const inbox = registry.inboxOf(agent, await instance())
     if (inbox === undefined || this.#stopping) throw stoppedError()
-    const run = new JobRun(resumedMessage(agent, id, reply.run), runKey(agent, id, time), time, this)
-    Object.assign(run, { portable: [call.key, lease], firstPart: nextPart, reported: true })
     const former = this.#runs.get(run.key)
     if (former instanceof JobRun && former.phase === 'ended') former.answer(false)
     else if (former instanceof JobRun) this.#drop(former)
@@ -294,7 +294,7 @@ export class JobWorker implements RunHost {
       if (portable !== undefined) run.confirmed()
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
       else if (run.parts.length > 0 || store?.unsaved.length || run.phase === 'ended') this.#reporter.report(run)
-    } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run)
+    } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run, verdict !== Verdict.drop)
     else {
       this.forget(run)
       const recordedIn = run instanceof JobRun ? run.recordedIn : 'store'
@@ -313,7 +313,8 @@ export class JobWorker implements RunHost {
     else run.steps?.store.refuse(error)
   }
 
-  #drop(run: JobRun): void {
+  #drop(run: JobRun, hasMoved = true): void {
+    run.hasMoved = hasMoved
     run.dropped = true
     this.#claims.delete(run)
     this.#components.handling.abortCancelled()
@@ -373,16 +374,23 @@ export class JobWorker implements RunHost {
     else this.#reporter.reportSoon(run)
   }
 
-  readSteps({ agent, id, attempt }: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
-    const call = { op: 'steps', agent, id, attempt, from } as const
+  readSteps(run: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
+    const { agent, id, attempt } = run
+    const call = { op: 'steps', agent, id, attempt, from, version: COMMAND_VERSION } as const
     const reply = this.#components.client.call<StepsReply>(call, { isWanted: () => !signal.aborted })
-    return reply.catch(needsNewLeader(STEP_CALLS))
+    return reply.catch((error: MeshError) => {
+      const isOver = error.code === 'ERR_ABORTED' || error.code === 'ERR_FENCED'
+      if (isOver && !signal.aborted) this.#drop(run, error.code === 'ERR_FENCED')
+      return needsNewLeader(STEP_CALLS)(error)
+    })
   }
 
-  ambiguous({ agent, id, message: { type } }: JobRun, { name }: Step): void {
-    if (this.#warned.has(`${agent} ${type}`)) return
-    this.#warned.add(`${agent} ${type}`)
-    this.#components.emit({ kind: 'job-step-ambiguous', agent, id, step: name })
+  /** A warning about a handler's code is given once. One about a job's result is given for each job. */
+  warn({ agent, id, message: { type } }: JobRun, warning: StepWarning): void {
+    const key = `${warning.kind} ${agent} ${type}`
+    if (this.#warned.has(key)) return
+    if (warning.kind !== 'job-child-mismatch') this.#warned.add(key)
+    this.#components.emit({ ...warning, agent, id } as JobEvent)
   }
 
   claim(run: JobRun): Promise<void> {

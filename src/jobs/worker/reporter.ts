@@ -138,13 +138,16 @@ export class Reporter<R extends ReportedRun> {
         this.#unknown?.delete(run)
         continue
       }
-      const { unsaved = NO_STEPS, first = 0 } = run.steps?.store ?? {}
+      const store = run.steps?.store
+      const { unsaved = NO_STEPS, first = 0 } = store ?? {}
       let steps = 0
       for (; steps < unsaved.length && bytes < REPORT_BYTES && parts < MAX_ITEMS; steps++, parts++)
         bytes += unsaved[steps]!.length
+      if (store !== undefined) store.reported = Math.max(store.reported, first + steps)
       let count = 0
       for (; count < run.parts.length && bytes < REPORT_BYTES && parts < MAX_ITEMS; count++, parts++)
-        bytes += run.parts[count]!.data.length
+        bytes += run.parts[count]!.data.length + (run.parts[count]!.step?.length ?? 0)
+      const labelsParts = count > 0 && store?.keepsDetails === true
       // The outcome follows the last step and part, and never shares a report with a large one.
       const isWhole =
         steps + count === unsaved.length + run.parts.length && (steps + count === 0 || bytes < REPORT_BYTES)
@@ -162,8 +165,12 @@ export class Reporter<R extends ReportedRun> {
         parts: run.parts.slice(0, count),
         outcome,
         portable,
-        steps: steps > 0 || isWaiting ? { first, unsaved: unsaved.slice(0, steps), isWaiting } : undefined
+        steps:
+          steps > 0 || isWaiting || labelsParts
+            ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts }
+            : undefined
       })
+      parts += run.unreached?.length ?? 0
       bytes += RUN_BYTES + id.length + (outcome?.ok ? outcome.result.data.length : (outcome?.error.message.length ?? 0))
     }
     // A set that is reused would keep the runs alive for the garbage collector (see `ShortLivedMap`).
@@ -182,12 +189,16 @@ export class Reporter<R extends ReportedRun> {
     const serial = (this.#serial = Math.max(this.#serial + 1, Math.floor(clock.now()) * 1_000))
     const runs = [...taken.values()]
     const portables = runs.some(({ portable }) => portable) ? runs.map(({ portable }) => portable ?? null) : undefined
+    const unreached: [number, readonly number[]][] = []
+    for (const [i, run] of [...taken.keys()].entries())
+      if (run.unreached !== undefined && runs[i]!.outcome?.ok) unreached.push([i, run.unreached])
     const header = {
       epoch: leadershipIndex,
       serial,
       complete,
       recalls: true,
       portables,
+      ...(unreached.length > 0 && { unreached }),
       ...describe([...taken.keys()])
     }
     const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs))) as ReportReply

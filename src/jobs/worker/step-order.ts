@@ -1,52 +1,134 @@
-/** Keeps the order of a handler's calls the same in every attempt. */
+/** Keeps the order of a caller's outcomes the same in every attempt. */
 
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
-import type { Clock } from '../../base/ports.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+
+/** The timer that won a race starts again in a replay, so a hold must last slightly longer than that timer. */
+const HOLD_MARGIN_MS = 1_000
+const MAX_TIMER_MS = 2 ** 31 - 1
+
+export interface StepOrderHost {
+  readonly clock: Clock
+  /** Resolves once the run has its slot again. Undefined if it has it now. */
+  reclaimSlot(): Promise<void> | undefined
+  /** The order has begun or ceased to release outcomes. */
+  releasing(order: StepOrder, isReleasing: boolean): void
+}
+
+/** `at` is the outcome's position. */
+interface Outcome extends Due {
+  isReady: boolean
+  resolve(): void
+}
+
+/** Holds back the outcomes from the position `at` on, until the call with this `ordinal` begins or `ms` have passed. */
+interface Hold extends Due {
+  readonly ordinal: number
+  readonly ms: number
+}
 
 /**
- * Gives the handler one value in each event loop iteration, in the order in which the values were stored. Parallel
- * branches of a retry then make their next calls in the order of the first attempt, and get the same numbers.
+ * Gives the handler, or an outer step, one outcome in each event loop iteration, in the order in which they were stored.
+ * Parallel branches of a later attempt then make their next calls in the order of the first, and get the same numbers.
  */
 export class StepOrder {
-  readonly #clock: Clock
-  readonly #reclaimSlot: () => Promise<void> | undefined
-  /** The calls whose values are ready, by position. */
-  readonly #ready = new DeadlineHeap<Due & { resolve(): void }>()
+  /** The calls that have begun. */
+  calls = 0
+  /** Changes with each outcome, and at the end of each iteration that has a call. */
+  round = 0
+  readonly #host: StepOrderHost
+  readonly #outcomes = new DeadlineHeap<Outcome>()
+  readonly #holds = new DeadlineHeap<Hold>()
+  /** Set while a hold keeps back the next outcome. `since` is in monotonic ms. */
+  #held: { readonly since: number; readonly timer: Timer } | undefined
   #isReleasing = false
-  /** The handler has made a call in this iteration. */
+  /** The caller has made a call in this iteration. */
   #isCalling = false
 
-  constructor(clock: Clock, reclaimSlot: () => Promise<void> | undefined) {
-    this.#clock = clock
-    this.#reclaimSlot = reclaimSlot
+  constructor(host: StepOrderHost) {
+    this.#host = host
   }
 
-  /** Records a call. Returns false if timing may decide its place: it follows neither a call nor a value of this iteration. */
+  /** Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this iteration. */
   called(): boolean {
+    this.calls++
     if (this.#isCalling || this.#isReleasing) return true
     this.#isCalling = true
-    this.#clock.endOfIteration(() => (this.#isCalling = false))
+    this.#host.clock.endOfIteration(() => {
+      this.#isCalling = false
+      this.round++
+      if (this.#held !== undefined) this.#start(true)
+    })
     return false
   }
 
-  /** Resolves when the handler may have the value. A value of an earlier attempt first waits for the iteration's other calls. */
-  wait(position: number, isNew: boolean): Promise<void> {
+  /** In an earlier attempt, the call with this `ordinal` began after `ms`, and before the outcomes from `position` on. */
+  hold(position: number, ordinal: number, ms: number): void {
+    this.#holds.add({ at: position, slot: -1, ordinal, ms })
+  }
+
+  /**
+   * Resolves when the caller may have the outcome, and not before `ready`. Unless it `isLatest`, it first waits for the
+   * other calls of the iteration, whose outcomes may be earlier.
+   */
+  wait(position: number, isLatest: boolean, ready?: Promise<unknown>): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#ready.add({ at: position, slot: -1, resolve })
-    if (this.#isReleasing) return promise
-    this.#isReleasing = true
-    if (isNew) this.#release()
-    else this.#clock.endOfIteration(this.#release)
+    const outcome = { at: position, slot: -1, isReady: ready === undefined, resolve }
+    const onReady = (): void => {
+      outcome.isReady = true
+      this.#start(isLatest)
+    }
+    this.#outcomes.add(outcome)
+    if (ready === undefined) this.#start(false)
+    else ready.then(onReady, onReady)
     return promise
   }
 
+  /** Ends every wait, because the attempt is over. */
+  stop(): void {
+    this.#held?.timer.cancel()
+    this.#held = undefined
+    while (this.#outcomes.size > 0) this.#outcomes.take(Number.POSITIVE_INFINITY)!.resolve()
+  }
+
+  #start(isNow: boolean): void {
+    if (this.#isReleasing) return
+    this.#isReleasing = true
+    this.#host.releasing(this, true)
+    if (isNow) this.#release()
+    else this.#host.clock.endOfIteration(this.#release)
+  }
+
   readonly #release = (): void => {
-    const next = this.#reclaimSlot() ?? this.#ready.take(Number.POSITIVE_INFINITY)
-    this.#isReleasing = next !== undefined
-    if (next instanceof Promise) void next.then(this.#release)
-    else if (next !== undefined) {
-      next.resolve()
-      this.#clock.endOfIteration(this.#release)
+    const next = this.#outcomes.first
+    this.round++
+    if (next?.isReady !== true || this.#isHeld(next)) {
+      this.#isReleasing = false
+      this.#host.releasing(this, false)
+      return
     }
+    const slot = this.#host.reclaimSlot()
+    if (slot !== undefined) return void slot.then(this.#release)
+    this.#outcomes.remove(next)
+    next.resolve()
+    this.#host.clock.endOfIteration(this.#release)
+  }
+
+  #isHeld({ at }: Outcome): boolean {
+    if (this.#holds.size === 0) return false
+    const { clock } = this.#host
+    const now = clock.monotonic()
+    const since = this.#held?.since ?? now
+    this.#held?.timer.cancel()
+    this.#held = undefined
+    for (let hold = this.#holds.first; hold !== undefined && hold.at <= at; hold = this.#holds.first) {
+      const left = since + hold.ms + HOLD_MARGIN_MS - now
+      if (hold.ordinal < this.calls || left <= 0) this.#holds.remove(hold)
+      else {
+        this.#held = { since, timer: clock.after(Math.min(left, MAX_TIMER_MS), () => this.#start(true)) }
+        return true
+      }
+    }
+    return false
   }
 }

@@ -2,8 +2,9 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_STEP_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
-import type { StepsReply, StoredStep, Value } from '../../../protocols/replicated-jobs/messages.ts'
-import { decodeStep, encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import type { StepDetails, StepsReply, StoredStep } from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeStep, encodeStep, NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { handled } from '../../base/deadline.ts'
 import { formatSize } from '../../base/units.ts'
 
 export const NO_ROOM: MeshError = new MeshError(
@@ -11,21 +12,37 @@ export const NO_ROOM: MeshError = new MeshError(
   "The voters have no room for more steps, and the job's agent has used its share. Raise limits.jobBacklogBytes, and check their disk space."
 )
 
-export interface KnownStep {
+export interface KnownStep extends StoredStep {
+  readonly details: StepDetails
   readonly position: number
-  readonly value: Value
+  /** Its call had failed before. */
+  readonly isRepeat: boolean
+  /** The error or race no longer counts, because a retry was asked for. */
+  isRetried: boolean
+  /** This attempt has made its call. */
+  isReached: boolean
 }
 
 /** Invariant: `unsaved` has the steps from the position `first` on, in the order in which they ended. */
 export class StepStore {
   first = 0
   readonly unsaved: Uint8Array[] = []
+  /** The positions below this one may have been reported. */
+  reported = 0
   /** The charged size of all steps. */
   bytes = 0
+  /** False while a voter runs 0.3.0. Only values are stored then. */
+  keepsDetails = false
   /** Set once no further step can be stored in this run. */
   refusal: MeshError | undefined
-  readonly #known = new Map<string, KnownStep>()
-  readonly #saving: PromiseWithResolvers<void>[] = []
+  /** The position of the last `retry`. */
+  retriedAt = -1
+  /** By position. */
+  readonly #steps: (KnownStep | undefined)[] = []
+  /** The latest outcome of each call, and the races within each outer step, by key. */
+  readonly #outcomes = new Map<string, KnownStep>()
+  readonly #races = new Map<string, KnownStep[]>()
+  readonly #saving: (PromiseWithResolvers<void> | undefined)[] = []
 
   /** `read` asks the leader for the steps from a position on. Resolves with its last reply. */
   async load(read: (from: number) => Promise<StepsReply>): Promise<StepsReply> {
@@ -33,39 +50,77 @@ export class StepStore {
       const reply = await read(this.first)
       for (const bytes of reply.steps) {
         const position = this.first++
-        // The step was lost on every voter, so it runs again.
-        if (bytes.length === 0) continue
-        const { key, value } = decodeStep(bytes)
-        this.#known.set(key, { position, value })
+        // An empty step was lost on every voter, so it runs again.
+        if (bytes.length > 0) this.#index(decodeStep(bytes), position, false)
       }
       this.bytes = reply.bytes
+      this.reported = this.first
+      this.keepsDetails = (reply.version ?? 2) > 2
       if (reply.isFull) this.refusal ??= NO_ROOM
       if (this.first >= reply.count) return reply
     }
   }
 
-  get(key: string): KnownStep | undefined {
-    return this.#known.get(key)
+  get hasRaces(): boolean {
+    return this.#races.size > 0
   }
 
-  /** Resolves once the voters have the step. Throws `ERR_MESSAGE_TOO_LARGE` beyond the job's limit. */
-  add(step: StoredStep): Promise<KnownStep> {
-    if (this.refusal !== undefined) throw this.refusal
-    const bytes = encodeStep(step)
-    if (this.bytes + bytes.length + RECORD_OVERHEAD > MAX_STEP_BYTES) {
+  outcomeOf(key: string): KnownStep | undefined {
+    return this.#outcomes.get(key)
+  }
+
+  outcomes(): MapIterator<KnownStep> {
+    return this.#outcomes.values()
+  }
+
+  racesIn(key: string): KnownStep[] {
+    return this.#races.get(key)?.filter(({ isRetried }) => !isRetried) ?? []
+  }
+
+  /** Throws `ERR_MESSAGE_TOO_LARGE` beyond the job's limit. A `retry` is always taken, as the last step of its attempt. */
+  add(step: StoredStep): KnownStep {
+    const isExempt = step.details?.kind === 'retry'
+    if (this.refusal !== undefined && !isExempt) throw this.refusal
+    const bytes = encodeStep(this.keepsDetails ? step : { ...step, details: undefined })
+    if (this.bytes + bytes.length + RECORD_OVERHEAD > MAX_STEP_BYTES && !isExempt) {
       const summary = `Step "${step.name}" takes the job's steps beyond their limit of ${formatSize(MAX_STEP_BYTES)}.`
       const remedy = 'Store large values elsewhere and return a reference, or move steps into children.'
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} ${remedy}`)
     }
-    const known = { position: this.first + this.unsaved.length, value: step.value }
-    const saving = Promise.withResolvers<void>()
     this.bytes += bytes.length + RECORD_OVERHEAD
-    this.unsaved.push(bytes)
-    this.#saving.push(saving)
-    return saving.promise.then(() => {
-      this.#known.set(step.key, known)
-      return known
-    })
+    return this.#index(step, this.first + this.unsaved.push(bytes) - 1, true)
+  }
+
+  #index(
+    { key, name, isChild, ms, value, details = NO_DETAILS }: StoredStep,
+    position: number,
+    isReached: boolean
+  ): KnownStep {
+    const isRepeat = this.#outcomes.has(key)
+    const known = { key, name, isChild, ms, value, details, position, isRepeat, isRetried: false, isReached }
+    this.#steps[position] = known
+    for (const retried of details.retried) if (this.#steps[retried]) this.#steps[retried].isRetried = true
+    if (details.kind === 'retry') this.retriedAt = position
+    else if (details.kind === 'race') (this.#races.get(key) ?? this.#races.set(key, []).get(key)!).push(known)
+    else this.#outcomes.set(key, known)
+    return known
+  }
+
+  /** Resolves once the voters have the step at this position. Undefined if they have it now. */
+  whenSaved(position: number): Promise<void> | undefined {
+    if (position < this.first) return undefined
+    if (position >= this.end) return handled(Promise.reject(this.refusal))
+    return (this.#saving[position - this.first] ??= Promise.withResolvers()).promise
+  }
+
+  /** The position of the next step. */
+  get end(): number {
+    return this.first + this.unsaved.length
+  }
+
+  /** Removes the latest steps while they match and have not been reported. The attempt must be over. */
+  discard(matches: (step: KnownStep) => boolean): void {
+    while (this.end > Math.max(this.first, this.reported) && matches(this.#steps[this.end - 1]!)) this.unsaved.pop()
   }
 
   /** The voters have the steps before the position `end`. */
@@ -74,13 +129,13 @@ export class StepStore {
     if (count <= 0) return
     this.first = end
     this.unsaved.splice(0, count)
-    for (const { resolve } of this.#saving.splice(0, count)) resolve()
+    for (const saving of this.#saving.splice(0, count)) saving?.resolve()
   }
 
   /** The attempt is over. Its unsaved steps are still reported with its outcome. */
   abort(reason: MeshError): void {
     this.refusal ??= reason
-    for (const { reject } of this.#saving.splice(0)) reject(reason)
+    for (const saving of this.#saving.splice(0)) saving?.reject(reason)
   }
 
   /** The leader does not take the unsaved steps. Later ones could not be numbered. */

@@ -40,7 +40,10 @@ export function checkRerun({ rerun, durable, delay, at }: SendOptions): void {
   if (typeof rerun !== 'boolean') throw invalidOption('rerun', 'true or false')
   if (rerun && durable !== 'replicated') throw invalidOption('rerun', "omitted unless durable is 'replicated'")
   if (rerun && (delay ?? at) !== undefined)
-    throw invalidOption('rerun', 'omitted when delay or at is given, because a job that runs again is due at once')
+    throw invalidOption(
+      'rerun',
+      'omitted when delay or at is given, because a job that runs again keeps its first due time'
+    )
 }
 
 export function unsupportedForJobs(key: string, reason: string): MeshError {
@@ -55,7 +58,11 @@ export const TURN_NOTE = Symbol('turn note')
 /** An internal send option, which makes a replicated job a child. */
 export const PARENT = Symbol('parent')
 
+/** An internal send option. A duplicate runs again if it failed at this time of the leader's clock, or earlier. */
+export const RERUN_FAILED_BY = Symbol('rerun failed by')
+
 export interface TurnOptions extends SendOptions {
+  [RERUN_FAILED_BY]?: number | undefined
   [TURN_NOTE]?: Uint8Array
   [PARENT]?: Parent | undefined
 }

@@ -27,7 +27,7 @@ export interface Lease {
 
 /** A run that another node can take over, because a worker outside the mesh does its work. */
 export interface PortableRun {
-  /** The number of the next part. */
+  /** The number of the outside worker's next part. */
   readonly nextPart: number
   /** False under a leader of 0.2.0. */
   mayMove(): boolean
@@ -52,7 +52,10 @@ export interface JobOutput {
   slot: RunSlot | undefined
   /** `signal` is that of the handler. Undefined for a task's turn that is never repeated, and so stores no steps. */
   stepRunner(signal: AbortSignal): StepRunner | undefined
-  readonly steps: { readonly willWait: boolean } | undefined
+  /** `blame` names the failed call with which an HTTP worker is about to end the attempt. */
+  readonly steps: { readonly willWait: boolean; blame(name: string): void } | undefined
+  /** Rejects once the job has moved while its handler waits for a step or a child, which then never settles. */
+  readonly stranded: Promise<never>
   /** Set from the start for a run that was taken over. */
   readonly portable: Portable | undefined
   makePortable(portable: Portable): PortableRun
@@ -104,8 +107,6 @@ export interface Inbound {
   readonly job?: JobOutput | undefined
   /** For a publication: tells its subscription or queue group from the agent's others, also after a restart. */
   readonly subscription?: string | undefined
-  /** Whether the message is a replayed dead letter. Undefined if only its `attempt` of 1 can show that. */
-  readonly isReplay?: boolean | undefined
   /** Copies the message out of its receive buffer. Call it before queueing the message. */
   detach(): void
   /** Returns the sender's credit. Call it once a bounded queue holds the message. */

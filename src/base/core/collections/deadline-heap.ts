@@ -19,6 +19,10 @@ export class DeadlineHeap<T extends Due> {
     return this.#heap[0]?.at ?? Number.POSITIVE_INFINITY
   }
 
+  get first(): T | undefined {
+    return this.#heap[0]
+  }
+
   add(item: T): void {
     this.#heap.push(item)
     this.#up(this.#heap.length - 1, item)

@@ -61,6 +61,8 @@ export interface SendOverrides extends MessageOverrides {
   note?: Uint8Array | undefined
   parentJob?: Parent | undefined
   rerun?: boolean | undefined
+  /** See `RERUN_FAILED_BY`. */
+  rerunFailedBy?: number | undefined
 }
 
 export const NO_OVERRIDES: Readonly<SendOverrides> = {

@@ -1,0 +1,323 @@
+/** Stores the outcomes of one attempt's calls, and replays those of earlier attempts. */
+
+import { MeshError, propertyOf, RemoteError } from '../../../protocols/errors.ts'
+import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
+import { MAX_STEP_BYTES, MAX_UNREACHED } from '../../../protocols/replicated-jobs/constants.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import type { Parent, Part, StepDetails, StepsReply, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { keyOf } from '../../agent/handlers/steps.ts'
+import type { Clock } from '../../base/ports.ts'
+import { canonicalData } from '../../delivery/sender/ids/canonical-data.ts'
+import { digestOf } from '../../delivery/sender/ids/digest.ts'
+import { type ChildCall, failedAtOf, Step } from '../../messaging/step.ts'
+import type { RetryPlan } from '../core/retry-plan.ts'
+import { childOf } from '../records.ts'
+import { encodeValue } from '../values.ts'
+import type { RunAddress } from './commit-records.ts'
+import { decodeStepError, encodeStepError } from './step-error.ts'
+import type { FailedCall, OpenCall, StepScope } from './step-scope.ts'
+import { type KnownStep, StepStore } from './step-store.ts'
+import { decodeStepValue, encodeStepValue } from './step-value.ts'
+
+/** Up to this size of all steps, they also keep copies: the results of children, and the progress of steps. */
+const KEPT_COPY_BYTES = MAX_STEP_BYTES / 2
+/** The estimated size of a part in its step, without its value and name. */
+const PART_BYTES = 8
+
+export type StepWarning =
+  | { readonly kind: 'job-step-ambiguous' | 'job-child-mismatch'; readonly step: string }
+  | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }
+
+export interface ReplayComponents {
+  readonly clock: Clock
+  readonly messageBytes: number
+  readonly run: RunAddress
+  /** The store has a new step. */
+  changed(isUrgent: boolean): void
+  /** Adds a part of a stored step to this attempt's progress. */
+  repeatPart(part: Part): void
+  warn(warning: StepWarning): void
+  dropped(error: MeshError): void
+}
+
+/** How the handler has asked for another attempt. */
+export interface RetryCause {
+  readonly error: unknown
+  /** The failed call that an HTTP worker has named. */
+  readonly step: string | undefined
+  readonly isPostponed: boolean
+  /** See `RetryRequest`. */
+  readonly givenUp: number
+}
+
+/** Invariant: no call has an effect before the voters have the errors and races that may have led to it. */
+export class StepReplay {
+  readonly store: StepStore = new StepStore()
+  /** Set by `load`. */
+  parent!: Parent
+  readonly #components: ReplayComponents
+  #origin = ''
+  /** The position of the latest error or race. */
+  #decidedAt = -1
+  /** The errors that a retry would meet again. */
+  readonly #final = new Set<unknown>()
+  /** By step, the parts that this attempt has produced on another gateway. */
+  #earlierParts = new Map<string | undefined, Part[]>()
+
+  constructor(components: ReplayComponents) {
+    this.#components = components
+  }
+
+  async load(read: (from: number) => Promise<StepsReply>): Promise<void> {
+    const { agent, id, time, attempt } = this.#components.run
+    const { sequence, generation } = await this.store.load(read)
+    this.#origin = JSON.stringify([agent, id, time, sequence, generation])
+    this.parent = { agent, id, sequence, attempt }
+  }
+
+  /** Continues an attempt of an HTTP worker. Only the steps show what it has seen, so all of them count as seen. */
+  resume(scope: StepScope, parts: readonly Part[]): void {
+    this.#earlierParts = Map.groupBy(parts, ({ step }) => step)
+    scope.key = keyOf(new Step(), this.#origin)
+    for (const known of [...this.store.outcomes()].sort((a, b) => a.position - b.position))
+      if (!known.isRetried) scope.settle(known, known.details.seen, this.#isNew(known), Symbol(), this.#sourceOf(known))
+  }
+
+  #sourceOf(known: KnownStep): FailedCall {
+    const isFailedChild = known.isChild && known.details.kind === 'error'
+    return { step: known.name, child: isFailedChild ? childOf(decodeStepError(known.value)) : undefined }
+  }
+
+  isFinal(error: unknown): boolean {
+    return this.#final.has(error)
+  }
+
+  markFinal(error: unknown): void {
+    this.#final.add(error)
+  }
+
+  #isNew({ position }: KnownStep): boolean {
+    return position > this.store.retriedAt
+  }
+
+  // ---- the start of a call -----------------------------------------------------------------------------------------
+
+  /**
+   * Returns the call's key, and its outcome unless it has to run. `racedMs` is set if timing has decided that the call
+   * begins while others are open, and is the age of the oldest.
+   */
+  begin(call: OpenCall, racedMs: number | undefined): { key: string; known: KnownStep | undefined } {
+    const { store } = this
+    const { step, scope } = call
+    const key = keyOf(step, this.#origin)
+    const latest = store.outcomeOf(key)
+    const known = latest === undefined || this.#runsAgain(call, latest) ? undefined : latest
+    if (scope.key === undefined && (store.hasRaces || racedMs !== undefined)) this.#holdRaces(scope, call.outer?.step)
+    if (known === undefined && racedMs !== undefined && call.ordinal > scope.racedUpTo) this.#saveRace(call, racedMs)
+    if (known === undefined) for (const part of this.#earlierParts.get(step.name) ?? []) this.keepPart(call, part)
+    return { key, known }
+  }
+
+  /** A commit's conflict runs the whole handler again within its attempt, so that error must not be replayed to it. */
+  #runsAgain({ step }: OpenCall, { details, value, isRetried, isReached }: KnownStep): boolean {
+    if (details.kind !== 'error') return false
+    return (
+      isRetried || step.forgetsErrors || (isReached && propertyOf(decodeStepError(value), 'code') === 'ERR_CONFLICT')
+    )
+  }
+
+  #holdRaces(scope: StepScope, outer: Step = new Step()): void {
+    scope.key = keyOf(outer, this.#origin)
+    for (const { details, ms } of this.store.racesIn(scope.key)) {
+      scope.order.hold(details.seen, details.ordinal, ms)
+      scope.racedUpTo = Math.max(scope.racedUpTo, details.ordinal)
+    }
+  }
+
+  #saveRace({ step, scope, seen, ordinal }: OpenCall, ms: number): void {
+    this.#saveDecision(scope.key!, step.name, false, Math.ceil(ms), NO_VALUE, { kind: 'race', seen, ordinal })
+  }
+
+  /** Undefined if it cannot be stored. That leaves a job as it was in 0.3.0, or at a limit that its next step meets. */
+  #saveDecision(
+    key: string,
+    name: string,
+    isChild: boolean,
+    ms: number,
+    value: Value,
+    details: Partial<StepDetails>
+  ): KnownStep | undefined {
+    if (!this.store.keepsDetails) return undefined
+    try {
+      const known = this.store.add({ key, name, isChild, ms, value, details: { ...NO_DETAILS, ...details } })
+      this.#decidedAt = known.position
+      this.#components.changed(false)
+      return known
+    } catch {
+      return undefined
+    }
+  }
+
+  /** Resolves once a new call may have its effect. Undefined if it may now. */
+  whenDecided(): Promise<void> | undefined {
+    const saved = this.store.whenSaved(this.#decidedAt)
+    if (saved !== undefined) this.#components.changed(true)
+    return saved
+  }
+
+  /** When the child failed, if a retry is to run it again. */
+  failedAt(key: string): number | undefined {
+    return this.store.outcomeOf(key)?.details.failedAt || undefined
+  }
+
+  /** Empty for data that cannot be sent. */
+  digestOf({ agent, type, data }: ChildCall): Uint8Array {
+    try {
+      const canonical = canonicalData(encodeValue(data, 'job', Number.POSITIVE_INFINITY))
+      return digestOf(Buffer.concat([Buffer.from(JSON.stringify([agent, type, canonical.code])), canonical.data]))
+    } catch {
+      return EMPTY
+    }
+  }
+
+  /** Keeps a part of progress for the outcomes of its step and of that step's outer steps. */
+  keepPart(call: OpenCall | undefined, { step = '', code, data }: Part): void {
+    for (let at = call; at !== undefined; at = at.outer) {
+      at.partBytes += data.length + step.length + PART_BYTES
+      if (at.partBytes > this.#components.messageBytes) at.parts = undefined
+      at.parts?.push({ step, value: { code, data } })
+    }
+  }
+
+  // ---- its outcome -------------------------------------------------------------------------------------------------
+
+  /** Undefined if a child's result stays only in the child's record, and has no place in the order. Throws. */
+  saveValue(
+    call: OpenCall,
+    key: string,
+    ms: number,
+    result: unknown,
+    digest: Uint8Array | undefined
+  ): KnownStep | undefined {
+    const { store } = this
+    const { step, isChild, scope } = call
+    try {
+      const { value, byteTypes = '' } = encodeStepValue(
+        result,
+        `value of step "${step.name}"`,
+        this.#components.messageBytes
+      )
+      const isReference = isChild && store.bytes + value.data.length > KEPT_COPY_BYTES
+      if (isReference && !store.keepsDetails) return undefined
+      const kind = isReference ? 'reference' : 'value'
+      const parts = this.#partsOf(call, value)
+      const seen = scope.hasError ? call.seen : 0
+      const isPlain = !isChild && seen === 0 && byteTypes === '' && parts.length === 0
+      const details: StepDetails | undefined = isPlain
+        ? undefined
+        : { ...NO_DETAILS, kind, seen, byteTypes, parts, digest: digest ?? EMPTY }
+      const known = store.add({ key, name: step.name, isChild, ms, value: isReference ? NO_VALUE : value, details })
+      this.#components.changed(true)
+      return known
+    } catch (error) {
+      if (error !== store.refusal) this.#final.add(error)
+      throw error
+    }
+  }
+
+  /** An outer step that fails asks for a retry of its nested calls, as a handler does. Undefined if it is not stored. */
+  saveError(
+    call: OpenCall,
+    key: string,
+    ms: number,
+    error: unknown,
+    digest: Uint8Array | undefined
+  ): KnownStep | undefined {
+    const { step, isChild, inner, seen } = call
+    if (!this.store.keepsDetails) return undefined
+    const value = encodeStepError(error)
+    const { retried = [], wanted = [] } = inner?.planRetry(this.store, inner.blame(error), 0) ?? {}
+    const failure = { isFinal: this.#final.has(error), failedAt: (isChild && failedAtOf(error)) || 0, retried, wanted }
+    const details = {
+      kind: 'error',
+      seen,
+      parts: this.#partsOf(call, value),
+      digest: digest ?? EMPTY,
+      ...failure
+    } as const
+    return this.#saveDecision(key, step.name, isChild, ms, value, details)
+  }
+
+  #partsOf({ step, parts, partBytes }: OpenCall, { data }: Value): StepDetails['parts'] {
+    const { messageBytes, dropped } = this.#components
+    const bytes = partBytes + data.length
+    if (partBytes === 0 || !this.store.keepsDetails) return NO_DETAILS.parts
+    if (parts !== undefined && bytes <= messageBytes && this.store.bytes + bytes <= KEPT_COPY_BYTES) return parts
+    dropped(
+      new MeshError('ERR_LIMIT', `The progress of step "${step.name}" is too large for a later attempt to repeat it.`)
+    )
+    return NO_DETAILS.parts
+  }
+
+  /** The stored value. Throws the stored error. */
+  read({ value, details }: KnownStep): unknown {
+    if (details.kind !== 'error') return decodeStepValue(value, details.byteTypes || undefined)
+    const error = decodeStepError(value)
+    if (details.isFinal) this.#final.add(error)
+    throw error
+  }
+
+  /** Call when the caller gets a stored outcome. A client discards the output of earlier attempts, so it is repeated. */
+  replayed(call: OpenCall, known: KnownStep, digest: Uint8Array | undefined): void {
+    const { repeatPart, warn } = this.#components
+    const { details, isReached } = known
+    known.isReached = true
+    if (digest !== undefined && details.digest.length > 0 && Buffer.compare(digest, details.digest) !== 0)
+      warn({ kind: 'job-child-mismatch', step: call.step.name })
+    for (const { step, value } of details.parts) {
+      this.keepPart(call.outer, { ...value, step })
+      if (!isReached && !this.#earlierParts.has(step)) repeatPart({ ...value, step })
+    }
+  }
+
+  /** Call when the caller gets an outcome. */
+  settled({ scope, seen, inner, step, isChild }: OpenCall, known: KnownStep, error?: unknown): void {
+    const nested = known.details.kind === 'error' ? inner?.blame(error)[0]?.source : undefined
+    const child = isChild && error instanceof RemoteError ? error.child : undefined
+    scope.settle(known, seen, this.#isNew(known), error, nested ?? { step: step.name, child })
+  }
+
+  // ---- the end of the attempt --------------------------------------------------------------------------------------
+
+  /** `scopes` has the handler's, and then those of the outer steps that have asked for the retry. */
+  saveRetry(scopes: readonly StepScope[], { error, step, isPostponed, givenUp }: RetryCause): void {
+    const { store } = this
+    const plans = scopes.map((scope, i) => scope.planRetry(store, scope.blame(error, step), i === 0 ? givenUp : 0))
+    const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
+    const all = new Set(plans.flatMap(({ retried }) => retried))
+    if (conflict !== undefined) this.#components.warn({ kind: 'job-step-retried', ...conflict })
+    // A handler that polls fails in the same way for days, and would fill the job's steps.
+    if (isPostponed)
+      store.discard((last) => last.isRepeat && !last.isChild && (last.isRetried || all.has(last.position)))
+    const stored = (list: keyof Pick<RetryPlan, 'retried' | 'wanted'>): number[] =>
+      plans.flatMap((plan) => plan[list]).filter((position) => position < store.end)
+    const details = { ...NO_DETAILS, kind: 'retry', retried: stored('retried'), wanted: stored('wanted') } as const
+    const hasNewRaces = plans.some(({ hasRaces }) => hasRaces) && store.end > store.retriedAt + 1
+    if (details.retried.length > 0 || hasNewRaces)
+      store.add({ key: '-', name: '', isChild: false, ms: 0, value: NO_VALUE, details })
+  }
+
+  /** The positions of the stored values whose calls were not made. A stored outer step stands for its nested calls. */
+  unreached(): number[] {
+    const unreached = this.store
+      .outcomes()
+      .filter(({ isReached, details }) => !isReached && details.kind !== 'error')
+      .toArray()
+    if (unreached.length === 0) return []
+    const reached = new Set(this.store.outcomes().flatMap(({ isReached, name }) => (isReached ? [name] : [])))
+    const isNested = (name: string): boolean =>
+      reached.has(name) || name.matchAll(/\//g).some(({ index }) => reached.has(name.slice(0, index)))
+    return unreached.flatMap(({ name, position }) => (isNested(name) ? [] : position)).slice(0, MAX_UNREACHED)
+  }
+}
