@@ -1,8 +1,10 @@
 """Hosts an agent through one gateway, or through a load balancer in front of several."""
 
 import collections
+import contextlib
 import inspect
 import itertools
+import json
 import signal
 import sys
 import threading
@@ -27,6 +29,44 @@ class Postpone(Exception):
         self.seconds = seconds
 
 
+def describe_error(error):
+    """An exception as JSON, with its classes and plain attributes."""
+    attributes = {key: value for key, value in vars(error).items() if is_plain(value)}
+    python = {
+        "classes": [[kind.__module__, *kind.__qualname__.split(".")] for kind in type(error).__mro__],
+        "args": error.args if is_plain(error.args) else [str(error)],
+        "attributes": attributes,
+    }
+    shown = {"code": attributes.get("code"), "status": attributes.get("status_code", attributes.get("status"))}
+    return {"name": type(error).__name__, "message": str(error), **shown, "python": python}
+
+
+def is_plain(value):
+    try:
+        return len(json.dumps(value, allow_nan=False, ensure_ascii=False).encode()) < 8192
+    except (TypeError, ValueError):
+        return False
+
+
+def restore_error(stored):
+    """Rebuilds an exception without its constructor, as the nearest of its classes that this program has imported."""
+    python = stored.get("python", {})
+    for module, *path in [*python.get("classes", []), ["builtins", "Exception"]]:
+        kind = sys.modules.get(module)
+        for name in path:
+            kind = getattr(kind, name, None)
+        if isinstance(kind, type) and issubclass(kind, Exception):
+            break
+    args = python.get("args", [stored.get("message")])
+    # The constructors of built-in exceptions set attributes such as errno.
+    base = next(one for one in kind.__mro__ if one.__module__ == "builtins")
+    error = base.__new__(kind, *args)
+    with contextlib.suppress(TypeError):
+        base.__init__(error, *args)
+    vars(error).update(python.get("attributes", {}))
+    return error
+
+
 class Job:
     """The second argument of a handler. `cancelled` is set once the result is no longer wanted."""
 
@@ -40,14 +80,31 @@ class Job:
         self._indexes = itertools.count()
         self._slots = slots
         self._names = collections.Counter()
+        self._stores_errors = pulled.get("stepErrors", False)
+        self._failures = []
+        self._local = threading.local()
 
     def step(self, name, work):
-        """Calls work(idempotency_key), unless an earlier attempt of this replicated job has stored its value."""
+        """Calls work(idempotency_key), unless an earlier attempt of this replicated job has stored its value or error."""
         name = self._unique(name)
-        status, headers, value = self.call("step", name=name)
-        if status == 204:
+        try:
+            status, headers, value = self.call("step", name=name, **({"errors": "true"} if self._stores_errors else {}))
+        except mesh.MeshError as answer:
+            if "error" not in answer.problem:
+                raise
+            raise self._failed(name, restore_error(answer.problem["error"])) from None
+        if status != 204:
+            return value
+        outer, self._local.step = getattr(self._local, "step", None), name
+        try:
             value = work(headers["idempotency-key"])
-            self.call("store", value, name=name)
+        except Exception as error:
+            if self._stores_errors and not isinstance(error, Postpone) and not self.cancelled.is_set():
+                self.call("store", describe_error(error), name=name, failed="true")
+            raise self._failed(name, error)
+        finally:
+            self._local.step = outer
+        self.call("store", value, name=name)
         return value
 
     def child(self, name, agent, data, **options):
@@ -59,12 +116,15 @@ class Job:
                 status, _, value = self.call("child", data, name=name, agent=agent, **options)
                 if status == 200:
                     return value
+        except mesh.MeshError as error:
+            raise self._failed(name, error)
         finally:
             self._slots.reclaim()
 
     def progress(self, value):
         if self._kind == "message":
-            self.call("progress", value, index=next(self._indexes))
+            step = getattr(self._local, "step", None)
+            self.call("progress", value, index=next(self._indexes), **({"step": step} if step else {}))
 
     def part(self, value):
         self.call("parts", value, index=next(self._indexes))
@@ -85,6 +145,21 @@ class Job:
             if error.status == GONE:
                 self.cancelled.set()
             raise
+
+    def blame(self, error):
+        """The members of a failure that name the step or child whose error this is or wraps."""
+        seen = []
+        while error is not None and self._stores_errors and not any(error is other for other in seen):
+            for name, failure in reversed(self._failures):
+                if failure is error:
+                    return {"step": name}
+            seen.append(error)
+            error = error.__cause__ or error.__context__
+        return {}
+
+    def _failed(self, name, error):
+        self._failures.append((name, error))
+        return error
 
     def _unique(self, name):
         self._names[name] += 1
@@ -142,7 +217,8 @@ def run(job, handler):
             return True
         traceback.print_exc()
         is_final = isinstance(error, mesh.MeshError) and error.status in FINAL
-        job.call("fail", {"name": type(error).__name__, "message": str(error), "retry": not is_final})
+        failure = {"name": type(error).__name__, "message": str(error), "retry": not is_final}
+        job.call("fail", {**failure, **job.blame(error)})
         return False
     finally:
         job.cancelled.set()

@@ -19,12 +19,13 @@ _opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 class MeshError(Exception):
-    """An error response. `code` is a code such as ERR_TIMEOUT."""
+    """An error response. `code` is a code such as ERR_TIMEOUT, and `problem` is the whole body."""
 
-    def __init__(self, status, code, detail):
+    def __init__(self, status, code, detail, problem=None):
         super().__init__(f"{code}: {detail}")
         self.status = status
         self.code = code
+        self.problem = problem or {}
 
 
 def post(path, data=None, headers=None):
@@ -104,4 +105,5 @@ def _open(path, data, headers, method="POST", timeout=None):
     except urllib.error.HTTPError as error:
         with error:
             problem = json.load(error) if error.headers.get_content_type() == "application/problem+json" else {}
-        raise MeshError(error.code, problem.get("code", "ERR_HTTP"), problem.get("detail", error.reason)) from None
+        code, detail = problem.get("code", "ERR_HTTP"), problem.get("detail", error.reason)
+        raise MeshError(error.code, code, detail, problem) from None

@@ -2,6 +2,7 @@
 
 import * as f from '../envelope/control/fields.ts'
 import type { DecodeLimit } from '../envelope/decoded-size/check.ts'
+import { parsePlain } from '../envelope/json/json.ts'
 import { MeshError } from '../errors.ts'
 import { type CallProtocol, type CallsOf, TEXT } from '../paged-groups/messages.ts'
 import { type MemberTypes, parseMembers } from './members.ts'
@@ -82,6 +83,8 @@ export interface JobFailure {
   retry?: boolean
   /** Time in ms before a message is retried. */
   delay?: number
+  /** The step or child whose error ends the attempt. A retry runs it again. */
+  step?: string
 }
 
 /** The JSON types of the members of a `JobFailure`. */
@@ -90,7 +93,8 @@ export const FAILURE_MEMBERS: MemberTypes = {
   name: 'string',
   code: 'string',
   retry: 'boolean',
-  delay: 'number'
+  delay: 'number',
+  step: 'string'
 }
 
 /** Returns the delay in the body of `POST /jobs/{id}/postpone`. Throws `ERR_MALFORMED`. */
@@ -98,6 +102,16 @@ export function parsePostponement(body: Uint8Array, limit?: DecodeLimit): number
   const { delay }: JobFailure = parseMembers('A postponement', { delay: 'number' }, body, limit)
   if (delay !== undefined) return delay
   throw new MeshError('ERR_MALFORMED', 'A postponement needs a delay in ms, as in {"delay": 30000}.')
+}
+
+/** Returns the error in the body of `POST /jobs/{id}/store?failed=true`, with all its members. Throws `ERR_MALFORMED`. */
+export function parseStepError(body: Uint8Array, limit?: DecodeLimit): object {
+  const error = body.length === 0 ? undefined : parsePlain(body, limit)
+  if (typeof (error as JobFailure | undefined)?.message === 'string') return error as object
+  throw new MeshError(
+    'ERR_MALFORMED',
+    'The error of a step must be a JSON object with a "message", and any other members.'
+  )
 }
 
 /** An empty body is a failure without details. Throws `ERR_MALFORMED`. */

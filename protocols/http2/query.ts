@@ -91,9 +91,11 @@ export const PARAMETERS = {
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
   },
-  step: STEP,
+  step: { ...STEP, errors: ['boolean', 'Answer 409 for a stored error. Without it, the failed step runs again'] },
+  store: { ...STEP, failed: ['boolean', 'The body is the error of the step, as a JSON object'] },
   parts: {
-    index: ['integer', 'The number of parts and progress values before this one. A repeat is ignored', [0, 2 ** 40]]
+    index: ['integer', 'The number of parts and progress values before this one. A repeat is ignored', [0, 2 ** 40]],
+    step: ['string', 'The running step that has produced it']
   },
   child: { ...STEP, agent: ['string', 'The agent that runs the child'], ...CHILD },
   submit: SUBMIT,

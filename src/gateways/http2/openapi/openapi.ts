@@ -55,7 +55,8 @@ const SCHEMAS = {
     lease: INTEGER,
     deadline: { type: ['number', 'null'] },
     sender: record({ peer: STRING, agent: STRING }),
-    event: ref('CloudEvent')
+    event: ref('CloudEvent'),
+    stepErrors: { type: 'boolean', description: 'The gateway stores the errors of steps' }
   }),
   Failure: record({}, members(FAILURE_MEMBERS))
 }
@@ -159,7 +160,7 @@ function workerPaths(): Record<string, object> {
   const action = (id: string, summary: string, parameters: object[], body?: object, responses = updated): object => ({
     post: operation(id, summary, [inPath('id'), ...parameters], responses, body)
   })
-  const stepSummary = 'Get the stored value of a step, or 204 if it has to run'
+  const stepSummary = 'Get the stored value or error of a step, or 204 if it has to run'
   const childSummary = 'Submit a child and wait for its result, or get 204 and ask again'
   return {
     '/agents/{name}/jobs': { post: operation('pullJob', 'Host an agent and wait for a job', pull, pulled) },
@@ -168,7 +169,12 @@ function workerPaths(): Record<string, object> {
     '/jobs/{id}/parts': action('sendPart', 'Send one part of a stream', index, DATA),
     '/jobs/{id}/postpone': action('postponeJob', 'Run the job later, without using a retry', [], delay),
     '/jobs/{id}/step': action('beginStep', stepSummary, step, undefined, stored),
-    '/jobs/{id}/store': action('storeStep', 'Store the value of a step', step, DATA),
+    '/jobs/{id}/store': action(
+      'storeStep',
+      'Store the value or error of a step',
+      inQuery(PARAMETERS.store, 'name'),
+      DATA
+    ),
     '/jobs/{id}/child': action('runChild', childSummary, child, DATA, stored),
     '/jobs/{id}/progress': action('reportProgress', 'Store the progress of a replicated job', index, DATA),
     '/jobs/{id}/reply': action('replyToJob', 'Finish the job', [], DATA),

@@ -45,6 +45,6 @@ function toEvent(update: JobUpdate): string {
   const { sequence, skipped } = update
   const id = formatJobEventId({ sequence, final: update.kind === 'state' && isFinished(update.state) })
   if (update.kind === 'state') return serverSentEvent(id, toPlainText({ ...update.job, skipped }), 'state')
-  const { attempt, progress = null } = update
-  return serverSentEvent(id, toPlainText({ sequence, attempt, progress, skipped }), 'progress')
+  const { attempt, step, progress = null } = update
+  return serverSentEvent(id, toPlainText({ sequence, attempt, step, progress, skipped }), 'progress')
 }

@@ -51,9 +51,10 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       worker: STRING,
       progress: {},
       result: {},
-      error: record({ name: STRING, code: STRING, message: STRING }),
+      error: record({ name: STRING, code: STRING, message: STRING }, { child: record({ agent: STRING, id: STRING }) }),
       history: listOf('JobAttempt'),
       steps: listOf('JobStep'),
+      unreachedSteps: { type: 'array', items: STRING },
       parent: record({ agent: STRING, id: STRING }),
       paused: BOOLEAN,
       traceId: STRING,
@@ -64,10 +65,16 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   ),
   JobAttempt: record(
     { attempt: INTEGER, worker: STRING, endedAt: TIME, outcome: STRING },
-    { startedAt: TIME, error: ref('AttemptError') }
+    { startedAt: TIME, error: ref('AttemptError'), step: STRING }
   ),
-  AttemptError: record({ name: STRING, code: STRING, message: STRING }, { stack: STRING, cause: ref('AttemptError') }),
-  JobStep: record({ name: STRING, attempt: INTEGER, startedAt: TIME, endedAt: TIME, bytes: INTEGER }),
+  AttemptError: record(
+    { name: STRING, code: STRING, message: STRING },
+    { status: INTEGER, requestId: STRING, stack: STRING, cause: ref('AttemptError') }
+  ),
+  JobStep: record(
+    { name: STRING, attempt: INTEGER, startedAt: TIME, endedAt: TIME, bytes: INTEGER },
+    { value: {}, error: ref('AttemptError'), truncated: BOOLEAN }
+  ),
   JobFailureGroup: record({ ...FAILURE, count: INTEGER, lastAt: TIME, lastId: STRING }),
   JobPause: record({ agent: STRING, since: TIME }, { type: STRING }),
   JobPage: record({ jobs: listOf('JobRecord') }, { next: { ...STRING, description: 'The path of the next page' } }),

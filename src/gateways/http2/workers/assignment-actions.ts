@@ -1,11 +1,13 @@
 /** Applies a worker's request to an assignment that this gateway holds. */
 
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
+import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import {
   parseFailure,
   parsePostponement,
+  parseStepError,
   type WorkerAnswer,
   type WorkerCall
 } from '../../../../protocols/http2/jobs.ts'
@@ -17,6 +19,8 @@ import type { ChildOptions } from '../../../agent/types.ts'
 import { type Assignment, PENDING, STORE_MS } from './assignment.ts'
 
 export const GONE = 410
+/** The status of a step or child that has failed. */
+const FAILED = 409
 const ACCEPTED: WorkerAnswer = { status: 204 }
 
 export interface WorkerRequest extends WorkerCall {
@@ -49,7 +53,6 @@ const FINAL: ReadonlySet<JobAction> = new Set(['reply', 'fail', 'postpone'])
 async function act(assignment: Assignment, request: WorkerRequest): Promise<WorkerAnswer | undefined> {
   const { action, path, body, limit, wait, contentType, dataForm } = request
   const data = (): unknown => fromPlain({ 'content-type': contentType, 'ce-phoenixdata': dataForm }, body, limit)
-  const stepName = (): string => required('name', parseQuery(path, PARAMETERS.step).name)
   assignment.extend()
   switch (action) {
     case 'extend':
@@ -61,19 +64,27 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
       return ACCEPTED
     case 'parts':
     case 'progress': {
-      const { index } = parseQuery(path, PARAMETERS.parts, 'ignore')
+      const { index, step } = parseQuery(path, PARAMETERS.parts, 'ignore')
+      // The step may have begun at another gateway.
+      if (step && assignment.run !== undefined)
+        known(await assignment.hold(assignment.steps.begin(step, true), STORE_MS))
       // Without an index the request cannot be repeated, so the part waits here if the voters are away.
-      if ((await assignment[action === 'parts' ? 'part' : 'progress'](data(), index)) || index === undefined)
+      if ((await assignment[action === 'parts' ? 'part' : 'progress'](data(), index, step)) || index === undefined)
         return ACCEPTED
       throw unstored()
     }
     case 'step': {
-      const step = known(await assignment.hold(assignment.steps.begin(stepName()), STORE_MS))
-      return typeof step === 'string' ? { ...ACCEPTED, idempotencyKey: step } : valueAnswer(step.value)
+      const { name, errors = false } = parseQuery(path, PARAMETERS.step)
+      const step = known(await assignment.hold(assignment.steps.begin(required('name', name), errors), STORE_MS))
+      if (typeof step === 'string') return { ...ACCEPTED, idempotencyKey: step }
+      return 'error' in step ? errorAnswer(step.error) : valueAnswer(step.value)
     }
-    case 'store':
-      known(await assignment.hold(assignment.steps.store(stepName(), data()), STORE_MS))
+    case 'store': {
+      const { name, failed } = parseQuery(path, PARAMETERS.store)
+      const outcome = failed ? { error: parseStepError(body, limit) } : { value: data() }
+      known(await assignment.hold(assignment.steps.store(required('name', name), outcome), STORE_MS))
       return ACCEPTED
+    }
     case 'child':
       return child(assignment, request, data())
     case 'reply':
@@ -97,7 +108,7 @@ async function child(assignment: Assignment, { path, wait }: WorkerRequest, data
   } catch (error) {
     // The usual status of a failed child's code could be a 5xx, which a worker would take for a fault of the gateway.
     const isCancelled = propertyOf(error, 'code') === 'ERR_ABORTED' && !isFenced(error)
-    if (error instanceof RemoteError || isCancelled) return refusal(error, 409)
+    if (error instanceof RemoteError || isCancelled) return refusal(error, FAILED)
     throw error
   }
 }
@@ -119,6 +130,11 @@ function unstored(): MeshError {
 function valueAnswer(value: unknown): WorkerAnswer {
   const { headers, body } = toPlain(value)
   return { status: 200, contentType: String(headers['content-type']), body }
+}
+
+function errorAnswer(error: unknown): WorkerAnswer {
+  const body = toPlainText({ ...problemOf(error), status: FAILED, thrown: true, error: { ...(error as object) } })
+  return { status: FAILED, contentType: Media.problem, body }
 }
 
 function required(name: string, value: string | undefined): string {

@@ -91,7 +91,7 @@ export class Assignment {
     const content =
       data instanceof Uint8Array ? { data_base64: Buffer.from(data).toString('base64') } : { data: data ?? null }
     const event = { ...toContext(message), ...content }
-    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, event })
+    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, event, stepErrors: true })
   }
 
   /** Why the worker must stop, if it must. The caller tells the worker, so a cancelled run ends here. */
@@ -126,8 +126,8 @@ export class Assignment {
   }
 
   /** Resolves like `progress`, and only when the caller's window has room for the part. */
-  async part(data: unknown, index: number = this.#nextPart): Promise<boolean> {
-    if (this.run !== undefined && this.#kind !== 'stream') return this.progress(data, index)
+  async part(data: unknown, index: number = this.#nextPart, step?: string): Promise<boolean> {
+    if (this.run !== undefined && this.#kind !== 'stream') return this.progress(data, index, step)
     if (this.#outcome.part === undefined) {
       throw new MeshError('ERR_USAGE', `Only a stream has parts, and this job is a ${this.#kind}. Use reply.`)
     }
@@ -141,9 +141,9 @@ export class Assignment {
   }
 
   /** Only a replicated job stores the value. Resolves with false if this gateway still keeps it for the voters. */
-  progress(data: unknown, index: number = this.#nextPart): Promise<boolean> {
+  progress(data: unknown, index: number = this.#nextPart, step?: string): Promise<boolean> {
     if (this.#kind === 'message' && index >= this.#nextPart) {
-      this.context.progress(data)
+      this.steps.within(step, () => this.context.progress(data))
       this.#nextPart++
     }
     return this.#stored()
@@ -161,7 +161,8 @@ export class Assignment {
   }
 
   /** Throws `ERR_CONFIG` for an invalid delay, and the assignment then continues. */
-  fail({ message = 'The HTTP worker failed the job.', name = 'Error', code, retry, delay }: JobFailure): void {
+  fail({ message = 'The HTTP worker failed the job.', name = 'Error', code, retry, delay, step }: JobFailure): void {
+    if (step !== undefined) deliveryOf(this.context).job?.steps?.blame(step)
     if (this.#kind === 'message') {
       if (retry === false) this.context.term(message)
       else if (delay !== undefined) this.context.nak(delay)

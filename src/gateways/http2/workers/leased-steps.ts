@@ -4,8 +4,12 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
+import { Step } from '../../../messaging/step.ts'
 
 const MAX_OPEN_CALLS = 16_384
+
+/** What a worker has stored. Its errors are plain objects, and those of the mesh reject instead. */
+export type StepOutcome = { readonly value: unknown } | { readonly error: unknown }
 
 interface OpenCall {
   /** The step's idempotency key, once it is known that the step has to run. */
@@ -18,26 +22,39 @@ interface OpenCall {
 export class LeasedSteps {
   readonly #newSteps: () => Steps
   readonly #open = new Map<string, OpenCall>()
+  /** The steps that the worker is running, oldest first. */
+  readonly #running = new Map<string, Step>()
 
   /** Each call gets its own `Steps`, which would otherwise number a repeated name. */
   constructor(newSteps: () => Steps) {
     this.#newSteps = newSteps
   }
 
-  /** Resolves with the stored value, or with the key of a step that has to run. */
-  begin(name: string): Promise<{ value: unknown } | string> {
-    const { key, done } = this.#step(name)
-    return Promise.race([key.promise, done.then((value) => ({ value }))])
+  /** Resolves with the stored outcome, or with the key of a step that has to run. Without `errors`, a failed one has to. */
+  begin(name: string, errors: boolean): Promise<StepOutcome | string> {
+    const { key, done } = this.#step(name, errors)
+    return Promise.race([key.promise, outcomeOf(done)])
   }
 
-  store(name: string, data: unknown): Promise<unknown> {
-    const { value, done } = this.#step(name)
-    value.resolve(data)
-    return done
+  /** Resolves once the voters have an outcome of the step. */
+  async store(name: string, outcome: StepOutcome): Promise<void> {
+    const { value, done } = this.#step(name, 'error' in outcome)
+    if ('error' in outcome) value.reject(outcome.error)
+    else value.resolve(outcome.value)
+    await outcomeOf(done)
   }
 
   child(name: string, agent: string, data: unknown, options: ChildOptions): Promise<unknown> {
     return this.#call(name, () => this.#newSteps().child(name, agent, data, options)).done
+  }
+
+  /** Calls `work` as a part of the running step with this name, if there is one. A worker without `errors` names none, so its latest step is taken. */
+  within<T>(name: string | undefined, work: () => T): T {
+    const step =
+      name === undefined
+        ? [...this.#running.values()].findLast(({ forgetsErrors }) => forgetsErrors)
+        : this.#running.get(name)
+    return step === undefined ? work() : step.run(work)
   }
 
   /** The attempt would otherwise wait for the steps that the worker has begun and not stored. */
@@ -45,12 +62,17 @@ export class LeasedSteps {
     for (const { value } of this.#open.values()) value.reject(ATTEMPT_OVER)
   }
 
-  #step(name: string): OpenCall {
+  #step(name: string, errors: boolean): OpenCall {
     return this.#call(name, ({ key, value }) =>
-      this.#newSteps().step(name, ({ idempotencyKey }) => {
-        key.resolve(idempotencyKey)
-        return value.promise
-      })
+      this.#newSteps().step(
+        name,
+        ({ idempotencyKey }) => {
+          this.#running.set(name, Step.current!)
+          key.resolve(idempotencyKey)
+          return value.promise.finally(() => this.#running.delete(name))
+        },
+        !errors
+      )
     )
   }
 
@@ -64,5 +86,14 @@ export class LeasedSteps {
     for (const promise of [call.done, call.value.promise]) promise.catch(() => {})
     this.#open.set(name, call)
     return call
+  }
+}
+
+async function outcomeOf(done: Promise<unknown>): Promise<StepOutcome> {
+  try {
+    return { value: await done }
+  } catch (error) {
+    if (error instanceof MeshError) throw error
+    return { error }
   }
 }
