@@ -6,7 +6,15 @@ import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
-import { type Command, type CommandLimits, SETBACKS, type Section, UPDATE_KINDS, type Update } from './messages.ts'
+import {
+  type Command,
+  type CommandLimits,
+  SETBACKS,
+  type Section,
+  UPDATE_KINDS,
+  type Update,
+  versionOf
+} from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
 /** `address` sets the agent and worker of the updates that follow. */
@@ -15,10 +23,6 @@ const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, p
 const UpdateTag = { byId: 16, byAlias: 32 } as const
 
 const SETBACK_FIELDS = new Map(Object.entries(SETBACKS))
-
-export function versionOf({ version, progressBytes }: CommandLimits): number {
-  return version ?? (progressBytes === undefined ? 1 : 2)
-}
 
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(

@@ -136,6 +136,10 @@ export interface CommandLimits {
   readonly version?: number | undefined
 }
 
+export function versionOf({ version, progressBytes }: CommandLimits): number {
+  return version ?? (progressBytes === undefined ? 1 : 2)
+}
+
 /** What the leader knew about a submitter. `zone` holds its node's zone and role; see `joinOrigin`. */
 export interface Submitter {
   readonly owner: string

@@ -15,7 +15,6 @@ import { type Attempts, type Failure, HANDLED } from '../../pubsub/subscription/
 import type { UnsealedSubscription } from '../../pubsub/unsealed-subscription.ts'
 import type { AgentEvent } from '../events.ts'
 import type { HandlerSubscription, Receiver, SubscribeHandlerOptions } from '../types.ts'
-import { isReplay } from '../work-item.ts'
 import type { ReceiveContext } from './context.ts'
 import { DEFAULT_MAX_DURATION_MS, DRAIN_TIMEOUT_MS } from './handler-queue.ts'
 import type { Inbox } from './inbox.ts'
@@ -164,7 +163,6 @@ export class HandledSubscription implements HandlerSubscription {
       position: undefined,
       attempt: attempts?.current() ?? 1,
       subscription: this.#inner.handlerId,
-      isReplay: isReplay({ message }),
       peer: authorOf(message.source).peer,
       timeout: attempts && Number.POSITIVE_INFINITY,
       bytes: 0,

@@ -1,6 +1,5 @@
 /** The replicated state of all jobs. It holds no payloads, only references to the pages that do. */
 
-import { versionOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import {
   Admission,
   ID_BYTES,
@@ -11,6 +10,7 @@ import {
   RECORD_OVERHEAD
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Command, SubmittedJob, Update, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import { versionOf } from '../../../protocols/replicated-jobs/messages.ts'
 import { fitsShare, Shares } from '../../base/core/flow/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
 import { Family } from './family.ts'
