@@ -13,7 +13,7 @@ export interface StepContext {
 }
 
 /** The characters of a name that a job's record and a child's id show. */
-const SHOWN_CHARS = 300
+export const SHOWN_CHARS = 300
 /** A child's id ends with this many characters of its key. */
 export const CHILD_KEY_CHARS = 12
 
@@ -142,8 +142,8 @@ export interface RunSlot {
   reclaim(): Promise<void> | undefined
   /** Takes the slot back at once, even beyond the concurrency, and keeps it. */
   close(): void
-  /** Restarts the default `maxDuration`. */
-  advanced(): void
+  /** Restarts the default `maxDuration`, and after a child any other too. */
+  advanced(isChild: boolean): void
   /** Ends the run at no charge, and aborts `ctx.signal`. */
   interrupt(reason: MeshError): void
   /** Frees the slot and the key for good, because the handler will never return. */

@@ -88,8 +88,9 @@ export function messageOf(event: NodeEvent): string {
       )
     case 'job-step-ambiguous':
       return (
-        `job-step-ambiguous: job ${event.id} of agent "${event.agent}" started the step "${event.step}" while another ` +
-        "with that name was running. A retry could swap their values. Put the item's id into the name."
+        `job-step-ambiguous: job ${event.id} of agent "${event.agent}" has several calls with the name of ` +
+        `"${event.step}" that a later attempt cannot tell apart. It could swap their values, or not run a failed one ` +
+        "again. Put the item's id into the name."
       )
     case 'job-step-retried':
       return (

@@ -69,8 +69,8 @@ export class Slot implements RunSlot {
     if (this.isReleased) this.take()
   }
 
-  advanced(): void {
-    if (this.maxDuration === undefined && !this.#isClosed) this.#run.renew()
+  advanced(isChild: boolean): void {
+    if ((isChild || this.maxDuration === undefined) && !this.#isClosed) this.#run.renew()
   }
 
   interrupt(reason: MeshError): void {

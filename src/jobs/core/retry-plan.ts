@@ -14,6 +14,10 @@ export interface SeenCall {
   readonly isNew: boolean
   /** The call has failed before, and a retry has run it again. */
   readonly isRepeat: boolean
+  /** Calls at one stage are the same point of parallel branches, so neither repeats the other. See `StepScope`. */
+  readonly stage?: string | undefined
+  /** Identifies a child's agent, type and data. */
+  readonly digest?: string | undefined
 }
 
 export interface RetryRequest {
@@ -21,6 +25,8 @@ export interface RetryRequest {
   readonly thrown: ReadonlySet<number>
   /** The highest `seen` of the steps that the caller has given up waiting for. They count as new errors. */
   readonly givenUp: number
+  /** The caller has reached its time limit, and has not asked for the retry itself. */
+  readonly hasTimedOut: boolean
 }
 
 export interface RetryPlan {
@@ -30,23 +36,26 @@ export interface RetryPlan {
   readonly wanted: number[]
   /** An error that runs again, and a call that followed it and stands. */
   readonly conflict: { readonly step: string; readonly later: string } | undefined
+  /** Set if the retry will change nothing: an error that stays only because a later call seems to have repeated it. */
+  readonly hidden: string | undefined
 }
 
 /**
  * A retry runs the failed calls again, except those that the caller has moved past. It has moved past an error that it
  * has not thrown if
- * - a call with the same name has followed and succeeded, as in a retry loop, or
+ * - a repeat of the call has followed and succeeded, as in a retry loop, or
  * - a later call has failed, so that this is not the error that ended the attempt.
  *
  * A caller that collects its errors, or that tries one provider after another, looks like the second case. That case
  * therefore lapses once retries stop making progress, and such a job still recovers.
+ *
+ * After a time limit, exactly the errors that no success has followed run again. Replaying a loop of errors and delays
+ * would reach that limit again.
  */
-export function planRetry(calls: readonly SeenCall[], { thrown, givenUp }: RetryRequest): RetryPlan {
-  const successes = calls.filter(({ kind }) => kind === 'value' || kind === 'open')
-  const seenByName = new Map<string, number>()
-  for (const { name, seen } of successes)
-    seenByName.set(seriesOf(name), Math.max(seenByName.get(seriesOf(name)) ?? 0, seen))
-  const isRepeated = ({ name, position }: SeenCall): boolean => (seenByName.get(seriesOf(name)) ?? 0) > position
+export function planRetry(calls: readonly SeenCall[], { thrown, givenUp, hasTimedOut }: RetryRequest): RetryPlan {
+  const isStuck = givenUp === 0 && !calls.some(({ isNew }) => isNew)
+  const successes = calls.filter(({ kind }) => kind === 'value' || (kind === 'open' && !(hasTimedOut && isStuck)))
+  const isRepeated = repeatedBy(successes)
   const errors = calls.filter((call) => call.kind === 'error' && (thrown.has(call.position) || !isRepeated(call)))
   const seenBySuccess = highestSeen(successes)
   const seenByError = Math.max(givenUp, highestSeen(errors))
@@ -56,6 +65,7 @@ export function planRetry(calls: readonly SeenCall[], { thrown, givenUp }: Retry
 
   const runsAgain = ({ position }: SeenCall): boolean => {
     const hasSuccessor = position < seenBySuccess
+    if (hasTimedOut) return !hasSuccessor
     // If the thrown error is known, a success after another one is that one's fallback.
     const isPassed = position < seenByError || (thrown.size > 0 && hasSuccessor)
     if (thrown.has(position) || !isPassed) return true
@@ -64,18 +74,37 @@ export function planRetry(calls: readonly SeenCall[], { thrown, givenUp }: Retry
   const retried = errors.filter(runsAgain)
   const first = lowest(retried.map(({ position }) => position))
   // A race keeps its winner, unless the caller asks for one attempt after another without getting further.
-  const isStuck = givenUp === 0 && !calls.some(({ isNew }) => isNew)
-  const races = calls.filter(({ kind, seen }) => kind === 'race' && (isStuck || seen > first))
+  const races = calls.filter(({ kind, seen }) => kind === 'race' && ((isStuck && !hasTimedOut) || seen > first))
   const later = successes.find(({ kind, seen }) => kind === 'value' && seen > first)
   return {
     retried: [...retried, ...races].map(({ position }) => position),
     wanted: retried.filter(({ seen }) => seen <= first).map(({ position }) => position),
-    conflict: later && { step: retried.find(({ position }) => position === first)!.name, later: later.name }
+    conflict: later && { step: retried.find(({ position }) => position === first)!.name, later: later.name },
+    hidden: isStuck && errors.length === 0 ? calls.find(({ kind }) => kind === 'error')?.name : undefined
   }
 }
 
+/** A repeat has the name of the failed call or the data of the failed child, follows it, and is at another stage. */
+function repeatedBy(successes: readonly SeenCall[]): (error: SeenCall) => boolean {
+  const identitiesOf = ({ name, digest }: SeenCall): string[] => [`name ${seriesOf(name)}`, ...(digest ? [digest] : [])]
+  const isOtherStage = (a: SeenCall, b: SeenCall): boolean => a.stage === undefined || a.stage !== b.stage
+  // The latest successes at two stages are enough, because an error has only one.
+  const latest = new Map<string, SeenCall[]>()
+  for (const success of successes.toSorted((a, b) => b.seen - a.seen)) {
+    for (const identity of identitiesOf(success)) {
+      const kept = latest.get(identity)
+      if (kept === undefined) latest.set(identity, [success])
+      else if (kept.length === 1 && isOtherStage(kept[0]!, success)) kept.push(success)
+    }
+  }
+  return (error) =>
+    identitiesOf(error)
+      .flatMap((identity) => latest.get(identity) ?? [])
+      .some((success) => success.seen > error.position && isOtherStage(success, error))
+}
+
 /** An HTTP worker numbers its calls itself, so the number is read from the name. */
-function seriesOf(name: string): string {
+export function seriesOf(name: string): string {
   return name.replace(/#\d+$/, '')
 }
 

@@ -52,6 +52,7 @@ export function withoutResult(cause: unknown): RunSuccess {
 function endOf(reason: unknown, thrown: boolean): AttemptEnd {
   const code = thrown || reason === CANCELLED ? undefined : (reason as MeshError | undefined)?.code
   if (code === 'ERR_POSTPONED') return 'postponed'
+  if (code === 'ERR_TIMEOUT') return 'timeout'
   return thrown || code === 'ERR_HANDLER' || code === 'ERR_TERMINATED' ? 'failed' : 'cut'
 }
 

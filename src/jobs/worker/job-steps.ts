@@ -59,8 +59,8 @@ export interface StepsHost<Run> {
   warn(run: Run, warning: StepWarning): void
 }
 
-/** How an attempt ends. After `failed` and `postponed` the handler has asked for another one, and after `cut` it has not. */
-export type AttemptEnd = 'succeeded' | 'failed' | 'postponed' | 'cut'
+/** How an attempt ends. `cut` is an interruption or a cancellation, after which all outcomes are replayed. */
+export type AttemptEnd = 'succeeded' | 'failed' | 'postponed' | 'timeout' | 'cut'
 
 /**
  * Each open call is *active*, or waits for a child, a nested call, its place in the order or the handover. Without an
@@ -201,7 +201,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const scope = outer === undefined ? this.#scope : (outer.inner ??= new StepScope(this))
     const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic())
     const { signal } = call.controller
-    const isTimed = !step.forgetsErrors && !scope.order.called()
+    const { isTimed } = call
     const rival = isTimed ? scope.open.values().next().value : undefined
     if (isTimed && step.overlaps) this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     this.#opened(call)
@@ -212,7 +212,6 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       const run = (): Promise<unknown> => work(call, { signal, idempotencyKey: key })
       if (known === undefined) return await this.#execute(call, key, digest, run)
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
-      call.hasOutcome = true
       await this.#awaitTurn(call, known, false, fetched)
       this.#replay.replayed(call, known, digest)
       return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
@@ -259,17 +258,16 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (call.isVoid || error === ATTEMPT_OVER || error === replay.store.refusal) throw error
       // The call has used a part of this node that the stop has closed already.
       if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) await this.#wait(call, new Promise(() => {}))
+      if (this.#end?.isSuccess && call.outer === undefined)
+        this.#report([call], `failed after its handler had returned. Await each step. ${toRemoteShape(error).message}`)
       const failed = replay.saveError(call, key, elapsed(), error, digest)
       if (failed === undefined) throw error
-      call.hasOutcome = true
       // An HTTP worker may go on at another gateway, so it is told only what the voters have.
       await this.#awaitTurn(call, failed, false, this.#run.portable && replay.whenDecided())
       return this.#settle(call, failed, () => Promise.reject(error))
     }
     if (known === undefined) return value
-    call.hasOutcome = true
     await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
-    this.#run.slot?.advanced()
     return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
   }
 
@@ -289,6 +287,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     isLatest: boolean,
     ready: Promise<unknown> | undefined
   ): Promise<void> {
+    call.outcome = known
     const turn = call.step.forgetsErrors ? undefined : call.scope.order.wait(known.position, isLatest, ready)
     if (ready !== undefined) await ready
     if (turn !== undefined) await this.#wait(call, turn)
@@ -297,6 +296,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   async #settle(call: OpenCall, known: KnownStep, read: () => unknown): Promise<unknown> {
+    // A replay repeats the handler's delays, so it restarts the time limit where the first attempt did.
+    if (call.isChild || known.details.kind !== 'error') this.#run.slot?.advanced(call.isChild)
     try {
       const value = await read()
       this.#replay.settled(call, known)
@@ -317,7 +318,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   #hasOwnWork(call: OpenCall | undefined): boolean {
-    if (call === undefined || call.isVoid || call.hasOutcome || call.isWaiting) return false
+    if (call === undefined || call.isVoid || call.outcome !== undefined || call.isWaiting) return false
     const ms = call.ownMs + (call.nested === 0 && call.isRunning ? this.clock.monotonic() - call.ownSince : 0)
     return ms >= OWN_WORK_MS || this.#hasOwnWork(call.outer)
   }
@@ -346,7 +347,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** A dropped child is active until the voters have it. */
   #update(call: OpenCall | undefined): void {
     if (call === undefined) return
-    const isIdle = call.isWaiting || call.nested > 0 || (call.isDropped && (!call.isChild || call.hasOutcome))
+    const isIdle =
+      call.isWaiting || call.nested > 0 || (call.isDropped && (!call.isChild || call.outcome !== undefined))
     if (isIdle || !this.#open.has(call.step)) this.#active.delete(call)
     else this.#active.add(call)
     this.review()
@@ -444,7 +446,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Whether an order is about to release an outcome that a running step or a successful handler still needs. */
   #isReplaying(end: AttemptEnd): boolean {
     const isNeeded = (call: OpenCall): boolean => call.outer !== undefined || end === 'succeeded'
-    return this.#open.values().some((call) => call.hasOutcome && !call.isDropped && isNeeded(call))
+    return this.#open.values().some((call) => call.outcome !== undefined && !call.isDropped && isNeeded(call))
   }
 
   /** The handler may have had a look at its earlier calls. Those of its last round it has only started, so they finish. */
@@ -454,8 +456,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   #drop(call: OpenCall): void {
-    if (call.isRunning || !(call.isChild || call.hasOutcome))
-      this.#reportAborted([call], 'was left running by its handler. Await each step.')
+    if (call.isRunning || !(call.isChild || call.outcome !== undefined))
+      this.#report([call], 'was aborted, because its handler left it running. Await each step.')
     call.isDropped = true
     if (!call.isChild) call.controller.abort(ATTEMPT_OVER)
     this.#update(call)
@@ -466,7 +468,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const step = this.#blamed
     const running = [...this.#open.values()].filter(({ isRunning }) => isRunning)
     const thrown = this.#scope.blame(error, step)[0]?.source
-    const isInterrupted = end === 'postponed' || (end === 'cut' && propertyOf(error, 'code') !== 'ERR_TIMEOUT')
+    const isInterrupted = end === 'postponed' || end === 'cut'
     this.failedCall = thrown ?? (isInterrupted ? undefined : running.map(({ step }) => ({ step: step.name })).at(-1))
     if (step !== undefined) this.failedCall ??= { step }
     if (end === 'cut') return
@@ -476,16 +478,16 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       .values()
       .filter(isGivenUp)
       .reduce((highest, { seen }) => Math.max(highest, seen), 0)
-    this.#retry = { scopes, cause: { error, step, isPostponed: end === 'postponed', givenUp } }
+    this.#retry = {
+      scopes,
+      cause: { error, step, isPostponed: end === 'postponed', hasTimedOut: end === 'timeout', givenUp }
+    }
   }
 
-  #reportAborted(calls: readonly OpenCall[], why: string, code: 'ERR_SETTLED' | 'ERR_STOPPED' = 'ERR_SETTLED'): void {
+  #report(calls: readonly OpenCall[], why: string, code: 'ERR_SETTLED' | 'ERR_STOPPED' = 'ERR_SETTLED'): void {
     if (calls.length === 0 || this.#run.portable !== undefined) return
     const names = calls.slice(0, 3).map(({ step }) => `"${step.name}"`)
-    this.#host.resultDropped(
-      this.#run,
-      toRemoteShape(new MeshError(code, `The aborted step ${names.join(', ')} ${why}`))
-    )
+    this.#host.resultDropped(this.#run, toRemoteShape(new MeshError(code, `The step ${names.join(', ')} ${why}`)))
   }
 
   abort(reason: MeshError): void {
@@ -495,9 +497,13 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const running = calls.filter(({ isRunning, isVoid, isDropped }) => isRunning && !isVoid && !isDropped)
     this.#end = undefined
     if (reason.code === 'ERR_STOPPED' && reason !== HANDED_OVER)
-      this.#reportAborted(running, 'outlasted the stop of its worker. Raise the drain timeout.', 'ERR_STOPPED')
+      this.#report(
+        running,
+        'was aborted, because it outlasted the stop of its worker. Raise the drain timeout.',
+        'ERR_STOPPED'
+      )
     else if (reason === ATTEMPT_OVER)
-      this.#reportAborted(running, 'was still running long after its handler had ended.')
+      this.#report(running, 'was aborted, because it was still running long after its handler had ended.')
     if (this.#retry !== undefined) this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
     this.#run.slot?.close()
     void this.#reclaim()

@@ -11,7 +11,7 @@ import type { Clock } from '../../base/ports.ts'
 import { canonicalData } from '../../delivery/sender/ids/canonical-data.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { type ChildCall, failedAtOf, Step } from '../../messaging/step.ts'
-import type { RetryPlan } from '../core/retry-plan.ts'
+import type { RetryPlan, RetryRequest } from '../core/retry-plan.ts'
 import { childOf } from '../records.ts'
 import { encodeValue } from '../values.ts'
 import type { RunAddress } from './commit-records.ts'
@@ -41,14 +41,12 @@ export interface ReplayComponents {
   dropped(error: MeshError): void
 }
 
-/** How the handler has asked for another attempt. */
-export interface RetryCause {
+/** Why the job gets another attempt. */
+export interface RetryCause extends Omit<RetryRequest, 'thrown'> {
   readonly error: unknown
   /** The failed call that an HTTP worker has named. */
   readonly step: string | undefined
   readonly isPostponed: boolean
-  /** See `RetryRequest`. */
-  readonly givenUp: number
 }
 
 /** Invariant: no call has an effect before the voters have the errors and races that may have led to it. */
@@ -80,8 +78,8 @@ export class StepReplay {
   resume(scope: StepScope, parts: readonly Part[]): void {
     this.#earlierParts = Map.groupBy(parts, ({ step }) => step)
     scope.key = keyOf(new Step(), this.#origin)
-    for (const known of [...this.store.outcomes()].sort((a, b) => a.position - b.position))
-      if (!known.isRetried) scope.settle(known, known.details.seen, this.#isNew(known), Symbol(), this.#sourceOf(known))
+    for (const known of this.store.outcomesInOrder())
+      if (!known.isRetried) scope.settle(known, known.details, this.store.isNew(known), Symbol(), this.#sourceOf(known))
   }
 
   #sourceOf(known: KnownStep): FailedCall {
@@ -97,10 +95,6 @@ export class StepReplay {
     this.#final.add(error)
   }
 
-  #isNew({ position }: KnownStep): boolean {
-    return position > this.store.retriedAt
-  }
-
   // ---- the start of a call -----------------------------------------------------------------------------------------
 
   /**
@@ -110,7 +104,9 @@ export class StepReplay {
   begin(call: OpenCall, racedMs: number | undefined): { key: string; known: KnownStep | undefined } {
     const { store } = this
     const { step, scope } = call
-    const key = keyOf(step, this.#origin)
+    const own = keyOf(step, this.#origin)
+    // A path depends on the errors before it, and a retry may have removed one of them from a parallel branch.
+    const key = store.outcomeOf(own) === undefined ? (store.earlierKey(step.name, call.seen) ?? own) : own
     const latest = store.outcomeOf(key)
     const known = latest === undefined || this.#runsAgain(call, latest) ? undefined : latest
     if (scope.key === undefined && (store.hasRaces || racedMs !== undefined)) this.#holdRaces(scope, call.outer?.step)
@@ -237,7 +233,8 @@ export class StepReplay {
     const { step, isChild, inner, seen } = call
     if (!this.store.keepsDetails) return undefined
     const value = encodeStepError(error)
-    const { retried = [], wanted = [] } = inner?.planRetry(this.store, inner.blame(error), 0) ?? {}
+    const { retried = [], wanted = [], conflict } = inner?.planRetry(this.store, inner.blame(error)) ?? {}
+    call.conflict = conflict
     const failure = { isFinal: this.#final.has(error), failedAt: (isChild && failedAtOf(error)) || 0, retried, wanted }
     const details = {
       kind: 'error',
@@ -282,29 +279,36 @@ export class StepReplay {
   }
 
   /** Call when the caller gets an outcome. */
-  settled({ scope, seen, inner, step, isChild }: OpenCall, known: KnownStep, error?: unknown): void {
+  settled(call: OpenCall, known: KnownStep, error?: unknown): void {
+    const { scope, inner, step, isChild } = call
     const nested = known.details.kind === 'error' ? inner?.blame(error)[0]?.source : undefined
     const child = isChild && error instanceof RemoteError ? error.child : undefined
-    scope.settle(known, seen, this.#isNew(known), error, nested ?? { step: step.name, child })
+    scope.settle(known, call, this.store.isNew(known), error, nested ?? { step: step.name, child })
   }
 
   // ---- the end of the attempt --------------------------------------------------------------------------------------
 
   /** `scopes` has the handler's, and then those of the outer steps that have asked for the retry. */
-  saveRetry(scopes: readonly StepScope[], { error, step, isPostponed, givenUp }: RetryCause): void {
+  saveRetry(scopes: readonly StepScope[], { error, step, isPostponed, ...request }: RetryCause): void {
     const { store } = this
-    const plans = scopes.map((scope, i) => scope.planRetry(store, scope.blame(error, step), i === 0 ? givenUp : 0))
+    const plans = scopes.map((scope, i) => scope.planRetry(store, scope.blame(error, step), i === 0 ? request : {}))
     const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
     const all = new Set(plans.flatMap(({ retried }) => retried))
     if (conflict !== undefined) this.#components.warn({ kind: 'job-step-retried', ...conflict })
+    const { hidden } = plans[0]!
+    if (hidden !== undefined && !isPostponed && !request.hasTimedOut)
+      this.#components.warn({ kind: 'job-step-ambiguous', step: hidden })
     // A handler that polls fails in the same way for days, and would fill the job's steps.
-    if (isPostponed)
-      store.discard((last) => last.isRepeat && !last.isChild && (last.isRetried || all.has(last.position)))
+    const discarded = store.discard(
+      (last) => isPostponed && last.isRepeat && !last.isChild && (last.isRetried || all.has(last.position))
+    )
+    // The error of an outer step lists the nested calls to retry.
+    const requests = [...plans, ...discarded.map(({ details }) => details)]
     const stored = (list: keyof Pick<RetryPlan, 'retried' | 'wanted'>): number[] =>
-      plans.flatMap((plan) => plan[list]).filter((position) => position < store.end)
+      requests.flatMap((lists) => lists[list]).filter((position) => position < store.end)
     const details = { ...NO_DETAILS, kind: 'retry', retried: stored('retried'), wanted: stored('wanted') } as const
-    const hasNewRaces = plans.some(({ hasRaces }) => hasRaces) && store.end > store.retriedAt + 1
-    if (details.retried.length > 0 || hasNewRaces)
+    const hasNewDecisions = plans.some(({ hasDecisions }) => hasDecisions) && store.end > store.retriedAt + 1
+    if (details.retried.length > 0 || hasNewDecisions)
       store.add({ key: '-', name: '', isChild: false, ms: 0, value: NO_VALUE, details })
   }
 

@@ -3,7 +3,7 @@
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { StepDetails } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Step } from '../../messaging/step.ts'
-import { planRetry, type RetryPlan, type SeenCall } from '../core/retry-plan.ts'
+import { planRetry, type RetryPlan, type RetryRequest, type SeenCall, seriesOf } from '../core/retry-plan.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
@@ -14,6 +14,12 @@ const MAX_CAUSES = 4_096
 export interface FailedCall {
   readonly step: string
   readonly child?: { readonly agent: string; readonly id: string } | undefined
+}
+
+/** A call's place in its branch: the number of calls before it, and the name of the one whose outcome has led to it. */
+interface Stage {
+  readonly depth: number
+  readonly after: string
 }
 
 /** One call of `ctx.step()` or `ctx.child()`, from its start until its caller has the outcome. */
@@ -29,6 +35,9 @@ export class OpenCall {
   readonly seen: number
   readonly ordinal: number
   readonly round: number
+  readonly stage: Stage
+  /** Timing may have decided its place among the calls. */
+  readonly isTimed: boolean
   /** In monotonic ms. */
   readonly beganAt: number
   /** The scope of the calls within it. */
@@ -42,7 +51,10 @@ export class OpenCall {
   parts: StepDetails['parts'][number][] | undefined = []
   partBytes = 0
   isRunning = false
-  hasOutcome = false
+  /** Set from when its outcome is known, which the caller gets in its turn. */
+  outcome: KnownStep | undefined
+  /** For an outer step that has failed: see `RetryPlan`. */
+  conflict: RetryPlan['conflict']
   /** It waits for a child, for its place in the order or for the handover. */
   isWaiting = false
   /** Its function has seen the end of the attempt, for example after `ctx.postpone()`, so its outcome does not count. */
@@ -58,13 +70,21 @@ export class OpenCall {
     this.seen = scope.seen
     this.ordinal = scope.order.calls
     this.round = scope.order.round
+    this.isTimed = !step.forgetsErrors && !scope.order.called()
+    this.stage = scope.nextStage(this.isTimed || step.forgetsErrors)
     this.beganAt = now
   }
 }
 
-interface Settled {
-  readonly known: KnownStep
+/** What is known about the call of an outcome. A stored step alone has only `seen`. */
+interface CallFacts {
   readonly seen: number
+  readonly stage?: Stage | undefined
+  readonly conflict?: RetryPlan['conflict']
+}
+
+interface Settled extends CallFacts {
+  readonly known: KnownStep
   readonly error: unknown
   readonly source: FailedCall
 }
@@ -84,22 +104,32 @@ export class StepScope {
   /** The outcomes from the first error on. */
   readonly #settled: Settled[] = []
   #hasNewValue = false
+  #stage: Stage = { depth: 0, after: '' }
+  #maxDepth = 0
 
   constructor(host: StepOrderHost) {
     this.order = new StepOrder(host)
   }
 
-  /** The caller gets this outcome. `seen` is that of its call. */
+  /** The branch of a timed call is unknown, so it counts as later than all outcomes. */
+  nextStage(isTimed: boolean): Stage {
+    if (isTimed) this.#stage = { depth: this.#maxDepth, after: '' }
+    return this.#stage
+  }
+
+  /** The caller gets this outcome. */
   settle(
     known: KnownStep,
-    seen: number,
+    { seen, stage, conflict }: CallFacts,
     isNew: boolean,
-    error?: unknown,
-    source: FailedCall = { step: known.name }
+    error: unknown,
+    source: FailedCall
   ): void {
     this.seen = Math.max(this.seen, known.position + 1)
+    this.#stage = { depth: (stage?.depth ?? 0) + 1, after: known.name }
+    this.#maxDepth = Math.max(this.#maxDepth, this.#stage.depth)
     this.hasError ||= known.details.kind === 'error'
-    if (this.hasError) this.#settled.push({ known, seen, error, source })
+    if (this.hasError) this.#settled.push({ known, seen, stage, conflict, error, source })
     else this.#hasNewValue ||= isNew
   }
 
@@ -112,32 +142,59 @@ export class StepScope {
     return byError.size === 0 ? [] : [...causesOf(error)].flatMap((cause) => byError.get(cause) ?? [])
   }
 
-  /** `hasRaces` tells whether a race stands, so that the request counts even if it retries nothing. */
-  planRetry(store: StepStore, thrown: readonly Settled[], givenUp: number): RetryPlan & { hasRaces: boolean } {
-    const seenCall = (kind: SeenCall['kind'], { name, position, isRepeat }: KnownStep, seen: number): SeenCall => ({
-      ...{ kind, name, position, seen, isRepeat },
-      isNew: position > store.retriedAt
-    })
+  /** `hasDecisions` tells whether there is an error or a race, so that the request counts even if it retries nothing. */
+  planRetry(
+    store: StepStore,
+    thrown: readonly Settled[],
+    { givenUp = 0, hasTimedOut = false }: Partial<RetryRequest> = {}
+  ): RetryPlan & { hasDecisions: boolean } {
     const races = this.key === undefined ? [] : store.racesIn(this.key)
-    const unplaced = { name: '', position: -1, isRepeat: false }
+    const outcomes = this.#outcomes(store)
+    const unplaced = { name: '', position: -1, isRepeat: false, isNew: false }
     const calls: SeenCall[] = [
-      ...this.#settled
-        .filter(({ known }) => !known.isRetried)
-        .map(({ known, seen }) => seenCall(known.details.kind === 'error' ? 'error' : 'value', known, seen)),
-      ...races.map((race) => seenCall('race', race, race.details.seen)),
-      ...[...this.open].map(({ step, seen }) => ({
-        ...unplaced,
-        kind: 'open' as const,
-        name: step.name,
-        seen,
-        isNew: false
-      })),
+      ...outcomes.entries().flatMap(([known, call]) => (known.isRetried ? [] : [seenCall(store, known, call)])),
+      ...races.map((race) => seenCall(store, race, race.details)),
       // Stands for the values before the first error, which follow no error.
       { ...unplaced, kind: 'value', seen: 0, isNew: this.#hasNewValue }
     ]
-    const request = { thrown: new Set(thrown.map(({ known }) => known.position)), givenUp }
-    return { ...planRetry(calls, request), hasRaces: races.length > 0 }
+    for (const { step, seen, stage, outcome } of this.open)
+      if (outcome === undefined) calls.push({ ...unplaced, kind: 'open', name: step.name, seen, stage: textOf(stage) })
+    const plan = planRetry(calls, { thrown: new Set(thrown.map(({ known }) => known.position)), givenUp, hasTimedOut })
+    const nested = outcomes
+      .entries()
+      .find(([{ position }, { conflict }]) => conflict && plan.retried.includes(position))
+    return { ...plan, conflict: plan.conflict ?? nested?.[1].conflict, hasDecisions: this.hasError || races.length > 0 }
   }
+
+  /**
+   * The outcomes that a retry would replay: those that the caller has had, those that await their turn, and those that
+   * followed them in an attempt that got further. What once followed its last outcome is left out, because the caller may
+   * now end there in every attempt, for example after an `instanceof` on a replayed error.
+   */
+  #outcomes(store: StepStore): Map<KnownStep, CallFacts> {
+    const outcomes = new Map<KnownStep, CallFacts>(this.#settled.map((settled) => [settled.known, settled]))
+    for (const call of this.open) if (call.outcome !== undefined) outcomes.set(call.outcome, call)
+    if (outcomes.size === 0) return outcomes
+    const followed = new Set(outcomes.keys().map(({ position }) => position + 1))
+    followed.delete(this.seen)
+    for (const known of store.outcomesInOrder()) {
+      if (outcomes.has(known) || !followed.has(known.details.seen)) continue
+      outcomes.set(known, known.details)
+      followed.add(known.position + 1)
+    }
+    return outcomes
+  }
+}
+
+function seenCall(store: StepStore, known: KnownStep, { seen, stage }: CallFacts): SeenCall {
+  const { name, position, isRepeat, details } = known
+  const kind = details.kind === 'error' || details.kind === 'race' ? details.kind : 'value'
+  const digest = Buffer.from(details.digest).toString('hex')
+  return { kind, name, position, seen, isRepeat, isNew: store.isNew(known), stage: stage && textOf(stage), digest }
+}
+
+function textOf({ depth, after }: Stage): string {
+  return `${depth} ${seriesOf(after)}`
 }
 
 function causesOf(error: unknown): Set<unknown> {

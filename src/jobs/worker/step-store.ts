@@ -6,6 +6,7 @@ import type { StepDetails, StepsReply, StoredStep } from '../../../protocols/rep
 import { decodeStep, encodeStep, NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { handled } from '../../base/deadline.ts'
 import { formatSize } from '../../base/units.ts'
+import { SHOWN_CHARS } from '../../messaging/step.ts'
 
 export const NO_ROOM: MeshError = new MeshError(
   'ERR_QUEUE_FULL',
@@ -42,6 +43,7 @@ export class StepStore {
   /** The latest outcome of each call, and the races within each outer step, by key. */
   readonly #outcomes = new Map<string, KnownStep>()
   readonly #races = new Map<string, KnownStep[]>()
+  readonly #earlierKeys = new Map<string, string>()
   readonly #saving: (PromiseWithResolvers<void> | undefined)[] = []
 
   /** `read` asks the leader for the steps from a position on. Resolves with its last reply. */
@@ -73,6 +75,21 @@ export class StepStore {
     return this.#outcomes.values()
   }
 
+  outcomesInOrder(): KnownStep[] {
+    return [...this.outcomes()].sort((a, b) => a.position - b.position)
+  }
+
+  /** The key of the call that had this name and `seen` in an earlier attempt, if an error came before it. */
+  earlierKey(name: string, seen: number): string | undefined {
+    const key = this.#earlierKeys.size === 0 ? undefined : this.#earlierKeys.get(`${seen} ${name}`)
+    return key === undefined || this.#outcomes.get(key)!.isReached ? undefined : key
+  }
+
+  /** Whether the step was stored after the last `retry`. */
+  isNew({ position }: KnownStep): boolean {
+    return position > this.retriedAt
+  }
+
   racesIn(key: string): KnownStep[] {
     return this.#races.get(key)?.filter(({ isRetried }) => !isRetried) ?? []
   }
@@ -102,7 +119,12 @@ export class StepStore {
     for (const retried of details.retried) if (this.#steps[retried]) this.#steps[retried].isRetried = true
     if (details.kind === 'retry') this.retriedAt = position
     else if (details.kind === 'race') (this.#races.get(key) ?? this.#races.set(key, []).get(key)!).push(known)
-    else this.#outcomes.set(key, known)
+    else {
+      this.#outcomes.set(key, known)
+      // A name that is cut short has lost its number.
+      if (!isReached && details.seen > 0 && name.length < SHOWN_CHARS)
+        this.#earlierKeys.set(`${details.seen} ${name}`, key)
+    }
     return known
   }
 
@@ -118,9 +140,11 @@ export class StepStore {
     return this.first + this.unsaved.length
   }
 
-  /** Removes the latest steps while they match and have not been reported. The attempt must be over. */
-  discard(matches: (step: KnownStep) => boolean): void {
+  /** Removes and returns the latest steps while they match and have not been reported. The attempt must be over. */
+  discard(matches: (step: KnownStep) => boolean): KnownStep[] {
+    const { end } = this
     while (this.end > Math.max(this.first, this.reported) && matches(this.#steps[this.end - 1]!)) this.unsaved.pop()
+    return this.#steps.slice(this.end, end) as KnownStep[]
   }
 
   /** The voters have the steps before the position `end`. */

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import type { Agent, NodeEvent } from '../../../src/index.ts'
+import { createMesh } from '../../../src/testing/index.ts'
+
+export const hang = (signal: AbortSignal) =>
+  new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+
+/**
+ * One voter, which also hosts the children, and one worker. `failures` says how often the paid service fails for each
+ * item. The job has the id `job`.
+ */
+export async function replayMesh(failures: Record<string, number> = {}, kind = 'receive') {
+  const mesh = await createMesh({ nodes: 2, disks: true, controlPlane: { voters: [0] } })
+  const [voter] = mesh.nodes
+  const { jobs } = voter!
+  const events: NodeEvent[] = []
+  for (const node of mesh.nodes) {
+    void (async () => {
+      for await (const event of node.events()) events.push(event)
+    })()
+  }
+  const calls: string[] = []
+  const pay = async (item: string, ms = 0) => {
+    const count = calls.push(item) && calls.filter((other) => other === item).length
+    if (ms > 0) await mesh.sleep(ms)
+    if (count > (failures[item] ?? 0)) return item
+    throw Object.assign(new Error(`${item} is down`), { status: 400, requestID: `request-${count}` })
+  }
+  const front = await voter!.agent('service', {
+    receive: { pay: [({ data }) => pay(data.item, data.ms), { concurrency: 64 }] }
+  })
+  const until = async (condition: () => unknown) => {
+    for (const end = mesh.now + 120_000; !(await condition()); await mesh.advance(20))
+      assert.ok(mesh.now < end, `never true: ${condition}`)
+  }
+  let worker: Agent | undefined
+  let declared: unknown
+  /** Replaces the worker's agent, by default with the same handler. */
+  const deploy = async (handler?, options = {}) => {
+    const calling = (ctx) => ({
+      step: (item, { ms = 0, name = item } = {}) => ctx.step(name, () => pay(item, ms)),
+      child: (item, { ms = 0, name = item, ...rest } = {}) =>
+        ctx.child(name, 'service', { item, ms }, { type: 'pay', maxRetries: 0, ...rest })
+    })
+    if (handler !== undefined) declared = [(_, ctx) => handler(ctx, calling(ctx)), options]
+    await worker?.close()
+    worker = await mesh.nodes[1]!.agent('worker', { [kind]: { work: declared } })
+  }
+  return {
+    ...{ mesh, jobs, calls, pay, until, deploy },
+    async start(handler, options = {}, handlerOptions = {}) {
+      await deploy(handler, handlerOptions)
+      await front.send('worker', null, { durable: 'replicated', type: 'work', id: 'job', retryDelay: 10, ...options })
+    },
+    async deployDuring(item: string, handler?) {
+      await until(() => calls.includes(item))
+      await deploy(handler)
+    },
+    result: (timeout = 300_000) => jobs.result('worker', 'job', { timeout }),
+    record: async () => (await jobs.get('worker', 'job', { steps: true }))!,
+    children: () => Array.fromAsync(jobs.list({ agent: 'service' })),
+    eventsOf: (wanted: string) => events.filter((event) => event.kind === wanted),
+    [Symbol.asyncDispose]: () => mesh.stop()
+  }
+}
