@@ -260,6 +260,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) await this.#wait(call, new Promise(() => {}))
       if (this.#end?.isSuccess && call.outer === undefined)
         this.#report([call], `failed after its handler had returned. Await each step. ${toRemoteShape(error).message}`)
+      // The outer step has already listed the errors to retry, and nothing can follow this one any more.
+      if (this.#end?.isSuccess === false && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined)
+        throw error
       const failed = replay.saveError(call, key, elapsed(), error, digest)
       if (failed === undefined) throw error
       // An HTTP worker may go on at another gateway, so it is told only what the voters have.

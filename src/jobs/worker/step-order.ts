@@ -42,6 +42,8 @@ export class StepOrder {
   /** Set while a hold keeps back the next outcome. `since` is in monotonic ms. */
   #held: { readonly since: number; readonly timer: Timer } | undefined
   #isReleasing = false
+  /** The next outcome waits for the run's slot, so no call can be a reaction to it. */
+  #awaitsSlot = false
   /** The caller has made a call in this iteration. */
   #isCalling = false
 
@@ -52,7 +54,7 @@ export class StepOrder {
   /** Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this iteration. */
   called(): boolean {
     this.calls++
-    if (this.#isCalling || this.#isReleasing) return true
+    if (this.#isCalling || (this.#isReleasing && !this.#awaitsSlot)) return true
     this.#isCalling = true
     this.#host.clock.endOfIteration(() => {
       this.#isCalling = false
@@ -102,12 +104,14 @@ export class StepOrder {
   readonly #release = (): void => {
     const next = this.#outcomes.first
     this.round++
+    this.#awaitsSlot = false
     if (next?.isReady !== true || this.#isHeld(next)) {
       this.#isReleasing = false
       this.#host.releasing(this, false)
       return
     }
     const slot = this.#host.reclaimSlot()
+    this.#awaitsSlot = slot !== undefined
     if (slot !== undefined) return void slot.then(this.#release)
     this.#outcomes.remove(next)
     next.resolve()

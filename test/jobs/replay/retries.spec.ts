@@ -52,6 +52,13 @@ for (const kind of ['step', 'child']) {
       assert.deepEqual(calls.toSorted(), ['a', 'a', 'b', 'b'])
     })
 
+    it('runs again if it fails after its outer step has', async () => {
+      const { calls } = await retried({ a: 1, b: 1 }, (call, ctx) =>
+        ctx.step('outer', () => Promise.all([call('a', { ms: 10 }), call('b', { ms: 200 })]))
+      )
+      assert.deepEqual(calls.toSorted(), ['a', 'a', 'b', 'b'])
+    })
+
     it('runs again if the handler collects errors and throws', async () => {
       const { result, calls } = await retried({ a: 1, c: 1 }, (call) =>
         Promise.allSettled(['a', 'b', 'c'].map((item) => call(item, { name: 'ask' }))).then(valuesOf)
