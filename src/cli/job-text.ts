@@ -1,8 +1,20 @@
 /** Formats replicated jobs and schedules for people. */
 
-import type { AttemptError, JobAttempt, JobFailureGroup, JobPause, JobRecord, ScheduleRecord } from '../jobs/types.ts'
+import { plural } from '../base/plural.ts'
+import type {
+  AttemptError,
+  JobAttempt,
+  JobFailureGroup,
+  JobPause,
+  JobRecord,
+  JobStep,
+  ScheduleRecord
+} from '../jobs/types.ts'
 import { escapeControls } from '../telemetry/escape.ts'
 import { formatJson, table } from './output.ts'
+
+/** A job may have a thousand steps, so their values are cut. */
+const MAX_STEP_CHARS = 1_000
 
 export function jobTable(jobs: readonly JobRecord[]): string {
   return tableOf(jobs, 'jobs', ['AGENT', 'ID', 'TYPE', 'STATE', 'ATTEMPTS', 'SUBMITTED', 'ERROR'], (job) => {
@@ -57,15 +69,18 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
     worker: job.worker,
     trace: job.traceId,
     error: error && `${error.code}: ${error.message}`,
+    'caused by': error?.child && `child ${error.child.agent} ${error.child.id}`,
     data: formatPayload(job.data),
     progress: formatPayload(job.progress),
     result: formatPayload(job.result)
   }
-  const steps = (job.steps ?? []).map(({ name, attempt, startedAt, endedAt, bytes }) => ({
-    step: `${name} in attempt ${attempt} from ${formatTime(startedAt)}, ${endedAt - startedAt} ms, ${bytes} bytes`
-  }))
-  const parts = [...steps, ...children.map((child) => ({ child: `${child.agent} ${child.id} ${stateOf(child)}` }))]
-  return [...fieldLines(fields), ...(job.history ?? []).flatMap(attemptLines), ...parts.flatMap(fieldLines)].join('\n')
+  return [
+    ...fieldLines(fields),
+    ...(job.history ?? []).flatMap(attemptLines),
+    ...(job.steps ?? []).flatMap(stepLines),
+    ...(job.unreachedSteps ?? []).flatMap((unreached) => fieldLines({ unreached })),
+    ...children.flatMap((child) => fieldLines({ child: `${child.agent} ${child.id} ${stateOf(child)}` }))
+  ].join('\n')
 }
 
 function fieldLines(fields: object): string[] {
@@ -78,14 +93,41 @@ function stateOf({ state, paused }: JobRecord): string {
   return paused ? `${state} (paused)` : state
 }
 
-function attemptLines({ attempt, outcome, worker, startedAt, endedAt, error }: JobAttempt): string[] {
+function attemptLines({ attempt, outcome, worker, startedAt, endedAt, error, step }: JobAttempt): string[] {
   const from = startedAt === undefined ? '' : ` from ${formatTime(startedAt)}`
-  const lines = [`attempt    ${attempt} ${outcome} on ${worker}${from} until ${formatTime(endedAt)}`]
-  for (let one: AttemptError | undefined = error; one !== undefined; one = one.cause) {
-    const text = `${one === error ? '' : 'Caused by '}${one.code}: ${one.stack ?? one.message}`
-    lines.push(...text.split('\n').map((line) => `           | ${line}`))
-  }
-  return lines.map(escapeControls)
+  const where = step === undefined ? '' : `, in step ${step}`
+  const summary = `${attempt} ${outcome} on ${worker}${from} until ${formatTime(endedAt)}${where}`
+  return [...fieldLines({ attempt: summary }), ...errorLines(error)]
+}
+
+function stepLines(step: JobStep): string[] {
+  const { name, attempt, startedAt, endedAt, bytes, error } = step
+  const facts = `in attempt ${attempt} from ${formatTime(startedAt)}, ${endedAt - startedAt} ms, ${bytes} bytes`
+  return [
+    ...fieldLines({ step: `${name} ${error ? 'failed ' : ''}${facts}` }),
+    ...valueLines(step),
+    ...errorLines(error)
+  ]
+}
+
+function valueLines({ value, truncated }: JobStep): string[] {
+  if (truncated) return indented('(stored, but too large for the record)')
+  if (value === undefined) return []
+  const json = formatJson(value)
+  const cut = json.length - MAX_STEP_CHARS
+  return indented(cut > 0 ? `${json.slice(0, MAX_STEP_CHARS)}… (${plural(cut, 'more character')} with --json)` : json)
+}
+
+function errorLines(error: AttemptError | undefined, prefix = ''): string[] {
+  if (error === undefined) return []
+  const { code, message, stack = message, status, requestId, cause } = error
+  const facts = [status !== undefined && `status ${status}`, requestId && `request ${requestId}`].filter(Boolean)
+  const title = facts.length === 0 ? code : `${code} (${facts.join(', ')})`
+  return [...indented(`${prefix}${title}: ${stack}`), ...errorLines(cause, 'Caused by ')]
+}
+
+function indented(text: string): string[] {
+  return text.split('\n').map((line) => `           | ${escapeControls(line)}`)
 }
 
 function formatTime(ms: number | undefined): string | undefined {

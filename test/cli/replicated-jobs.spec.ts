@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
+import { lower } from '../../protocols/envelope/values/tags.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { serveControl } from '../../src/system/control/server.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -207,6 +208,59 @@ describe('phoenix jobs', function () {
     assert.match((await run('jobs', 'show', 'worker', child.id)).stdout, /^parent +planner p$/m)
     assert.equal(await callsAfter('retry', 'planner', 'p'), 1)
     assert.equal(await callsAfter('retry', 'planner', 'p', '--discard-steps'), 2)
+  })
+
+  it('shows the value or error of each step, and the step of progress and of a failed attempt', async () => {
+    const value = { n: 2n ** 64n, bytes: Buffer.from('hi'), map: new Map([[1, HOSTILE]]) }
+    const busy = Object.assign(new Error(HOSTILE), { status: 429, requestId: HOSTILE })
+    await node.agent('author', {
+      receive: async (_, ctx) => {
+        await ctx.step('rich', () => value)
+        await ctx.step(HOSTILE, () => void ctx.progress('token'))
+        await ctx.step('long', () => 'x'.repeat(5_000))
+        await ctx.step('huge', () => 'x'.repeat(70_000))
+        await ctx.step('ask', () => Promise.reject(busy)).catch(() => {})
+        await ctx.child('review', 'worker', 'fail')
+      }
+    })
+    await submit('author', 'a')
+    const { stderr } = await run('jobs', 'result', 'author', 'a', '--progress')
+    assert.match(stderr, /^progress 1 of step a\\u001b.*\\u202e: "token"$/m)
+    const { stdout } = await run('jobs', 'show', 'author', 'a')
+    for (const line of [
+      /^step +rich .*\n +\| {"n":18446744073709551616,"bytes":.*aGk=.*"map":.*\[\[1,"a\\u001b/m,
+      /^step +long .*\n +\| "x{999}… \(4,?002 more characters with --json\)$/m,
+      /^step +huge .*\n +\| \(stored, but too large/m,
+      /^step +ask failed in attempt 1 .*\n +\| ERR_HANDLER \(status 429, request a\\u001b/m,
+      /^attempt +1 failed .*, in step review$/m,
+      /^caused by +child worker a\/review@\w+$/m
+    ])
+      assert.match(stdout, line)
+    assert.doesNotMatch(stdout, /[^\P{Cc}\n]|\u202e|^state\\/mu)
+    const [rich, , long, huge, ask] = JSON.parse((await run('jobs', 'show', 'author', 'a', '--json')).stdout).steps
+    assert.deepEqual(lower(rich.value), { ...value, bytes: new Uint8Array(value.bytes) })
+    assert.deepEqual([long.value.length, huge.truncated, ask.error.requestId], [5_000, true, HOSTILE])
+  })
+
+  it('names unreached steps, and cancels the descendants of a finished job', async () => {
+    await node.agent('starter', {
+      receive: async (_, ctx) => {
+        await ctx.step(`version ${ctx.attempt}`, () => 1)
+        if (ctx.attempt === 1) return ctx.postpone(1)
+        ctx.child('later', 'absent', 1).catch(() => {})
+      }
+    })
+    for (const id of 'ab') await submit('starter', id).then(() => node.jobs.result('starter', id))
+    assert.equal(
+      (await run('jobs', 'cancel', 'starter', 'a')).stdout,
+      'cancelled the unfinished descendants of a, which had already succeeded\n'
+    )
+    const { stdout } = await run('jobs', 'show', 'starter', 'a')
+    assert.match(stdout, /^state +succeeded$.*^unreached +version 1$.*^child +absent \S+ cancelled$/ms)
+    assert.match((await run('jobs', 'cancel', 'starter', 'a')).stderr, /^ERR_CONFLICT/)
+    assert.deepEqual(lines((await run('jobs', 'cancel', 'starter', 'b', '--json')).stdout), [
+      { agent: 'starter', id: 'b', cancelled: false, state: 'succeeded', descendantsCancelled: true }
+    ])
   })
 
   it('declares, shows, runs and deletes a schedule', async () => {

@@ -9,6 +9,7 @@ import type { JobRecord, ScheduleOptions } from '../../jobs/types.ts'
 import type { Node } from '../../node/node.ts'
 import { systemClock } from '../../system/clock.ts'
 import type { Operation, Operations } from '../../system/control/types.ts'
+import { cancelJob } from './cancel-job.ts'
 import { parseParameters } from './parameters.ts'
 
 const timeout = v.optional(v.pipe(v.number(), v.minValue(0)))
@@ -26,7 +27,11 @@ export function jobOperations(node: Node): Operations {
     (action: 'cancel' | 'retry', options?: { discardSteps: true }): Operation =>
     async (params, signal) => {
       const { agent, id, timeout } = parseParameters(shape.job, params)
-      if (await node.jobs[action](agent, id, { ...options, timeout, signal })) return null
+      const wait = { ...options, timeout, signal }
+      const changed = await (action === 'cancel'
+        ? cancelJob(node.jobs, agent, id, wait)
+        : node.jobs.retry(agent, id, wait))
+      if (changed) return changed === true ? null : { state: changed }
       throw unchangedError(await requireJob(node.jobs, { agent, id }, { timeout, signal }), action)
     }
   const list = call(async function* (options) {
@@ -94,7 +99,9 @@ function call(operate: (options: object, name: string) => ReturnType<Operation>)
 }
 
 function toPrintedJob({ progress, result, data, ...record }: JobRecord): object {
-  return { ...record, progress: toPrinted(progress), result: toPrinted(result), data: toPrinted(data) }
+  const steps = record.steps?.map((step) => ({ ...step, value: toPrinted(step.value) }))
+  const error = record.error && { ...record.error, details: toPrinted(record.error.details) }
+  return { ...record, error, steps, progress: toPrinted(progress), result: toPrinted(result), data: toPrinted(data) }
 }
 
 function toPrinted(value: unknown): unknown {

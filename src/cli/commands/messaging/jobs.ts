@@ -6,6 +6,7 @@ import { JOB_FILTER, PARAMETERS } from '../../../../protocols/http2/query.ts'
 import { plural } from '../../../base/plural.ts'
 import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '../../../jobs/records.ts'
 import type { JobRecord, JobUpdate } from '../../../jobs/types.ts'
+import { escapeControls } from '../../../telemetry/escape.ts'
 import { type Cli, ExitError, type Register } from '../../cli.ts'
 import { addFlags, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
 import { formatJob, jobTable } from '../../job-text.ts'
@@ -39,21 +40,14 @@ export const jobs: Register = (program, cli) => {
     .option('--progress', 'print its progress on standard error; with --json, as lines before the record')
     .addHelpText('after', RESULT_EXIT_CODES)
     .action((agent: string, id: string, flags: ResultFlags) => result(cli, agent, id, flags))
-  for (const [name, description, done] of CHANGES) {
-    const command = addFlags(jobCommand(name, description), name === 'retry' ? PARAMETERS.retry : {})
-    command.action(async (agent: string, id: string, flags: JobFlags) => {
-      await using session = await openSession(cli, flags)
-      await session.call(flags.discardSteps ? 'jobs.restart' : `${name}Job`, { agent, id, timeout: flags.timeout })
-      new Output(cli, flags).line({ agent, id, [done]: true }, `${done} ${id}`)
-    })
-  }
+  jobCommand('cancel', 'Cancel a job and its descendants if they are unfinished, and abort their handlers').action(
+    (agent: string, id: string, flags: JobFlags) => cancel(cli, agent, id, flags)
+  )
+  addFlags(jobCommand('retry', 'Queue a failed or cancelled job again'), PARAMETERS.retry).action(
+    (agent: string, id: string, flags: JobFlags) => retry(cli, agent, id, flags)
+  )
   jobsControl(group, cli)
 }
-
-const CHANGES = [
-  ['cancel', 'Cancel an unfinished job and abort its handler', 'cancelled'],
-  ['retry', 'Queue a failed or cancelled job again', 'retried']
-] as const
 
 const OWNER_NOTE = `
 Submit a job with phoenix send --replicated. Under access rules, a command can use only the jobs that its node
@@ -101,6 +95,22 @@ async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promi
   if (job.paused) output.note(PAUSE_NOTE)
 }
 
+async function cancel(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
+  const output = new Output(cli, flags)
+  await using session = await openSession(cli, flags)
+  const finished = (await session.call('cancelJob', { agent, id, timeout: flags.timeout })) as { state: string } | null
+  if (finished) {
+    const text = `cancelled the unfinished descendants of ${id}, which had already ${finished.state}`
+    output.line({ agent, id, cancelled: false, state: finished.state, descendantsCancelled: true }, text)
+  } else output.line({ agent, id, cancelled: true }, `cancelled ${id}`)
+}
+
+async function retry(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
+  await using session = await openSession(cli, flags)
+  await session.call(flags.discardSteps ? 'jobs.restart' : 'retryJob', { agent, id, timeout: flags.timeout })
+  new Output(cli, flags).line({ agent, id, retried: true }, `retried ${id}`)
+}
+
 async function result(cli: Cli, agent: string, id: string, flags: ResultFlags): Promise<void> {
   const output = new Output(cli, flags)
   await using session = await openSession(cli, flags)
@@ -129,7 +139,10 @@ async function follow(session: Session, first: JobRecord, flags: ResultFlags, ou
     if (update.skipped !== undefined) output.note(`${update.skipped} part(s) of progress were dropped to make room`)
     if (update.kind === 'state') job = update.job
     else if (output.json) output.value(update, '')
-    else output.note(`progress ${update.sequence}: ${formatJson(update.progress)}`)
+    else {
+      const origin = update.step === undefined ? '' : ` of step ${escapeControls(update.step)}`
+      output.note(`progress ${update.sequence}${origin}: ${formatJson(update.progress)}`)
+    }
   }
   return job
 }
