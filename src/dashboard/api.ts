@@ -45,9 +45,12 @@ export interface Calls {
   filteredJobs(params: JobQuery & { after: string | undefined }): JobPage
   job(params: JobName): JobDetails | null
   jobTimeline(params: JobName): JobTimeline
+  /** A step of the timeline, with its whole value or error. */
+  jobStep(params: JobName & Pick<JobStep, 'name' | 'endedAt'>): ShownStep | null
   jobData(params: JobName): Preview | null
-  /** Both return false if the job's state does not allow the action. */
-  cancelJob(params: JobName): boolean
+  /** Returns the job's state if only its descendants were cancelled, and false if nothing was. */
+  cancelJob(params: JobName): boolean | 'succeeded' | 'failed'
+  /** Returns false if the job's state does not allow it. */
   retryJob(params: JobName & { discardSteps: boolean }): boolean
   jobFailures(params: JobQuery): JobFailureGroup[]
   /** A dry run of `changeJobs`. */
@@ -76,8 +79,12 @@ export type Queue = Pick<JobPause, 'agent' | 'type'>
 
 export type BulkChange = JobQuery & { action: 'retry' | 'cancel' | 'purge' }
 
+export interface ShownStep extends Omit<JobStep, 'value'> {
+  value?: Preview | undefined
+}
+
 export interface JobTimeline {
-  steps: readonly JobStep[]
+  steps: readonly ShownStep[]
   children: JobPage
 }
 

@@ -59,6 +59,7 @@ export function routesOf(
     unschedule: forward('dashboardUnschedule'),
     filteredJobs: forward('dashboardFilteredJobs'),
     jobTimeline: forward('dashboardJobTimeline'),
+    jobStep: forward('dashboardJobStep'),
     jobFailures: forward('dashboardJobFailures'),
     countJobs: forward('dashboardCountJobs'),
     pauses: forward('dashboardPauses'),

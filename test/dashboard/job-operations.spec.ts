@@ -26,6 +26,7 @@ describe("the dashboard's job operations", () => {
     for (const name of ['dashboardJob', 'dashboardJobData', 'dashboardCancelJob', 'dashboardRetryJob'])
       await assert.rejects(call(name, job), { code: 'ERR_FORBIDDEN' }, name)
     await assert.rejects(call('dashboardJobTimeline', job), { code: 'ERR_FORBIDDEN' })
+    await assert.rejects(call('dashboardJobStep', { ...job, name: 'ask', endedAt: 1 }), { code: 'ERR_FORBIDDEN' })
     await assert.rejects(call('dashboardSetPaused', { agent: 'worker', isPaused: true }), { code: 'ERR_FORBIDDEN' })
     assert.equal(await call('dashboardCountJobs', { action: 'cancel' }), 0)
     assert.deepEqual(

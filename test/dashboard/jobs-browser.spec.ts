@@ -288,6 +288,58 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     assert.equal(await card('Replicated jobs').locator('tbody tr').count(), 1)
   })
 
+  it('shows the value or error of each step, and links to the child that failed the job', async () => {
+    const busy = Object.assign(new Error(MARKUP), { status: 429, requestId: 'req-7' })
+    const author = await node.agent('author')
+    author.handle('render', async (_, ctx) => {
+      await ctx.step('rich', () => ({ n: 2n ** 64n, bytes: Buffer.from('hi'), map: new Map([[1, MARKUP]]) }))
+      await ctx.step('long', () => `${'word '.repeat(5_000)}the last words`)
+      await ctx.step('huge', () => 'x'.repeat(70_000))
+      await ctx.step('ask', () => Promise.reject(busy)).catch(() => {})
+      await ctx.child('review', 'worker', null, { type: 'refuse', maxRetries: 0 })
+    })
+    const expand = async (step: string) => {
+      await row(step, 'Timeline').getByRole('button').click()
+      const text = await page.getByRole('dialog').locator('pre').textContent()
+      assert.equal(await page.locator('main img').count(), 0)
+      await button('Close').click()
+      return text!
+    }
+    await submit('author', 'essay')
+    await assert.rejects(node.jobs.result('author', 'essay', WAIT))
+    await open('jobs?agent=author&job=essay')
+    await row('huge', 'Timeline').getByText('too large').waitFor()
+    assert.ok(!(await page.content()).includes('the last words'))
+    assert.match(await expand('rich'), /"n": 18446744073709551616,.*aGk=.*<img src/s)
+    assert.match(
+      await expand('failed in attempt 1'),
+      /^ERR_HANDLER \(status 429, request req-7\): Error: <img.*\n +at /
+    )
+    assert.match(await expand('long'), /the last words"$/)
+    await card('Attempt 1: failed').getByText('review', { exact: true }).waitFor()
+    await page.getByRole('alert').getByRole('link', { name: 'essay/review' }).click()
+    await card('Record').getByRole('link', { name: 'essay', exact: true }).waitFor()
+  })
+
+  it('names unreached steps, and cancels the descendants of a finished job', async () => {
+    const starter = await node.agent('starter')
+    starter.handle('render', async (_, ctx) => {
+      await ctx.step(`${MARKUP} ${ctx.attempt}`, () => 1)
+      if (ctx.attempt === 1) return ctx.postpone(1)
+      ctx.child('later', 'absent', 1).catch(() => {})
+    })
+    await submit('starter', 'start')
+    await open('jobs?agent=starter&job=start')
+    await page.getByRole('status').getByText(`stored steps: ${MARKUP} 1.`).waitFor()
+    for (const message of ['The unfinished descendants were cancelled.', 'All descendants had already finished.']) {
+      await button('Cancel descendants').click()
+      await button('Cancel unfinished descendants').click()
+      await page.getByText(message).waitFor()
+    }
+    await row('later', 'Timeline').getByText('Cancelled').waitFor()
+    assert.equal(await stateOf('starter', 'start'), 'succeeded')
+  })
+
   it('keeps the last jobs and explains a lost quorum', async () => {
     await open('jobs?filter=flaky')
     await page.mouse.move(0, 0)

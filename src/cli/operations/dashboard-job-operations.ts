@@ -5,12 +5,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as v from 'valibot'
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { JobPage, JobSummary } from '../../dashboard/api.ts'
+import type { JobPage, JobSummary, ShownStep } from '../../dashboard/api.ts'
 import { parseJobFilter } from '../../jobs/filter-text.ts'
-import type { JobFilter, JobRecord, Jobs, ListJobsOptions } from '../../jobs/types.ts'
+import type { JobFilter, JobRecord, JobStep, Jobs, ListJobsOptions } from '../../jobs/types.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { MeshObserver } from '../../monitoring/types.ts'
 import type { Operations } from '../../system/control/types.ts'
+import { cancelJob } from './cancel-job.ts'
 import { parseParameters } from './parameters.ts'
 import { previewOf } from './preview.ts'
 
@@ -34,6 +35,7 @@ const shape = {
   filter: v.record(v.string(), text),
   page: v.object({ after: text }),
   job: v.object({ agent: v.string(), id: v.string(), discardSteps: v.optional(v.boolean()) }),
+  step: v.object({ agent: v.string(), id: v.string(), name: v.string(), endedAt: v.number() }),
   change: v.object({ action: v.picklist(['retry', 'cancel', 'purge']) }),
   pause: v.object({ agent: v.string(), type: text, isPaused: v.boolean() }),
   schedule: v.object({ name: v.string() }),
@@ -76,7 +78,7 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
     },
     dashboardCancelJob: (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)
-      return jobs.cancel(agent, id, { signal })
+      return cancelJob(jobs, agent, id, { signal })
     },
     dashboardRetryJob: (params, signal) => {
       const { agent, id, discardSteps } = parseParameters(shape.job, params)
@@ -85,7 +87,14 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
     dashboardJobTimeline: async (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)
       const { steps = [] } = (await jobs.get(agent, id, { steps: true, ...reading(signal) })) ?? {}
-      return { steps, children: await readPage(jobs, { parent: { agent, id } }, MAX_CHILDREN, signal) }
+      const children = await readPage(jobs, { parent: { agent, id } }, MAX_CHILDREN, signal)
+      return { steps: steps.map(stepSummaryOf), children }
+    },
+    dashboardJobStep: async (params, signal) => {
+      const { agent, id, name, endedAt } = parseParameters(shape.step, params)
+      const job = await jobs.get(agent, id, { steps: true, signal })
+      const step = job?.steps?.find((each) => each.name === name && each.endedAt === endedAt)
+      return step === undefined ? null : shownStep(step, 2, MAX_VALUE_CHARS)
     },
     dashboardJobFailures: async (params, signal) =>
       (await jobs.failures({ ...filterOf(params), ...reading(signal) }))
@@ -152,11 +161,22 @@ async function search(jobs: Jobs, id: string, { agent, state }: JobFilter, wait:
   )
 }
 
+function shownStep({ value, ...step }: JobStep, indent: number, maxChars: number): ShownStep {
+  return { ...step, value: value === undefined ? undefined : previewOf(value, indent, maxChars) }
+}
+
+/** The page polls up to a thousand steps, so it gets only the beginning of each value or error. */
+function stepSummaryOf(step: JobStep): ShownStep {
+  if (step.error === undefined) return shownStep(step, 0, MAX_LISTED_CHARS)
+  const { name, code, message } = step.error
+  return { ...step, value: undefined, error: { name, code, message: message.slice(0, MAX_LISTED_CHARS) } }
+}
+
 function summaryOf(job: JobRecord, indent: number, maxChars: number): JobSummary {
   const { data: _, result: __, truncated: ___, history: ____, progress, error, ...facts } = job
   return {
     ...facts,
-    error: error && { ...error, message: error.message.slice(0, maxChars) },
+    error: error && { ...error, details: undefined, message: error.message.slice(0, maxChars) },
     progress: progress === undefined ? undefined : previewOf(progress, indent, maxChars)
   }
 }

@@ -1,6 +1,6 @@
 /** Puts the attempts, steps and children of a job on one timeline. */
 
-import type { JobDetails, JobSummary, JobTimeline } from '../../api.ts'
+import type { JobDetails, JobSummary, JobTimeline, ShownStep } from '../../api.ts'
 import { bytes } from './format.ts'
 
 export interface TimelineRow {
@@ -11,6 +11,7 @@ export interface TimelineRow {
   start: number | undefined
   end: number
   child?: JobSummary
+  step?: ShownStep
 }
 
 /** The attempts come first, so that a thousand steps cannot hide them. The other rows are in the order of their start. */
@@ -21,8 +22,10 @@ export function timelineRows(job: JobDetails, { steps, children }: JobTimeline, 
     return { kind: 'Attempt', name: String(each.attempt), outcome: each.outcome, start, end: each.endedAt }
   })
   const parts = [
-    ...steps.map(({ name, attempt, startedAt: start, endedAt: end, bytes: size }): TimelineRow => {
-      return { kind: 'Step', name, outcome: `${bytes(size)} in attempt ${attempt}`, start, end }
+    ...steps.map((step): TimelineRow => {
+      const { name, attempt, startedAt: start, endedAt: end } = step
+      const outcome = `${step.error ? 'failed' : bytes(step.bytes)} in attempt ${attempt}`
+      return { kind: 'Step', name, outcome, start, end, step }
     }),
     ...children.jobs.toReversed().map((child): TimelineRow => {
       const { id, state: outcome, submittedAt, finishedAt: end = now } = child

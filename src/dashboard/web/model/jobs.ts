@@ -1,6 +1,6 @@
 /** What the Jobs view derives from job records. */
 
-import type { JobCounts, JobPause, JobState } from '../../../jobs/types.ts'
+import type { AttemptError, JobCounts, JobPause, JobState } from '../../../jobs/types.ts'
 import type { JobQuery, JobSummary, Preview, Queue } from '../../api.ts'
 import { age } from './format.ts'
 import type { Tone } from './mesh.ts'
@@ -52,6 +52,13 @@ export const STATE_NAMES = Object.keys(JOB_STATES) as JobState[]
 export function actionOn({ state }: Pick<JobSummary, 'state'>): JobAction | undefined {
   if (state === 'succeeded') return undefined
   return state === 'failed' || state === 'cancelled' ? 'retry' : 'cancel'
+}
+
+/** An error with its stack and its causes. */
+export function traceText({ code, message, stack = message, status, requestId, cause }: AttemptError): string {
+  const facts = [status !== undefined && `status ${status}`, requestId && `request ${requestId}`].filter(Boolean)
+  const title = facts.length === 0 ? code : `${code} (${facts.join(', ')})`
+  return `${title}: ${stack}${cause === undefined ? '' : `\nCaused by ${traceText(cause)}`}`
 }
 
 /** A time as its distance from `now`. */

@@ -51,9 +51,20 @@ export function useJobActions() {
     batch.attempt(action, async () => ({ tone: 'good', text: await task() }))
   const perform = (action: JobAction, jobs: readonly JobSummary[], discardSteps = false) =>
     batch.run('job', action, jobs.toReversed(), async ({ agent, id }) => {
-      const isDone = await call(`${action}Job`, { agent, id, discardSteps })
-      return { text: (isDone ? DONE : SKIPPED)[action], isDone }
+      const changed = await call(`${action}Job`, { agent, id, discardSteps })
+      if (typeof changed === 'boolean') return { text: (changed ? DONE : SKIPPED)[action], isDone: changed }
+      return { text: `had already ${changed}, so only unfinished descendants were cancelled`, isDone: false }
     })
+  const cancelDescendants = ({ agent, id }: JobSummary) => {
+    const children = `The job ${id} has finished and keeps its outcome. Any unfinished jobs below it will be cancelled.`
+    ask({ confirm: 'Cancel unfinished descendants', children, isDangerous: true }, () =>
+      batch.attempt('cancel', async () =>
+        (await call('cancelJob', { agent, id }))
+          ? { tone: 'good', text: 'The unfinished descendants were cancelled.' }
+          : { tone: 'neutral', text: 'All descendants had already finished.' }
+      )
+    )
+  }
   const start = (action: JobAction, jobs: readonly JobSummary[]) => {
     if (action === 'retry' && jobs.length === 1) return perform(action, jobs)
     const agents = shorten([...new Set(jobs.map(({ agent }) => agent))].join(', '), 200)
@@ -95,7 +106,7 @@ export function useJobActions() {
       })
     )
   const overlay = [<BatchToast key="toast" batch={batch} />, dialog]
-  return { revision, once, ask, perform, start, button, buttonFor, bulkButton, pauseButton, overlay }
+  return { revision, once, ask, perform, start, cancelDescendants, button, buttonFor, bulkButton, pauseButton, overlay }
 }
 
 export type JobActions = ReturnType<typeof useJobActions>

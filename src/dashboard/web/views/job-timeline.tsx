@@ -1,17 +1,22 @@
 /** The timeline on a job's page. */
 
-import type { JobDetails, JobTimeline } from '../../api.ts'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { JobDetails, JobTimeline, ShownStep } from '../../api.ts'
 import { Card, Empty, Filter, Loaded } from '../components/basics.tsx'
 import { type Column, Table } from '../components/table.tsx'
-import type { Polled } from '../hooks.ts'
-import { duration, matches } from '../model/format.ts'
+import { type Polled, useCall } from '../hooks.ts'
+import { duration, matches, previewText } from '../model/format.ts'
 import { type TimelineRow, timelineRows } from '../model/job-timeline.ts'
+import { traceText } from '../model/jobs.ts'
 import { href } from '../route.ts'
 import { JobLink, StateBadge } from './job-parts.tsx'
 
 /** `jobs.get()` reads this many steps, among which are the results of children. */
 const MAX_STEPS = 1_000
 
+const TRUNCATED = 'Stored, but too large for the record'
+
+type StepProps = { job: JobDetails; step: ShownStep }
 type TimelineProps = { job: JobDetails; polled: Polled<JobTimeline>; now: number; search: string | undefined }
 
 export function Timeline({ job, polled, now, search }: TimelineProps) {
@@ -30,6 +35,7 @@ export function Timeline({ job, polled, now, search }: TimelineProps) {
       cell: ({ name, child }) => (child ? <JobLink {...child} label={name} /> : <span title={name}>{name}</span>)
     },
     { title: 'Outcome', cell: ({ outcome, child }) => (child ? <StateBadge {...child} /> : outcome) },
+    { title: 'Value or error', kind: 'wrap', cell: ({ step }) => step && <StepOutcome job={job} step={step} /> },
     { title: `0 to ${duration(length)}`, kind: 'wrap', cell: (row) => <span class="job-track">{bar(row)}</span> },
     { title: 'Start', number: ({ start }) => start && start - origin, format: duration },
     { title: 'Duration', number: ({ start, end }) => start && Math.max(0, end - start), format: duration }
@@ -53,4 +59,44 @@ export function Timeline({ job, polled, now, search }: TimelineProps) {
       </footer>
     </Card>
   )
+}
+
+/** The beginning of a step's value or error, as a button that opens the rest. */
+function StepOutcome({ job, step }: StepProps) {
+  const [isOpen, setOpen] = useState(false)
+  const { value, error, truncated } = step
+  if (truncated) return <span class="muted">{TRUNCATED}</span>
+  if (!value && !error) return null
+  return (
+    <>
+      <button type="button" class="step-outcome" aria-haspopup="dialog" onClick={() => setOpen(true)}>
+        <code class={error && 'highlight bad'}>{outcomeText(step)}</code>
+      </button>
+      {isOpen && <StepDialog job={job} step={step} onClose={() => setOpen(false)} />}
+    </>
+  )
+}
+
+function StepDialog({ job: { agent, id }, step: { name, endedAt }, onClose }: StepProps & { onClose(): void }) {
+  const from = useCall('jobStep', { agent, id, name, endedAt }, Number.POSITIVE_INFINITY)
+  const dialog = useRef<HTMLDialogElement>(null)
+  useLayoutEffect(() => dialog.current!.showModal(), [])
+  return (
+    <dialog ref={dialog} class="step-dialog" aria-label={`Step ${name}`} onClose={onClose}>
+      <h2>Step {name}</h2>
+      <Loaded from={from}>
+        {(step) => (step ? <pre>{outcomeText(step)}</pre> : <Empty title="The record no longer has this step" />)}
+      </Loaded>
+      <div class="actions">
+        <button type="button" onClick={() => dialog.current!.close()}>
+          Close
+        </button>
+      </div>
+    </dialog>
+  )
+}
+
+function outcomeText({ value, error }: ShownStep): string {
+  if (error) return traceText(error)
+  return value ? previewText(value) : TRUNCATED
 }

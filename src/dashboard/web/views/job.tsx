@@ -2,13 +2,13 @@
 
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { AttemptError, JobAttempt } from '../../../jobs/types.ts'
+import type { JobAttempt } from '../../../jobs/types.ts'
 import type { JobDetails } from '../../api.ts'
 import { Card, Empty, Facts, Header, Loaded, Meter, Notice } from '../components/basics.tsx'
 import { AgentLink, NodeLink, TraceLink } from '../components/links.tsx'
 import { useCall } from '../hooks.ts'
 import { count, duration, percent } from '../model/format.ts'
-import { actionOn, relative, shareOf } from '../model/jobs.ts'
+import { actionOn, relative, shareOf, traceText } from '../model/jobs.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href } from '../route.ts'
 import { useJobActions } from './job-actions.tsx'
@@ -24,8 +24,10 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
   const polled = useCall('job', { agent, id }, JOB_POLL_MS, actions.revision)
   const job = polled.value
   // A job that has just ended shows its last steps at once.
-  const timeline = useCall('jobTimeline', { agent, id }, SLOW_POLL_MS, job?.finishedAt)
+  const timeline = useCall('jobTimeline', { agent, id }, SLOW_POLL_MS, (job?.finishedAt ?? 0) + actions.revision)
   const hasSteps = timeline.value && timeline.value.steps.length + timeline.value.children.jobs.length > 0
+  // A finished child may have unfinished children of its own, which the timeline does not show.
+  const isFinishedParent = job && actionOn(job) !== 'cancel' && timeline.value?.children.jobs[0] !== undefined
   const restart = () => actions.ask(DISCARD, () => actions.perform('retry', [job!], true))
   return (
     <>
@@ -33,6 +35,7 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
         {job && <StateBadge {...job} />}
         {job && (job.submittedAt > 0 || job.finishedAt === undefined) && actions.buttonFor(job)}
         {job && hasSteps && actionOn(job) === 'retry' && actions.button('Retry without steps', '', restart)}
+        {isFinishedParent && actions.button('Cancel descendants', '', () => actions.cancelDescendants(job))}
       </Header>
       {polled.failure && <JobsFailure failure={polled.failure} isStale={polled.value !== undefined} />}
       <Loaded from={polled} isQuiet>
@@ -67,6 +70,17 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
         <Notice tone={state === 'failed' ? 'bad' : 'warn'} title={error.code}>
           {state !== 'failed' && state !== 'succeeded' && 'The last attempt failed: '}
           {error.message}
+          {error.child && (
+            <div>
+              Caused by the child <JobLink {...error.child} /> of the agent {error.child.agent}.
+            </div>
+          )}
+        </Notice>
+      )}
+      {job.unreachedSteps && (
+        <Notice tone="warn" title="Unreached steps">
+          The successful attempt did not use these stored steps: {job.unreachedSteps.join(', ')}. A deployment may have
+          renamed or removed them.
         </Notice>
       )}
       <div class="columns top">
@@ -134,13 +148,14 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
 }
 
 function Attempt({ mesh, of }: { mesh: Mesh; of: JobAttempt }) {
-  const { attempt, outcome, worker, startedAt, endedAt, error } = of
+  const { attempt, outcome, worker, startedAt, endedAt, error, step } = of
   return (
     <Card title={`Attempt ${attempt}: ${outcome}`}>
       <div class="padded">
         <Facts
           facts={{
             Worker: <NodeLink mesh={mesh} peer={worker} />,
+            Step: step && <code>{step}</code>,
             Started: startedAt && new Date(startedAt).toLocaleString(),
             Ended: new Date(endedAt).toLocaleString(),
             Duration: startedAt && duration(endedAt - startedAt)
@@ -150,8 +165,4 @@ function Attempt({ mesh, of }: { mesh: Mesh; of: JobAttempt }) {
       </div>
     </Card>
   )
-}
-
-function traceText({ code, message, stack = message, cause }: AttemptError): string {
-  return `${code}: ${stack}${cause === undefined ? '' : `\nCaused by ${traceText(cause)}`}`
 }
