@@ -27,7 +27,7 @@ import {
   unchangedError,
   watchUntil
 } from '../../../jobs/records.ts'
-import type { JobRecord, JobState, Jobs, ScheduleOptions } from '../../../jobs/types.ts'
+import type { JobError, JobRecord, JobState, Jobs, ScheduleOptions } from '../../../jobs/types.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../listener/exchange.ts'
 import { pollTimeOf } from '../options.ts'
@@ -196,17 +196,22 @@ export async function waitForEnd({ jobs, signal, clock }: JobCall, name: JobName
 }
 
 /** The usual status of the error's code could be a 5xx, which clients and proxies take for a fault of the gateway. */
-function problemOfJob(job: JobRecord): Problem & { state: JobState } {
-  const { name, code, message } = failureOf(job)
-  return { status: 409, title: name, detail: message, code, retryable: false, state: job.state }
+function problemOfJob(job: JobRecord): Problem & Pick<JobError, 'child'> & { state: JobState } {
+  const { name, code, message, child } = failureOf(job)
+  return { status: 409, title: name, detail: message, code, retryable: false, state: job.state, child }
 }
 
 async function change({ exchange, jobs, signal }: JobCall, name: JobName, action: 'cancel' | 'retry'): Promise<void> {
   const options = action === 'retry' && parseQuery(exchange.path, PARAMETERS.retry, 'ignore')
-  if (await jobs[action](name.agent, name.id, { ...options, signal })) return exchange.answer(204, {}, '')
-  const job = await requireJob(jobs, name, { signal })
-  const problem = { ...problemOf(unchangedError(job, action)), state: job.state }
-  refuse(exchange, problem)
+  if (!(await jobs[action](name.agent, name.id, { ...options, signal }))) {
+    const job = await requireJob(jobs, name, { signal })
+    const problem = { ...problemOf(unchangedError(job, action)), state: job.state }
+    return refuse(exchange, problem)
+  }
+  // The cancellation has happened, even if the record cannot be read.
+  const job = action === 'cancel' ? await jobs.get(name.agent, name.id, { signal }).catch(() => undefined) : undefined
+  if (job?.state !== 'succeeded' && job?.state !== 'failed') return exchange.answer(204, {}, '')
+  answerJson(exchange, { state: job.state, descendantsCancelled: true })
 }
 
 async function schedule({ exchange, jobs, signal }: JobCall, name: string, body: Uint8Array): Promise<void> {

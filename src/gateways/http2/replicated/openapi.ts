@@ -107,6 +107,8 @@ function jobPaths(): Record<string, object> {
   }
   const retry = [...job, ...inQuery(PARAMETERS.retry)]
   const changed = { 204: { description: 'Done' }, 409: { description: "The job's state forbids it", content: PROBLEM } }
+  const descendants = record({ state: STRING, descendantsCancelled: BOOLEAN })
+  const cancelled = { 200: ok('The job had finished, so only descendants were cancelled', descendants), ...changed }
   const page = { 200: ok('A page of jobs, newest first', ref('JobPage')) }
   const found = { 200: ok('The record', ref('JobRecord')) }
   const path = '/replicated/jobs/{agent}/{id}'
@@ -116,7 +118,7 @@ function jobPaths(): Record<string, object> {
     [path]: { get: operation('getJob', "Read a job's record", [...job, ...inQuery(PARAMETERS.record)], found) },
     [`${path}/result`]: { get: operation('getJobResult', "Wait for a job's result", [...job, wait], finished) },
     [`${path}/events`]: { get: operation('watchJob', "Follow a job's progress and state", [...job, resume], events) },
-    [`${path}/cancel`]: { post: operation('cancelJob', 'Cancel an unfinished job', job, changed) },
+    [`${path}/cancel`]: { post: operation('cancelJob', 'Cancel a job and its descendants', job, cancelled) },
     [`${path}/retry`]: { post: operation('retryJob', 'Queue a failed or cancelled job again', retry, changed) }
   }
 }
