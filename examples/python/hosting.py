@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import functools
 import inspect
 import itertools
 import json
@@ -10,6 +11,7 @@ import sys
 import threading
 import time
 import traceback
+import types
 import urllib.parse
 
 import mesh
@@ -19,6 +21,8 @@ GONE = 410
 FINAL = (409, 413)
 # A job's requests are repeated for as long as it may run.
 PATIENCE_SECONDS = 1800
+# The gateway keeps 32 KiB of an error.
+MAX_FIELD_SIZE = 8192
 
 
 class Postpone(Exception):
@@ -30,40 +34,64 @@ class Postpone(Exception):
 
 
 def describe_error(error):
-    """An exception as JSON, with its classes and plain attributes."""
-    attributes = {key: value for key, value in vars(error).items() if is_plain(value)}
-    python = {
-        "classes": [[kind.__module__, *kind.__qualname__.split(".")] for kind in type(error).__mro__],
-        "args": error.args if is_plain(error.args) else [str(error)],
-        "attributes": attributes,
+    """An exception as JSON, with its classes and attributes. An attribute that is not plain data becomes None."""
+    message = str(error)[:MAX_FIELD_SIZE]
+    attributes = {key: value if is_plain(value) else None for key, value in vars(error).items()}
+    # Programs that use requests or httpx branch on this.
+    response_status = plain_attribute(error, "response", "status_code")
+    return {
+        "name": type(error).__name__,
+        "message": message,
+        "code": plain_attribute(error, "code"),
+        "status": plain_attribute(error, "status_code") or plain_attribute(error, "status") or response_status,
+        "requestId": plain_attribute(error, "request_id"),
+        "python": {
+            "classes": [[kind.__module__, *kind.__qualname__.split(".")] for kind in type(error).__mro__],
+            "args": error.args if is_plain(error.args) else [message],
+            "attributes": attributes,
+            "responseStatus": response_status,
+        },
     }
-    shown = {"code": attributes.get("code"), "status": attributes.get("status_code", attributes.get("status"))}
-    return {"name": type(error).__name__, "message": str(error), **shown, "python": python}
+
+
+def plain_attribute(owner, *path):
+    try:
+        value = functools.reduce(getattr, path, owner)
+    except Exception:
+        # A property may raise anything.
+        return None
+    return value if is_plain(value) else None
 
 
 def is_plain(value):
     try:
-        return len(json.dumps(value, allow_nan=False, ensure_ascii=False).encode()) < 8192
+        return len(json.dumps(value, allow_nan=False, ensure_ascii=False).encode()) < MAX_FIELD_SIZE
     except (TypeError, ValueError):
         return False
 
 
-def restore_error(stored):
-    """Rebuilds an exception without its constructor, as the nearest of its classes that this program has imported."""
+def restore_error(stored, message):
+    """Rebuilds an exception as the nearest of its classes that this program has imported and that can be rebuilt."""
     python = stored.get("python", {})
-    for module, *path in [*python.get("classes", []), ["builtins", "Exception"]]:
-        kind = sys.modules.get(module)
-        for name in path:
-            kind = getattr(kind, name, None)
-        if isinstance(kind, type) and issubclass(kind, Exception):
-            break
-    args = python.get("args", [stored.get("message")])
-    # The constructors of built-in exceptions set attributes such as errno.
+    for module, *path in python.get("classes", []):
+        with contextlib.suppress(Exception):
+            kind = functools.reduce(getattr, path, sys.modules[module])
+            if issubclass(kind, Exception):
+                return rebuild_error(kind, python, message)
+    return Exception(message)
+
+
+def rebuild_error(kind, python, message):
+    """Calls only the built-in constructor, which sets attributes such as errno. Others take unknown arguments."""
     base = next(one for one in kind.__mro__ if one.__module__ == "builtins")
-    error = base.__new__(kind, *args)
+    # A class may compute its text from attributes that were not stored.
+    subclass = type(kind.__name__, (kind,), {"__module__": kind.__module__, "__str__": lambda _: message})
+    error = base.__new__(subclass, *python["args"])
     with contextlib.suppress(TypeError):
-        base.__init__(error, *args)
-    vars(error).update(python.get("attributes", {}))
+        base.__init__(error, *python["args"])
+    vars(error).update(python["attributes"])
+    if python.get("responseStatus") is not None:
+        vars(error)["response"] = types.SimpleNamespace(status_code=python["responseStatus"])
     return error
 
 
@@ -92,7 +120,8 @@ class Job:
         except mesh.MeshError as answer:
             if "error" not in answer.problem:
                 raise
-            raise self._failed(name, restore_error(answer.problem["error"])) from None
+            stored = answer.problem["error"]
+            raise self._failed(name, restore_error(stored, stored.get("message", answer.problem["detail"]))) from None
         if status != 204:
             return value
         outer, self._local.step = getattr(self._local, "step", None), name
@@ -217,7 +246,7 @@ def run(job, handler):
             return True
         traceback.print_exc()
         is_final = isinstance(error, mesh.MeshError) and error.status in FINAL
-        failure = {"name": type(error).__name__, "message": str(error), "retry": not is_final}
+        failure = {"name": type(error).__name__, "message": str(error)[:MAX_FIELD_SIZE], "retry": not is_final}
         job.call("fail", {**failure, **job.blame(error)})
         return False
     finally:

@@ -1,0 +1,171 @@
+import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { RELEASE_0_3 } from '../../scripts/release.ts'
+import { temporaryFolder } from '../kit/folder.ts'
+import { plainNode } from '../kit/plain-http.ts'
+import { needs } from '../kit/programs.ts'
+import { ROOT } from '../kit/project.ts'
+import { until } from '../kit/until.ts'
+
+const PYTHON = join(ROOT, 'examples/python')
+const WAIT = { timeout: 60_000 }
+
+/** Each step prints its name. The job's data says what the steps do in the first attempt, and later all succeed. */
+const WORKER = `
+import time
+import hosting
+
+class Busy(Exception):
+    def __init__(self, *, status_code):
+        super().__init__("try later")
+        self.status_code, self.request_id = status_code, "req-7"
+
+def order(faults, job):
+    def step(name):
+        def work(_key):
+            print(name, flush=True)
+            job.progress(name)
+            fault = faults.get(name) if job.attempt == 1 else None
+            if fault == "hang":
+                time.sleep(600)
+            if fault == "fail":
+                raise Busy(status_code=429)
+            return name
+        return job.step(name, work)
+
+    try:
+        outcome = step("ship")
+    except Busy as error:
+        outcome = f"{step('refund')} after {error.status_code} {error}"
+    try:
+        step("mail")
+    except Busy as error:
+        raise RuntimeError("no mail") from error
+    return outcome
+
+hosting.host("shop", {"order": order}, lease=3000)
+`
+
+/** Returns what the handler sees of each exception when it is raised, and when it is replayed. */
+const EXCEPTIONS = `
+import json, subprocess, traceback, types, urllib.request
+import hosting, mesh
+
+class HttpError(OSError):
+    def __init__(self, status_code):
+        self.response = types.SimpleNamespace(status_code=status_code)
+
+def throw(error):
+    raise error
+
+CASES = [
+    lambda _: {}["key"],
+    lambda _: open("missing"),
+    lambda _: json.loads("{"),
+    lambda _: b"\\xff".decode(),
+    lambda _: mesh._opener.open(mesh.URL + "/missing"),
+    lambda _: mesh.post("/missing"),
+    lambda _: throw(urllib.error.URLError(ConnectionRefusedError(111, "refused"))),
+    lambda _: throw(subprocess.CalledProcessError(2, ["ls"], b"output")),
+    lambda _: throw(HttpError(503)),
+    lambda _: throw(ValueError("x" * 20_000_000)),
+]
+
+def see(job, name, work):
+    try:
+        # The second call with a name then gets the stored error, as a later attempt would.
+        job._names.clear()
+        job.step(name, work)
+    except Exception as error:
+        traceback.format_exc()
+        fields = [str(getattr(error, field, None)) for field in ("errno", "code", "status", "returncode", "pos", "response")]
+        return [type(error).__name__, str(error)[:100], *fields]
+
+def order(_data, job):
+    return [[see(job, str(i), work) for i, work in enumerate(cases)] for cases in (CASES, [None] * len(CASES))]
+
+hosting.host("shop", {"order": order})
+`
+
+needs('python3').describe('the steps of the Python worker [slow]', function () {
+  this.timeout(120_000)
+
+  async function shop(stack: AsyncDisposableStack, faults: Record<string, 'fail' | 'hang'>) {
+    const dataDir = stack.use(await temporaryFolder()).path
+    const { node, url } = stack.use(await plainNode({}, { dataDir, controlPlane: { expect: 1 } }))
+    const front = await node.agent('front')
+    await front.send('shop', faults, {
+      id: 'job',
+      type: 'order',
+      durable: 'replicated',
+      retryDelay: 1,
+      maxRetries: 1,
+      ...WAIT
+    })
+    const effects: string[] = []
+    const start = (program: string, cwd = PYTHON) => {
+      const env = { ...process.env, MESH_URL: url }
+      const worker = spawn('python3', ['-B', '-c', program], { env, cwd, stdio: ['ignore', 'pipe', 'ignore'] })
+      stack.defer(() => void worker.kill('SIGKILL'))
+      createInterface(worker.stdout).on('line', (line) => effects.push(line))
+      return worker
+    }
+    const lastProgress = async () =>
+      (await Array.fromAsync(node.jobs.watch('shop', 'job'))).flatMap((update) =>
+        update.kind === 'progress' && update.attempt === 2 ? `${update.step}: ${update.progress}` : []
+      )
+    const record = () => node.jobs.get('shop', 'job', { steps: true })
+    return { effects, start, lastProgress, record, result: () => node.jobs.result('shop', 'job', WAIT) }
+  }
+
+  it('take the same branch after SIGKILL, and give each part of progress once', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { effects, start, result, record, lastProgress } = await shop(stack, { ship: 'fail', mail: 'hang' })
+    const worker = start(WORKER)
+    await until('the last step', () => effects.includes('mail'), WAIT.timeout)
+    worker.kill('SIGKILL')
+    start(WORKER)
+    assert.equal(await result(), 'refund after 429 try later')
+    assert.deepEqual(effects, ['ship', 'refund', 'mail', 'mail'])
+    assert.deepEqual(await lastProgress(), ['ship: ship', 'refund: refund', 'mail: mail'])
+    assert.partialDeepStrictEqual((await record())!.steps, [
+      { name: 'ship', error: { name: 'Busy', status: 429, requestId: 'req-7' } }
+    ])
+  })
+
+  it('retry only the step whose error the handler has wrapped', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { effects, start, result, record } = await shop(stack, { ship: 'fail', mail: 'fail' })
+    start(WORKER)
+    assert.equal(await result(), 'refund after 429 try later')
+    assert.deepEqual(effects, ['ship', 'refund', 'mail', 'mail'])
+    assert.equal((await record())!.history![0]!.step, 'mail')
+  })
+
+  it('replay the exceptions of the standard library with their class, text and fields', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { start, result } = await shop(stack, {})
+    start(EXCEPTIONS)
+    const [raised, replayed] = (await result()) as unknown[][][]
+    assert.deepEqual(replayed, raised)
+    assert.equal(raised!.at(-1)![0], 'ValueError')
+  })
+
+  needs('git').it('recover from an error with the hosting.py of 0.3.0', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { path } = stack.use(await temporaryFolder())
+    for (const file of ['hosting.py', 'mesh.py'])
+      await writeFile(
+        join(path, file),
+        execFileSync('git', ['show', `${RELEASE_0_3}:examples/python/${file}`], { cwd: ROOT })
+      )
+    const { effects, start, result, lastProgress } = await shop(stack, { mail: 'fail' })
+    start(WORKER, path)
+    assert.equal(await result(), 'ship')
+    assert.deepEqual(effects, ['ship', 'mail', 'mail'])
+    assert.deepEqual(await lastProgress(), ['ship: ship', 'mail: mail'])
+  })
+})
