@@ -15,7 +15,13 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
 import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
-import { encodeTicket, parseFailure, parsePostponement, parseTicket } from '../../../protocols/http2/jobs.ts'
+import {
+  encodeTicket,
+  parseFailure,
+  parsePostponement,
+  parseStepError,
+  parseTicket
+} from '../../../protocols/http2/jobs.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
 import { fromPlain } from '../../../protocols/http2/plain.ts'
@@ -39,6 +45,7 @@ import { parseTaskMessage } from '../../../src/gateways/mcp/tasks/host.ts'
 import { responseGuard } from '../../../src/gateways/mcp/transports/bounded-input.ts'
 import { messageIn } from '../../../src/gateways/mcp/transports/exact-messages.ts'
 import { parseJobFilter } from '../../../src/jobs/filter-text.ts'
+import { decodeStepError, encodeStepError } from '../../../src/jobs/worker/step-error.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
@@ -247,7 +254,13 @@ export const gateways: readonly Target[] = [
   target({
     name: 'HTTP job failure',
     read: parseFailure,
-    inputs: [Buffer.from('{"message":"a","retry":false,"delay":5}')]
+    inputs: [Buffer.from('{"message":"a","retry":false,"delay":5,"step":"ask"}')]
+  }),
+  target({
+    name: 'HTTP step error',
+    // The gateway stores every error that it accepts, and reads it back for a later attempt.
+    read: (input) => decodeStepError(encodeStepError(parseStepError(input))),
+    inputs: [Buffer.from('{"name":"Busy","message":"a","status":429,"cause":{"message":"b"},"args":[1,null]}')]
   }),
   target({ name: 'HTTP job postponement', read: parsePostponement, inputs: [Buffer.from('{"delay":5}')] }),
   target({

@@ -15,10 +15,15 @@ import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batc
 import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import { type Batch, type Section, UPDATE_KINDS } from '../../../protocols/replicated-jobs/messages.ts'
+import {
+  type Batch,
+  type Section,
+  type StepDetails,
+  UPDATE_KINDS
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
-import { encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep, encodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
 import { Ticks } from '../../../src/jobs/schedules/ticks.ts'
@@ -26,7 +31,10 @@ import { type Target, target } from './target.ts'
 
 const value = { code: 2, data: pack({ n: 1 }) }
 const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, thrown: true }
-const trace = encodeTrace({ ...error, stack: 'Error: no\n    at work', cause: error })
+const trace = encodeTrace(
+  { ...error, stack: 'Error: no\n    at work', status: 429, requestId: 'r', cause: error },
+  'plan'
+)
 const history = encodeHistory([{ attempt: 1, worker: 'w', endedAt: 2, outcome: 'failed', error: decodeTrace(trace) }])
 const job = { id: 'a', time: 1, delay: 0, at: 0, ttl: undefined, key: 'k', extra: undefined, ...value }
 const extra = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, extensions: { tenant: 'x' } }
@@ -84,12 +92,28 @@ const family = encodeCommand(1, { ...limits, progressBytes: 9 }, [
   { kind: 'pause', agent: 'other', type: '', owner: '' },
   { kind: 'step', ...address, setbacks: undefined, code: 1, data: step }
 ])
+const details: Partial<StepDetails>[] = [
+  { kind: 'value', seen: 1, byteTypes: 'UB', parts: [{ step: 'plan/ask', value }] },
+  { kind: 'error', digest: new Uint8Array(16), isFinal: true, failedAt: 9 },
+  { kind: 'reference' },
+  { kind: 'race', seen: 2, ordinal: 3 },
+  { kind: 'retry', retried: [1, 3], wanted: [1] }
+]
+const detailed = details.map((each) => encodeStep({ ...decodeStep(step), details: { ...NO_DETAILS, ...each } }))
+const childError = { ...error, child: { agent: 'worker', id: 'a/b' } }
+const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
+  sections[0]!,
+  { kind: 'step', ...address, setbacks: undefined, code: 1, data: detailed[1]! },
+  { kind: 'progress', ...address, setbacks: { step: 'plan', repeated: 1 }, ...value },
+  { kind: 'failed', ...address, setbacks: { error: childError, unreached: [0] }, ...value },
+  { kind: 'requeued', ...address, setbacks: { dueAt: 99 }, ...value }
+])
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
 export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch)] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
-  target({ name: 'job command', read: snapshotAfter, inputs: [command, evicting, family] }),
+  target({ name: 'job command', read: snapshotAfter, inputs: [command, evicting, family, replaying] }),
   target({
     name: 'job waits',
     read: decodeWaits,
@@ -99,7 +123,7 @@ export const jobs: readonly Target[] = [
   target({
     name: 'job snapshot',
     read: decodeTable,
-    inputs: [command, evicting, family].map(snapshotAfter),
+    inputs: [command, evicting, family, replaying].map(snapshotAfter),
     codes: ['ERR_CORRUPT']
   }),
   target({
@@ -110,9 +134,20 @@ export const jobs: readonly Target[] = [
         { ...run, phase: 'running', outcome: undefined, steps: { first: 0, unsaved: [step], isWaiting: false } },
         { ...run, phase: 'ended', outcome: { ok: true, result: value, error: undefined } },
         { ...run, phase: 'ended', outcome: { ok: false, error, trace, delay: 5 } }
+      ]),
+      encodeRuns([
+        {
+          ...run,
+          phase: 'ended',
+          parts: [value, { ...value, step: 'plan', repeated: 1 }],
+          outcome: { ok: false, error: childError, trace, delay: undefined },
+          steps: { first: 1, unsaved: detailed, isWaiting: true, labelsParts: true }
+        }
       ])
     ]
   }),
+  target({ name: 'job step', read: decodeStep, write: encodeStep, inputs: [step, ...detailed] }),
+  target({ name: 'job step for version 2', read: withoutDetails, inputs: [step, ...detailed] }),
   target({
     name: 'job trace',
     read: (bytes) => decodeTrace(Buffer.from(bytes).toString()),
@@ -128,6 +163,9 @@ export const jobs: readonly Target[] = [
     read: (bytes) => decodeCall(JOB_CALLS, bytes),
     inputs: [
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false }, Uint8Array.of(0)),
+      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, unreached: [[0, [1, 2]]] }),
+      encodeCall({ op: 'steps', agent: 'worker', id: 'a', attempt: 1, from: 0, version: 3 }),
+      encodeCall({ op: 'get', agent: 'worker', id: 'a', data: false, steps: true, outcomes: true }),
       encodeCall({ op: 'list', agent: 'worker', state: 'failed', before: [1, 2], caller: 'x' }),
       encodeCall({ op: 'scan', action: 'retry', parent: ['a', 'b'], idPrefix: 'x', since: 1, index: 2, dryRun: true }),
       encodeCall({ op: 'schedule', name: 's', ...timing }, definition.job),

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
+import { type RunReport, type StepDetails, versionOf } from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
+import { decodeStep, encodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+
+const MALFORMED = { code: 'ERR_MALFORMED' }
+const KINDS = ['value', 'error', 'reference', 'race', 'retry'] as const
+const value = { code: 1, data: Uint8Array.of(7) }
+const step = { key: 'k', name: 'n', isChild: true, ms: 5, value }
+const details: StepDetails = {
+  kind: 'error',
+  seen: 2,
+  byteTypes: 'B',
+  digest: Uint8Array.of(9),
+  parts: [{ step: 'n', value }],
+  isFinal: true,
+  failedAt: 8,
+  retried: [3, 4],
+  wanted: [3],
+  ordinal: 6
+}
+const STEP_BYTES = [1, 107, 1, 110, 1, 5, 1, 1, 7]
+/** Without the kind, which comes first. */
+const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6]
+const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, child: { agent: 'a', id: 'j/c' } }
+
+describe('the codecs of replicated jobs', () => {
+  it('write and read a step with and without details', () => {
+    assert.deepEqual([...encodeStep(step)], STEP_BYTES)
+    assert.deepEqual(decodeStep(Uint8Array.from(STEP_BYTES)), step)
+    for (const [index, kind] of KINDS.entries()) {
+      const detailed = { ...step, details: { ...details, kind } }
+      const bytes = [...STEP_BYTES, index, ...DETAIL_BYTES]
+      assert.deepEqual([...encodeStep(detailed)], bytes)
+      assert.deepEqual(decodeStep(Uint8Array.from(bytes)), detailed)
+    }
+  })
+
+  it('refuse details that are cut, too long or of an unknown kind', () => {
+    const cut = DETAIL_BYTES.map((_, end) => [1, ...DETAIL_BYTES.slice(0, end)])
+    for (const bytes of [...cut, [1, ...DETAIL_BYTES, 0], [KINDS.length, ...DETAIL_BYTES]])
+      assert.throws(() => decodeStep(Uint8Array.of(...STEP_BYTES, ...bytes)), MALFORMED)
+  })
+
+  it('give a worker of version 2 only values', () => {
+    const read = KINDS.map((kind) => [...withoutDetails(encodeStep({ ...step, details: { ...details, kind } }))])
+    assert.deepEqual(read, [STEP_BYTES, [], [], [], []])
+  })
+
+  it('keep the labels of parts only in the runs that announce them', () => {
+    const steps = { first: 3, unsaved: [Uint8Array.from(STEP_BYTES)], isWaiting: true }
+    const parts = [
+      { ...value, step: 'plan/frage ü', repeated: 300 },
+      { ...value, step: undefined, repeated: undefined }
+    ]
+    const outcome = { ok: false, error, delay: 5 } as const
+    const run: RunReport = { agent: 'a', id: 'j', time: 1, attempt: 2, phase: 'ended', firstPart: 4, parts, outcome }
+    const labelled = { ...run, steps: { ...steps, labelsParts: true } }
+    const bytes = new Uint8Array(encodeRuns([labelled, { ...run, steps }, run, labelled]))
+    const runs = decodeRuns(bytes)
+    assert.deepEqual(
+      runs.map((each) => each.parts),
+      [parts, [value, value], [value, value], parts]
+    )
+    assert.deepEqual(
+      runs.map((each) => each.steps),
+      [labelled.steps, steps, undefined, labelled.steps]
+    )
+    assert.partialDeepStrictEqual(runs[0]!.outcome, outcome)
+    assert.throws(() => decodeRuns(bytes.subarray(0, -1)), MALFORMED)
+  })
+
+  it('keep the version and the setbacks of a command, and refuse a later version', () => {
+    const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6 }
+    const setbacks = { error, unreached: [0, 2], dueAt: 99, step: 'plan', repeated: 1 }
+    const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', amount: 0, setbacks, ...value }
+    const copy = (version: number) =>
+      decodeCommand(encodeCommand(1, { ...limits, version }, [{ kind: 'requeued', ...update }]))
+    assert.deepEqual([versionOf(copy(2).limits), versionOf(copy(3).limits)], [2, 3])
+    assert.partialDeepStrictEqual(copy(3).items, [{ setbacks }])
+    assert.throws(() => copy(4), MALFORMED)
+  })
+
+  it('keep the step, status and request id of a trace', () => {
+    const thrown = { message: 'busy', statusCode: 429, headers: new Headers({ 'x-request-id': 'r' }) }
+    assert.partialDeepStrictEqual(decodeTrace(encodeTrace(thrown, 'ask')), { step: 'ask', status: 429, requestId: 'r' })
+  })
+})
