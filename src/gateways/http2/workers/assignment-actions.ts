@@ -77,6 +77,8 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
       const { name, errors = false } = parseQuery(path, PARAMETERS.step)
       const step = known(await assignment.hold(assignment.steps.begin(required('name', name), errors), STORE_MS))
       if (typeof step === 'string') return { ...ACCEPTED, idempotencyKey: step }
+      // A stored step repeats its progress. The worker will not ask for the step again if this gateway stops.
+      if (!(await assignment.stored())) throw unstored()
       return 'error' in step ? errorAnswer(step.error) : valueAnswer(step.value)
     }
     case 'store': {
@@ -108,7 +110,7 @@ async function child(assignment: Assignment, { path, wait }: WorkerRequest, data
   } catch (error) {
     // The usual status of a failed child's code could be a 5xx, which a worker would take for a fault of the gateway.
     const isCancelled = propertyOf(error, 'code') === 'ERR_ABORTED' && !isFenced(error)
-    if (error instanceof RemoteError || isCancelled) return refusal(error, FAILED)
+    if (error instanceof RemoteError || isCancelled) return failure(error, { child: propertyOf(error, 'child') })
     throw error
   }
 }
@@ -133,7 +135,11 @@ function valueAnswer(value: unknown): WorkerAnswer {
 }
 
 function errorAnswer(error: unknown): WorkerAnswer {
-  const body = toPlainText({ ...problemOf(error), status: FAILED, thrown: true, error: { ...(error as object) } })
+  return failure(error, { thrown: true, error: { ...(error as object) } })
+}
+
+function failure(error: unknown, members: object): WorkerAnswer {
+  const body = toPlainText({ ...problemOf(error), status: FAILED, ...members })
   return { status: FAILED, contentType: Media.problem, body }
 }
 

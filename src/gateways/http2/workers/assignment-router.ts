@@ -61,7 +61,7 @@ export class AssignmentRouter {
 
   async route(id: string, request: WorkerRequest): Promise<WorkerAnswer> {
     const { peer: self, departures } = this.#components
-    const { caller } = request
+    const { caller, action } = request
     const key = leaseKeyOf(id, caller)
     const ticket = parseTicket(id)
     if (ticket === undefined)
@@ -71,14 +71,17 @@ export class AssignmentRouter {
       this.#host.keepPool(caller, ticket)
     }
     let holder = this.#host.assignments.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
+    let accepted: WorkerAnswer | undefined
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
       const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
       if (ticket.job === undefined) return answer ?? (departures.isAbsent(holder) ? gone(HOLDER_GONE) : unreachable())
       const mayMove = answer === undefined || answer.status === GONE || (answer.status === 503 && holder !== self)
-      if (!mayMove) return answer
+      // The leader ignores the failure of an assignment that has just moved, and its former holder cannot tell.
+      if (answer?.status === 204 && (action === 'fail' || action === 'postpone')) accepted = answer
+      else if (!mayMove) return answer
       const next: string | undefined = await this.#takeOver(key, caller, ticket, holder)
       if (next === OLD_LEADER) return answer ?? gone()
-      if (next === undefined) return answer?.status === GONE ? answer : gone()
+      if (next === undefined) return accepted ?? (answer?.status === GONE ? answer : gone())
       if (next === holder && this.#host.isLeaving) break
       this.#moved.touch(key, (holder = next))
     }

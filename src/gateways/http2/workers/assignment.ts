@@ -137,7 +137,7 @@ export class Assignment {
       this.#nextPart++
       await written
     }
-    return this.#stored()
+    return this.stored()
   }
 
   /** Only a replicated job stores the value. Resolves with false if this gateway still keeps it for the voters. */
@@ -146,10 +146,11 @@ export class Assignment {
       this.steps.within(step, () => this.context.progress(data))
       this.#nextPart++
     }
-    return this.#stored()
+    return this.stored()
   }
 
-  async #stored(): Promise<boolean> {
+  /** Resolves with false if this gateway still keeps progress for the voters. */
+  async stored(): Promise<boolean> {
     if (this.run === undefined) return true
     const stored = await this.hold(this.run.stored(), Math.min(STORE_MS, this.leaseMs / 3))
     await deliveryOf(this.context).job!.whenWritable()
