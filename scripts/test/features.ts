@@ -80,7 +80,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'warnings'
   ],
   pipeline: ['pipeline', 'integration/processes'],
-  jobs: ['job', 'replicated-tasks', 'agent-backend'],
+  jobs: ['job', 'interruptions', 'replicated-tasks', 'agent-backend'],
   monitoring: ['monitoring'],
   gateways: ['gateway', 'http', 'mcp', 'erlang', 'examples/python'],
   node: ['node', 'configuration', 'stop', 'cluster'],

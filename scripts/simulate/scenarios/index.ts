@@ -22,6 +22,7 @@ import { groupKeys } from './group-keys/group-keys.ts'
 import { httpWorkers } from './http-workers/http-workers.ts'
 import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
+import { httpInterruptions, interruptions } from './interruptions/interruptions.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
 import { jobSteps } from './job-steps/job-steps.ts'
@@ -92,7 +93,9 @@ const claims: readonly Scenario[] = [
   replicatedJobs,
   crowdedJobs,
   jobSteps,
+  interruptions,
   httpWorkers,
+  httpInterruptions,
   replicatedTopics
 ]
 

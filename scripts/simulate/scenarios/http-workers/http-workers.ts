@@ -48,21 +48,21 @@ class Nemesis extends VoterNemesis {
     const cluster = this.#cluster
     const { chance } = cluster
     const hosts = chance.shuffled(GATEWAYS).slice(chance.below(GATEWAYS.length))
-    const before = new Map(cluster.reachable)
+    const before = new Map(cluster.balancer.reachable)
     cluster.note(`${how} gateways ${hosts}`)
     for (const host of hosts) {
       if (how === 'deploy') await cluster.deploy(host, chance.pick([1, 500]))
       else if (how === 'crash') await cluster.crash(host)
       else if (how === 'isolate')
         await this.isolate(host, chance.pick([GATEWAYS, this.voters, [...GATEWAYS, ...this.voters]]))
-      else if (cluster.reachable.delete(host)) cluster.pause(host)
+      else if (cluster.balancer.reachable.delete(host)) cluster.pause(host)
     }
     if (chance.happens(0.4)) await this.restart(await this.leader())
     await this.disturb(chance.pick(OUTAGES_MS))
     await cluster.heal()
     for (const host of hosts) {
       if (how === 'crash') await cluster.start(host)
-      else if (how === 'pause') cluster.reachable.set(host, before.get(host)!)
+      else if (how === 'pause') cluster.balancer.reachable.set(host, before.get(host)!)
     }
   }
 

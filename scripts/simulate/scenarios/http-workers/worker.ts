@@ -1,6 +1,7 @@
 /** An HTTP worker that never fails, and repeats each request until a gateway answers it. */
 
-import type { Cluster, Response } from './cluster.ts'
+import type { Response } from './balancer.ts'
+import type { Cluster } from './cluster.ts'
 
 export const AGENT = 'writer'
 export const STEPS = [0, 1, 2]
@@ -35,7 +36,7 @@ export class Worker {
     for (const step of STEPS) {
       if ((await this.#insist(`${path}/step?name=${step}`)).status === 204) {
         this.work.push(`${id}/${step}`)
-        await cluster.sleep(cluster.chance.pick([5, 300, 2_000]))
+        await cluster.balancer.sleep(cluster.chance.pick([5, 300, 2_000]))
         await this.#insist(`${path}/store?name=${step}`, step)
       }
       await this.#insist(`${path}/progress?index=${step}`, step)
@@ -49,10 +50,10 @@ export class Worker {
 
   async #insist(path: string, data?: unknown, wait = 1): Promise<Response> {
     for (;;) {
-      const response = await this.#cluster.post(path, data, wait)
+      const response = await this.#cluster.balancer.post(path, data, wait)
       if (response.status > 204) this.#cluster.note(`${path.split('/').at(-1)}: ${response.status} ${response.body}`)
       if (response.status < 500 || this.isStopped) return response
-      await this.#cluster.sleep(RETRY_MS)
+      await this.#cluster.balancer.sleep(RETRY_MS)
     }
   }
 }

@@ -32,6 +32,8 @@ const LIMIT_MS = 120_000
 export interface HostSetup {
   /** The name of the group under test. */
   readonly group: string
+  /** Default 3. */
+  readonly voters?: number
   readonly limits?: NonNullable<NodeOptions['limits']>
   /** A host without a disk is a new node after each restart. */
   hasDisk(host: number): boolean
@@ -111,7 +113,7 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
   }
 
   async start(host: number): Promise<void> {
-    const { hasDisk, limits = {} } = this.#setup
+    const { hasDisk, limits = {}, voters = 3 } = this.#setup
     const name = `host-${host}.${++this.#starts}`
     const label = hasDisk(host) ? `host-${host}` : name
     this.#labels.set(host, label)
@@ -119,7 +121,7 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
     const bootstrap = Array.from(this.running.values(), (other) => other.slot.address)
     const isMember = host in MEMBERS
     const config = resolveSimulatedConfig(
-      { name: label, bootstrap, limits, controlPlane: isMember ? { expect: 3 } : {} },
+      { name: label, bootstrap, limits, controlPlane: isMember ? { expect: voters } : {} },
       isMember
     )
     const storage = hasDisk(host) ? { replicaOptions: SMALL_LOGS } : { disk: undefined, marks: undefined }

@@ -1,0 +1,83 @@
+/** A round-robin balancer in front of gateways that serve HTTP workers. */
+
+import { type JobAction, routeOf } from '../../../../protocols/http2/resources.ts'
+import type { Clock } from '../../../../src/base/ports.ts'
+import { CallsInFlight } from '../../../../src/gateways/calls-in-flight.ts'
+import type { Gateway, GatewayComponents } from '../../../../src/gateways/gateway.ts'
+import type { HttpExchange } from '../../../../src/gateways/http2/listener/exchange.ts'
+import { WorkerRoutes } from '../../../../src/gateways/http2/workers/worker-routes.ts'
+
+const CALLER = 'anonymous'
+const BAD_GATEWAY: Response = { status: 502, headers: {}, body: '' }
+/** The balancer's timeout. The workers ask a gateway to hold a request for 1 s. */
+const TIMEOUT_MS = 6_000
+
+export interface Response {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: string
+}
+
+/** The production routes of workers, without the HTTP server. */
+export class WorkerGateway implements Gateway {
+  readonly #calls = new CallsInFlight()
+  #routes: WorkerRoutes | undefined
+
+  async start(components: GatewayComponents): Promise<void> {
+    this.#routes = new WorkerRoutes(components, this.#calls, { [CALLER]: ['*'] })
+  }
+
+  async serve(exchange: HttpExchange, body: Uint8Array): Promise<void> {
+    const route = routeOf(exchange.path) as { agent?: string; id: string; action: JobAction }
+    if (route.agent === undefined) await this.#routes!.update(exchange, CALLER, route.id, route.action, body)
+    else this.#routes!.pull(exchange, CALLER, route.agent)
+  }
+
+  drain(): Promise<void> {
+    this.#routes!.drain()
+    return this.#calls.drain()
+  }
+
+  async stop(): Promise<void> {
+    this.#routes?.stop()
+  }
+}
+
+export class Balancer {
+  /** The gateways that answer, by host. The balancer sends requests to the others too. */
+  readonly reachable = new Map<number, WorkerGateway>()
+  readonly #clock: Clock
+  readonly #hosts: readonly number[]
+  #turn = 0
+
+  constructor(clock: Clock, hosts: readonly number[]) {
+    this.#clock = clock
+    this.#hosts = hosts
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#clock.after(ms, resolve))
+  }
+
+  /** The response is lost if its gateway has become unreachable meanwhile. */
+  post(path: string, data: unknown, wait: number): Promise<Response> {
+    const host = this.#hosts[this.#turn++ % this.#hosts.length]!
+    const gateway = this.reachable.get(host)
+    if (gateway === undefined) return Promise.resolve(BAD_GATEWAY)
+    const { promise, resolve } = Promise.withResolvers<Response>()
+    const timer = this.#clock.after(TIMEOUT_MS, () => exchange.answer(504, {}, ''))
+    const exchange = {
+      path,
+      headers: { 'content-type': 'application/json', prefer: `wait=${wait}` },
+      over: false,
+      answer: (status: number, headers: Response['headers'], body: string): void => {
+        timer.cancel()
+        exchange.over = true
+        resolve(this.reachable.get(host) === gateway ? { status, headers, body } : BAD_GATEWAY)
+      }
+    }
+    const body = Buffer.from(JSON.stringify(data) ?? '')
+    gateway.serve(exchange as unknown as HttpExchange, body).catch(() => exchange.answer(503, {}, ''))
+    return promise
+  }
+}

@@ -1,0 +1,48 @@
+/** One or three voters, a client, and two hosts that run the programs. Only the voters have disks. */
+
+import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
+import type { Agent, Node } from '../../../../src/index.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
+import { MEMBERS } from '../paged-groups/hosts.ts'
+import { type RunningHost, SimulatedHosts } from '../paged-groups/simulated-hosts.ts'
+import type { Dialect } from './generator.ts'
+import { Ledger } from './ledger.ts'
+
+export const CLIENT = 4
+export const WORKERS = [5, 6] as const
+
+export abstract class Cluster<Applications = object> extends SimulatedHosts<Applications> {
+  abstract readonly dialect: Dialect
+  readonly ledger = new Ledger((text) => this.note(text))
+  readonly voters: number[]
+  client!: { readonly node: Node; readonly front: Agent }
+
+  /** Most seeds have one voter, because the heartbeats of three would take most of their time. */
+  constructor(sim: SimulationRun) {
+    const voters = sim.chance.happens(0.1) ? 3 : 1
+    super(sim, { group: JOBS_GROUP, voters, hasDisk: (host) => host in MEMBERS })
+    this.voters = MEMBERS.slice(0, voters)
+  }
+
+  /** An interruption that loses no call. `process` is the name that the ledger has for a worker. */
+  abstract handOver(process: string): Promise<void>
+  abstract kill(process: string): Promise<void>
+  protected abstract launchWorker(host: number, running: RunningHost<Applications>): Promise<void>
+
+  protected async launch(host: number, running: RunningHost<Applications>): Promise<void> {
+    if (host === CLIENT) this.client = { node: running.node, front: await running.node.agent('front') }
+    else await this.launchWorker(host, running)
+  }
+
+  /** Stops the host gracefully, and starts its successor. `timeout` bounds the drain. */
+  async deploy(host: number, timeout?: number): Promise<void> {
+    this.note(`deploy ${host}`)
+    await this.run(this.running.get(host)!.node.stop(timeout === undefined ? {} : { timeout }))
+    await this.crash(host)
+    await this.start(host)
+  }
+
+  override run<T>(promise: Promise<T>): Promise<T> {
+    return super.run(promise)
+  }
+}

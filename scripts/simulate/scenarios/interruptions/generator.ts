@@ -1,0 +1,166 @@
+/** Generates random programs, within the limits that docs/jobs.md gives for the names of steps. */
+
+import type { SeededRandom } from '../../seeded-random.ts'
+import { BUSY, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES } from './program.ts'
+
+const MAX_DEPTH = 3
+const ENOUGH_RETRIES = 50
+const SHARED_NAME = 'call'
+
+/** The worker protocol has no nested steps, and does not replay concurrent outcomes in their first order. */
+export type Dialect = 'node' | 'http'
+
+interface Context {
+  readonly depth: number
+  readonly sharesName: boolean
+  /** The probability that a step fails. With 0, nothing in the expression fails. */
+  readonly risk: number
+  readonly isParallel: boolean
+  readonly isRepeated: boolean
+}
+
+export function generate(chance: SeededRandom, dialect: Dialect): Program {
+  const sharesName = dialect === 'node' && chance.happens(0.5)
+  return new Generator(chance, dialect).program({
+    depth: 0,
+    sharesName,
+    risk: 0.1,
+    isParallel: false,
+    isRepeated: false
+  })
+}
+
+/** Generates one job. */
+class Generator {
+  readonly #chance: SeededRandom
+  readonly #dialect: Dialect
+  #names = 0
+  /** The other branches of a rejected `Promise.all()` may still be making calls. */
+  #hasBackground = false
+
+  constructor(chance: SeededRandom, dialect: Dialect) {
+    this.#chance = chance
+    this.#dialect = dialect
+  }
+
+  program(context: Context): Program {
+    const chance = this.#chance
+    const items = this.#several(context, context.depth === 0 ? 2 + chance.below(3) : 1 + chance.below(2))
+    if (context.risk > 0 && chance.happens(0.15))
+      items.splice(1 + chance.below(items.length), 0, { kind: 'once', body: this.#unrelatedEnd() })
+    return { type: chance.pick(TYPES), maxRetries: chance.pick([0, ENOUGH_RETRIES]), body: { kind: 'sequence', items } }
+  }
+
+  #several(context: Context, count: number): Expression[] {
+    return Array.from({ length: count }, () => this.#expression(context))
+  }
+
+  #expression(outer: Context): Expression {
+    const chance = this.#chance
+    if (chance.happens(0.15 + outer.depth / MAX_DEPTH - 0.1 * outer.depth) || outer.depth >= MAX_DEPTH)
+      return this.#step(outer)
+    const context = { ...outer, depth: outer.depth + 1 }
+    const kinds = ['catch', 'catch', 'catch', 'loop', 'sequence', 'child', 'all', 'allSettled'] as const
+    const kind = chance.pick(this.#dialect === 'node' ? [...kinds, 'outer', 'outer', 'race', 'race'] : kinds)
+    switch (kind) {
+      case 'catch':
+        return this.#catch(context)
+      case 'loop':
+        return { kind, tries: chance.pick([2, MAX_TRIES]), body: this.#risky({ ...context, isRepeated: true }) }
+      case 'sequence':
+        return { kind, items: this.#several(context, 2) }
+      case 'child':
+        return this.#child(context)
+      case 'outer':
+        return {
+          kind: 'outer',
+          name: this.#name(context),
+          body: { kind: 'sequence', items: this.#several(context, 2) }
+        }
+      case 'all':
+        this.#hasBackground = true
+        return { kind, items: this.#branches(context, true) }
+      case 'allSettled': {
+        const throws = chance.happens(0.4)
+        return { kind, throws, items: this.#branches(riskier(context), throws) }
+      }
+      default:
+        return this.#race(context)
+    }
+  }
+
+  #name({ sharesName }: Context): string {
+    return sharesName ? SHARED_NAME : `call-${++this.#names}`
+  }
+
+  /** A second failure in a parallel branch would make the retries of all earlier steps depend on timing. */
+  #step(context: Context): PaidStep {
+    const chance = this.#chance
+    const failures = chance.happens(context.risk) ? (!context.isParallel && chance.happens(0.15) ? 2 : 1) : 0
+    const [ms, tokens] = [chance.below(chance.pick([1, 20, 120])), chance.pick([0, 0, 1, 3])]
+    return { kind: 'step', name: this.#name(context), ms, tokens, failures, status: chance.pick([BUSY, 500]) }
+  }
+
+  #child(context: Context): Expression {
+    const program = new Generator(this.#chance, this.#dialect).program({ ...context, depth: context.depth + 1 })
+    return { kind: 'child', name: this.#name(context), program }
+  }
+
+  #risky(context: Context): Expression {
+    const isChild = context.depth < MAX_DEPTH && this.#chance.happens(0.2)
+    return isChild ? this.#child(riskier({ ...context, depth: context.depth + 1 })) : this.#expression(riskier(context))
+  }
+
+  /** An HTTP worker cannot tell which of two stored errors came first, and names only one when it fails a job. */
+  #branches(outer: Context, throws: boolean): Expression[] {
+    const chance = this.#chance
+    const count = chance.pick([2, 2, 3])
+    const failing = this.#dialect === 'http' && throws ? chance.below(count) : undefined
+    return Array.from({ length: count }, (_, index) => {
+      const context = { ...outer, isParallel: true, risk: (failing ?? index) === index ? outer.risk : 0 }
+      const first = this.#expression(context)
+      return chance.happens(0.5) ? first : { kind: 'sequence', items: [first, this.#step(context)] }
+    })
+  }
+
+  /** A timer changes the order of calls, which matters if they run in parallel or their numbers depend on it. */
+  #race(context: Context): Expression {
+    const chance = this.#chance
+    const { isParallel, isRepeated, sharesName } = context
+    const mayUseTimer = !isParallel && !(sharesName && (isRepeated || this.#hasBackground))
+    const rival = { ...context, depth: MAX_DEPTH, isParallel: true, risk: Math.min(context.risk * 2, 0.6) }
+    const call = (): Expression => (chance.happens(0.3) ? this.#child(rival) : this.#step(rival))
+    const items: Expression[] =
+      mayUseTimer && chance.happens(0.4)
+        ? [this.#child(rival), { kind: 'timer', ms: chance.pick([20, 150, 400]) }]
+        : [call(), call()]
+    return { kind: 'race', items, next: items.map(() => this.#step(context)) }
+  }
+
+  /**
+   * A failed step stays failed once a later step with its name has succeeded, unless the handler throws its error. A
+   * `catch` block that ends the attempt in another way therefore guards steps with their own names.
+   */
+  #catch(context: Context): Expression {
+    const chance = this.#chance
+    const style = chance.pick(['recovers', 'recovers', 'recovers', 'recovers', 'rethrows', 'ends'])
+    const inner = style === 'ends' ? { ...context, sharesName: false } : context
+    const block = (): Expression => {
+      if (style === 'recovers')
+        return chance.happens(0.3) ? { kind: 'constant', value: 'default' } : this.#expression({ ...inner, depth: 2 })
+      const last: Expression =
+        style === 'ends' ? this.#unrelatedEnd() : { kind: 'throw', error: chance.pick(['caught', 'wrapped'] as const) }
+      return chance.happens(0.5) ? last : { kind: 'sequence', items: [this.#step({ ...inner, risk: 0 }), last] }
+    }
+    return { kind: 'catch', body: this.#risky(inner), busy: block(), other: block() }
+  }
+
+  #unrelatedEnd(): Expression {
+    const how = this.#chance.pick(['postpone', 'postpone', 'nak', 'term', 'throw'] as const)
+    return how === 'throw' ? { kind: 'throw', error: 'unrelated' } : { kind: 'end', verdict: how }
+  }
+}
+
+function riskier(context: Context): Context {
+  return { ...context, risk: context.risk === 0 ? 0 : 0.5 }
+}

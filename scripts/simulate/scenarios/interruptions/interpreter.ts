@@ -1,0 +1,212 @@
+/** Runs a program as one attempt of a job. */
+
+import {
+  BUSY,
+  type Expression,
+  iteration,
+  type JobData,
+  type PaidStep,
+  type Place,
+  tokensOf,
+  type Verdict,
+  within
+} from './program.ts'
+
+export interface Call extends Place {
+  readonly kind: 'step' | 'outer' | 'child'
+  readonly name: string
+}
+
+export type Ending = 'return' | 'throw' | Verdict
+
+/** What a handler gets from its `ctx`, or an HTTP worker from the worker protocol. */
+export interface Runtime {
+  step(call: Call, work: (idempotencyKey: string) => Promise<unknown>): Promise<unknown>
+  child(call: Call, data: JobData): Promise<unknown>
+  progress(call: Call, token: string): void
+  end(verdict: Verdict): void
+  sleep(ms: number): Promise<void>
+}
+
+/** The world outside the handler: the paid service, and optionally a record of what the handler sees. */
+export interface Observer {
+  /** Has the step's effect, and returns whether the step fails. */
+  pay(step: PaidStep, place: Place, idempotencyKey: string): boolean | Promise<boolean>
+  isFirstVisit(path: string): boolean
+  called?(call: Call): void
+  /** The function of an outer step throws. */
+  threw?(call: Call, error: unknown): void
+  settled?(call: Call, outcome: PromiseSettledResult<unknown>): void
+  /** A branch has won a race, or was the first to reject. `isFinal` means that not even a retry may change that. */
+  decided?(path: string, branch: number, isFinal: boolean): void
+  ended?(how: Ending): void
+}
+
+/** Unwinds the handler after a verdict. No `catch` of a program stops it. */
+const ENDED = new Error('The handler has ended the attempt.')
+
+/** A program reads only these fields, because a replayed error has lost its class. */
+export type Caught = Error & { readonly status?: number; readonly child?: { readonly id: string } }
+
+type Of<Kind> = Extract<Expression, { kind: Kind }>
+
+export class Interpreter {
+  readonly #runtime: Runtime
+  readonly #observer: Observer
+  #isOver = false
+  #hasSeenError = false
+
+  constructor(runtime: Runtime, observer: Observer) {
+    this.#runtime = runtime
+    this.#observer = observer
+  }
+
+  /** Resolves with undefined after a verdict. */
+  async run({ program, path, round }: JobData): Promise<unknown> {
+    try {
+      const result = await this.#evaluate(program.body, { path, round })
+      this.#finish('return')
+      return result
+    } catch (error) {
+      if (this.#isOver) return undefined
+      this.#finish('throw')
+      throw error
+    }
+  }
+
+  #finish(how: Ending): void {
+    if (!this.#isOver) this.#observer.ended?.(how)
+    this.#isOver = true
+  }
+
+  async #evaluate(expression: Expression, place: Place, caught?: unknown): Promise<unknown> {
+    const inner = (item: Expression, member: string | number) => this.#evaluate(item, within(place, member), caught)
+    switch (expression.kind) {
+      case 'step':
+      case 'outer':
+      case 'child':
+        return this.#call(expression, place)
+      case 'constant':
+        return expression.value
+      case 'timer':
+        return this.#runtime.sleep(expression.ms).then(() => 'late')
+      case 'sequence': {
+        const values: unknown[] = []
+        for (const [index, item] of expression.items.entries()) values.push(await inner(item, index))
+        return values
+      }
+      case 'all':
+        return this.#all(expression.items.map(inner), place)
+      case 'allSettled':
+        return this.#allSettled(expression.items.map(inner), expression.throws)
+      case 'race':
+        return this.#race(expression, place)
+      case 'catch':
+        return inner(expression.body, 'body').catch(async (error: Caught) => {
+          if (error === ENDED) throw error
+          const branch = error.status === BUSY && error.child === undefined ? 'busy' : 'other'
+          return {
+            caught: labelOf(error),
+            value: await this.#evaluate(expression[branch], within(place, branch), error)
+          }
+        })
+      case 'loop':
+        return this.#loop(expression, place)
+      case 'throw': {
+        if (expression.error === 'caught') throw caught
+        const options = expression.error === 'wrapped' ? { cause: caught } : {}
+        throw Object.assign(new Error(place.path, options), { name: 'HandlerError' })
+      }
+      case 'end':
+        if (this.#isOver) throw ENDED
+        this.#finish(expression.verdict)
+        this.#runtime.end(expression.verdict)
+        throw ENDED
+      case 'once':
+        return this.#observer.isFirstVisit(place.path) ? inner(expression.body, 'body') : 'ready'
+    }
+  }
+
+  async #call(expression: Of<Call['kind']>, place: Place): Promise<unknown> {
+    const call = { ...place, kind: expression.kind, name: expression.name }
+    this.#observer.called?.(call)
+    const [outcome] = await Promise.allSettled([this.#start(expression, call)])
+    this.#observer.settled?.(call, outcome)
+    this.#hasSeenError ||= outcome.status === 'rejected'
+    if (outcome.status === 'rejected') throw outcome.reason
+    return outcome.value
+  }
+
+  #start(expression: Of<Call['kind']>, call: Call): Promise<unknown> {
+    const runtime = this.#runtime
+    if (expression.kind === 'step') return runtime.step(call, (key) => this.#pay(expression, call, key))
+    if (expression.kind === 'child') return runtime.child(call, { ...within(call, 'job'), program: expression.program })
+    return runtime.step(call, () =>
+      this.#evaluate(expression.body, within(call, 'body')).catch((error: unknown) => {
+        this.#observer.threw?.(call, error)
+        throw error
+      })
+    )
+  }
+
+  /** Ignores its signal, like a call that is paid for already. */
+  async #pay(step: PaidStep, call: Call, key: string): Promise<string> {
+    const fails = await this.#observer.pay(step, call, key)
+    const pause = async () => step.ms > 0 && this.#runtime.sleep(step.ms / (step.tokens + 1))
+    for (const token of tokensOf(step, call.path)) {
+      await pause()
+      this.#runtime.progress(call, token)
+    }
+    await pause()
+    if (!fails) return call.path
+    throw Object.assign(new Error(call.path), { name: 'ServiceError', code: `E${step.status}`, status: step.status })
+  }
+
+  #all(branches: Promise<unknown>[], { path }: Place): Promise<unknown> {
+    const tagged = branches.map((branch, index) => branch.catch((error: unknown) => Promise.reject({ index, error })))
+    return Promise.all(tagged).catch(({ index, error }) => {
+      this.#observer.decided?.(path, index, false)
+      throw error
+    })
+  }
+
+  async #allSettled(branches: Promise<unknown>[], throws: boolean): Promise<unknown> {
+    const outcomes = await Promise.allSettled(branches)
+    const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []))
+    if (errors.includes(ENDED)) throw ENDED
+    if (throws && errors.length > 0) throw new AggregateError(errors, errors.map(labelOf).join())
+    return outcomes.map((outcome) =>
+      outcome.status === 'rejected' ? { caught: labelOf(outcome.reason) } : outcome.value
+    )
+  }
+
+  async #race({ items, next }: Of<'race'>, place: Place): Promise<unknown> {
+    const rivals = items.map(async (item, winner) => {
+      const [outcome] = await Promise.allSettled([this.#evaluate(item, within(place, winner))])
+      return { winner, outcome }
+    })
+    const { winner, outcome } = await Promise.race(rivals)
+    this.#observer.decided?.(place.path, winner, outcome.status === 'fulfilled' && items[winner]!.kind !== 'timer')
+    if (outcome.status === 'rejected') throw outcome.reason
+    // A retry that runs an earlier failed call again also forgets which timers have won since.
+    const isFinal = !this.#hasSeenError
+    const value = await this.#evaluate(next[winner]!, within(place, `next${winner}`))
+    this.#observer.decided?.(place.path, winner, isFinal)
+    return [outcome.value, value]
+  }
+
+  async #loop({ tries, body }: Of<'loop'>, place: Place): Promise<unknown> {
+    const caught: string[] = []
+    for (;;) {
+      try {
+        return { caught, value: await this.#evaluate(body, iteration(place, caught.length)) }
+      } catch (error) {
+        if (error === ENDED || caught.push(labelOf(error as Error)) === tries) throw error
+      }
+    }
+  }
+}
+
+function labelOf({ child, message }: Caught): string {
+  return child === undefined ? message : 'child'
+}

@@ -1,0 +1,142 @@
+/** Checks that deployments, crashes and changes of leader do not change what a job does. See `ledger.ts`. */
+
+import type { SimulationRun } from '../../simulation-run.ts'
+import { Violation } from '../../violation.ts'
+import { VoterNemesis } from '../paged-groups/voter-nemesis.ts'
+import type { Scenario } from '../types.ts'
+import { CLIENT, type Cluster, WORKERS } from './cluster.ts'
+import { generate } from './generator.ts'
+import { HttpCluster } from './http-cluster.ts'
+import { NodeCluster } from './node-cluster.ts'
+import { AGENT, type JobData, optionsOf } from './program.ts'
+
+const JOBS = 3
+const MAX_FAULTS = 4
+/** The most events of handlers between two faults. The long gap reaches the late attempts of a job. */
+const MAX_GAPS = [16, 16, 16, 64]
+/** A third crash in a row would fail a job with `ERR_POISON`. */
+const MAX_CRASHES = 2
+/** A call outlasts every fault, so its outcome is known. */
+const PATIENT = { timeout: 100_000 }
+
+class Nemesis extends VoterNemesis {
+  readonly #cluster: Cluster
+  #crashes = 0
+
+  constructor(cluster: Cluster) {
+    super(cluster, [])
+    this.#cluster = cluster
+    this.voters = cluster.voters
+  }
+
+  async run(): Promise<void> {
+    const cluster = this.#cluster
+    const { chance, ledger } = cluster
+    const jobs = Array.from({ length: JOBS }, (_, index) => ({
+      path: `job-${index}`,
+      round: 0,
+      program: generate(chance, cluster.dialect)
+    }))
+    for (const host of [...this.voters, ...WORKERS, CLIENT]) await cluster.start(host)
+    const finished = Promise.all(jobs.map((data) => this.#finish(data)))
+    const ended = Promise.race([finished, ledger.violated]).then(() => undefined)
+    // The jobs may end while a fault is being injected.
+    ended.catch(() => {})
+    for (; this.faults < MAX_FAULTS; this.faults++) {
+      const process = await cluster.run(Promise.race([this.#nextEvent(), ended]))
+      if (process === undefined) break
+      if (chance.happens(0.5)) await cluster.wait(chance.between(0, 40))
+      await this.#interrupt(process)
+    }
+    await cluster.run(ended)
+    if (ledger.violation !== undefined) throw ledger.violation
+    for (const { data, result, retries } of await finished)
+      cluster.note(`${data.path} is ${ledger.compare(data, result, retries)}`)
+    await cluster.run(this.#checkProgress())
+    if (ledger.violation !== undefined) throw ledger.violation
+  }
+
+  /** Submits a job, and retries it until it succeeds. */
+  async #finish(data: JobData): Promise<{ data: JobData; result: unknown; retries: number }> {
+    const { ledger, client } = this.#cluster
+    const { path: id, program } = data
+    ledger.submitted(data)
+    await client.front.send(AGENT, data, { ...optionsOf(program), ...PATIENT, id, durable: 'replicated' })
+    for (let retries = 0; ; retries++) {
+      const [outcome] = await Promise.allSettled([client.node.jobs.result(AGENT, id)])
+      if (outcome.status === 'fulfilled') return { data, result: outcome.value, retries }
+      const hasAsked = retries < (ledger.jobs.get(id)?.asks ?? 0)
+      if (!hasAsked) ledger.violate('only its handler fails a job', id, { error: outcome.reason })
+      ledger.note(`retry ${id}`)
+      await client.node.jobs.retry(AGENT, id, PATIENT)
+    }
+  }
+
+  /** Resolves with the worker of one of the next events, and prefers those that closely follow an error. */
+  #nextEvent(): Promise<string> {
+    const { chance, ledger } = this.#cluster
+    let left = chance.below(chance.pick(MAX_GAPS))
+    return new Promise((resolve) => {
+      ledger.onEvent = ({ process }, isError) => {
+        if (isError && chance.happens(0.5)) left = Math.min(left, chance.below(3))
+        if (left-- === 0) resolve(process)
+      }
+    })
+  }
+
+  async #interrupt(process: string): Promise<void> {
+    const cluster = this.#cluster
+    const fault = cluster.chance.pick(['handover', 'handover', 'handover', 'handover', 'crash', 'crash', 'leader'])
+    if (fault === 'leader') await this.#changeLeader()
+    else if (fault === 'crash' && this.#crashes++ < MAX_CRASHES) await cluster.kill(process)
+    else await cluster.handOver(process)
+  }
+
+  /** A single voter starts a new term, and rebuilds the leader's state from its disk. */
+  async #changeLeader(): Promise<void> {
+    const cluster = this.#cluster
+    const leader = await this.leader()
+    cluster.note(`change the leader of ${this.voters.length} voters`)
+    await (cluster.chance.happens(0.5) ? cluster.deploy(leader) : this.restart(leader))
+  }
+
+  async #checkProgress(): Promise<void> {
+    const { ledger, client } = this.#cluster
+    const checks = Array.from(ledger.jobs.values(), async (job) => {
+      ledger.checkProgress(job, await Array.fromAsync(client.node.jobs.watch(AGENT, job.id)))
+    })
+    await Promise.all(checks)
+  }
+
+  protected async disturb(): Promise<void> {}
+  protected async progress(): Promise<void> {}
+  protected async readAll(): Promise<void> {}
+}
+
+function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster): Scenario {
+  return {
+    name,
+    async play(sim) {
+      const cluster = createCluster(sim)
+      const nemesis = new Nemesis(cluster)
+      try {
+        await nemesis.run()
+        await cluster.stop()
+      } catch (error) {
+        sim.violation = cluster.ledger.violation ?? (error instanceof Violation ? error : undefined)
+        throw error
+      } finally {
+        const { time, trace } = cluster.world
+        sim.include({
+          messages: cluster.ledger.jobs.size,
+          faults: nemesis.faults,
+          elapsed: time.now,
+          trace: trace.lines
+        })
+      }
+    }
+  }
+}
+
+export const interruptions = scenarioOf('interruptions', (sim) => new NodeCluster(sim))
+export const httpInterruptions = scenarioOf('http-interruptions', (sim) => new HttpCluster(sim))

@@ -1,0 +1,338 @@
+/**
+ * Plays the paid service, records what the handlers see, and checks the guarantees that hold for every program:
+ *
+ * - A step is called again only if it was in flight at a crash, or if it failed and the handler asked for a retry.
+ * - A step keeps its idempotency key, and a call gets only its own value or error, the same in every attempt.
+ * - The winner of a race stays the same once a later call has begun.
+ * - A client that discards its output when `attempt` changes has each token once.
+ *
+ * It also compares each job with the prediction of `reference.ts`, if there is one. A job is exempt once a call has
+ * lost its identity in the one way that the manual warns of. See `numbering.ts`.
+ */
+
+import { isDeepStrictEqual } from 'node:util'
+import { MeshError, RemoteError } from '../../../../protocols/errors.ts'
+import type { JobUpdate } from '../../../../src/index.ts'
+import { Violation } from '../../violation.ts'
+import type { Call, Caught, Ending, Observer } from './interpreter.ts'
+import { isRenumbered, type NumberedCall, Numbering } from './numbering.ts'
+import { fails, isWithin, type JobData, type PaidStep, type Place, tokensOf } from './program.ts'
+import { predict } from './reference.ts'
+
+/** Far more than the failures of any program. */
+const MAX_ASKS = 40
+
+/** Something that a handler has seen. A crash may undo it until it is known to be stored. */
+interface Fact {
+  isStored: boolean
+  /** The job's `asks` before the last attempt that saw it. */
+  asks: number
+}
+
+interface Payment extends Fact {
+  readonly step: PaidStep
+  readonly attempt: Attempt
+  readonly key: string
+  readonly fails: boolean
+  /** Counts the calls at this place, without those that repeat a call that was lost in a crash. */
+  readonly count: number
+}
+
+interface Job {
+  readonly id: string
+  readonly data: JobData
+  /** How often its handler has asked for another attempt. */
+  asks: number
+  last?: Attempt
+  /** The calls of all its attempts. */
+  readonly calls: NumberedCall[]
+}
+
+/** Whether a job was compared with a prediction, or why it has none. */
+export type Comparison = 'compared' | 'unpredictable' | 'in doubt' | 'renumbered'
+
+/** The records of a run. All maps are by path. */
+export class Ledger {
+  readonly jobs = new Map<string, Job>()
+  readonly payments = new Map<string, Payment>()
+  readonly outcomes = new Map<string, Fact & { outcome: unknown; isError: boolean; attempt: Attempt }>()
+  readonly decisions = new Map<string, Fact & { branch: number; isFinal: boolean; attempt: Attempt }>()
+  /** The errors that the function of each outer step has thrown. */
+  readonly thrown = new Map<string, unknown[]>()
+  readonly visits = new Map<string, Attempt>()
+  /** The places at which a crash or a retry has left open what an undisturbed job would have done. */
+  readonly doubts: string[] = []
+  /** The calls to which a retry has given another number. */
+  readonly renumbered: string[] = []
+  /** Called after each event that a fault should be able to follow at once. */
+  onEvent: ((attempt: Attempt, isError: boolean) => void) | undefined
+  violation: Violation | undefined
+  readonly note: (text: string) => void
+  readonly #roots: JobData[] = []
+  readonly #exempt = new Set<JobData | undefined>()
+  readonly #violated = Promise.withResolvers<void>()
+
+  constructor(note: (text: string) => void) {
+    this.note = note
+  }
+
+  /** Resolves at the first violation. */
+  get violated(): Promise<void> {
+    return this.#violated.promise
+  }
+
+  /** Does not throw, because a handler's error would only cause a retry. */
+  must(holds: boolean, invariant: string, path: string, details: Record<string, unknown> = {}): void {
+    if (!holds && !this.#exempt.has(this.#rootOf(path))) this.violate(invariant, path, details)
+  }
+
+  /** For a guarantee that depends on the call's number. */
+  mustUnlessRenumbered(holds: boolean, invariant: string, path: string, details?: Record<string, unknown>): void {
+    if (!holds && this.renumbered.some((call) => isWithin(path, call))) this.#exempt.add(this.#rootOf(path))
+    this.must(holds, invariant, path, details)
+  }
+
+  #rootOf(path: string): JobData | undefined {
+    return this.#roots.find((root) => isWithin(path, root.path))
+  }
+
+  /** No job is exempt from this. */
+  violate(invariant: string, path: string, details: Record<string, unknown> = {}): void {
+    if (this.violation !== undefined) return
+    const program = JSON.stringify(this.#rootOf(path)?.program)
+    this.note(`violated at ${path}: ${invariant}`)
+    this.violation = new Violation(invariant, { path, ...details, program })
+    this.#violated.resolve()
+  }
+
+  submitted(data: JobData): void {
+    this.#roots.push(data)
+  }
+
+  /** `process` names the worker. */
+  started(id: string, data: JobData, process: string, signal?: AbortSignal): Attempt {
+    const job = this.jobs.get(data.path) ?? { id, data, asks: 0, calls: [] }
+    this.mustUnlessRenumbered(job.id === id, 'a child is submitted once', data.path, { id })
+    this.jobs.set(data.path, job)
+    this.note(`${process} starts ${data.path} as ${id}`)
+    job.last = new Attempt(this, job, process, signal)
+    return job.last
+  }
+
+  crashed(process: string): void {
+    for (const { last } of this.jobs.values()) if (last?.process === process) last.isLost = true
+    for (const [path, attempt] of this.visits) if (attempt.isLost) this.doubts.push(path)
+  }
+
+  compare(data: JobData, result: unknown, retries: number): Comparison {
+    const { path } = data
+    if (this.#exempt.has(data)) return 'renumbered'
+    if (this.doubts.some((doubt) => isWithin(doubt, path))) return 'in doubt'
+    const expected = predict(data, (at) => this.decisions.get(at)?.branch)
+    if (expected === undefined) return 'unpredictable'
+    for (const step of new Set([...expected.calls.keys(), ...this.payments.keys()])) {
+      const calls = { actual: this.payments.get(step)?.count ?? 0, expected: expected.calls.get(step) ?? 0 }
+      const isFree =
+        !isWithin(step, path) || (calls.expected === 0 && expected.background.some((at) => isWithin(step, at)))
+      this.must(isFree || calls.actual === calls.expected, 'a job has the effects of one left alone', step, calls)
+    }
+    const results = { actual: JSON.stringify(result), expected: JSON.stringify(expected.result) }
+    this.must(results.actual === results.expected, 'a job has the result of one left alone', path, results)
+    const counts = { actual: retries, expected: expected.retries }
+    this.must(retries === expected.retries, 'a job fails as often as one left alone', path, counts)
+    return 'compared'
+  }
+
+  /** `updates` are all those of a job that has ended. */
+  checkProgress(job: Job, updates: readonly JobUpdate[]): void {
+    const end = updates.at(-1)
+    if (end?.kind !== 'state' || end.state !== 'succeeded') return
+    const parts = updates.filter((update) => update.kind === 'progress')
+    const shown = parts.slice(parts.findLastIndex(({ attempt }) => attempt !== parts.at(-1)!.attempt) + 1)
+    const result = JSON.stringify(end.job.result)
+    for (const [path, { step, attempt }] of this.payments) {
+      if (attempt.job !== job) continue
+      const own = shown.filter(({ progress }) => String(progress).startsWith(`${path} `))
+      const actual = own.map(({ progress }) => progress)
+      const isComplete = this.outcomes.get(path)?.attempt === job.last || result.includes(`"${path}"`)
+      const expected = tokensOf(step, path).slice(0, isComplete ? undefined : actual.length)
+      this.must(isDeepStrictEqual(actual, expected), 'a client sees each token once', path, { actual, expected })
+      const isNamed = own.every((part) => part.step?.includes(step.name))
+      this.must(isNamed, 'a part of progress names its step', path, { own })
+    }
+  }
+}
+
+/** Observes one call of a handler. */
+export class Attempt implements Observer {
+  readonly job: Job
+  readonly process: string
+  /** Its worker has crashed, perhaps before the voters knew how it ended. */
+  isLost = false
+  readonly #ledger: Ledger
+  readonly #asks: number
+  /** What the handler has seen, in order, and how much of it came before each call. */
+  readonly #facts: Fact[] = []
+  readonly #factsBefore = new Map<string, number>()
+  readonly #numbering = new Numbering()
+  readonly #signal: AbortSignal | undefined
+  #isOver = false
+
+  constructor(ledger: Ledger, job: Job, process: string, signal: AbortSignal | undefined) {
+    this.#signal = signal
+    this.#ledger = ledger
+    this.job = job
+    this.process = process
+    this.#asks = job.asks
+  }
+
+  /** A branch that outlives the attempt sees errors that no call threw, and cannot act on them. */
+  get #isLive(): boolean {
+    return !this.#isOver && !this.isLost
+  }
+
+  called(call: Call): void {
+    const { path, name } = call
+    const numbered = this.#numbering.called(call, this.#asks)
+    if (this.job.calls.some((earlier) => isRenumbered(earlier, numbered))) this.#ledger.renumbered.push(path)
+    this.job.calls.push(numbered)
+    if (!this.#isLive) return
+    this.#ledger.note(`${this.process} calls ${path} as ${name}`)
+    this.#factsBefore.set(path, this.#facts.length)
+  }
+
+  pay(step: PaidStep, place: Place, key: string): boolean {
+    const ledger = this.#ledger
+    const { path } = place
+    if (this.isLost) return false
+    const last = ledger.payments.get(path)
+    const mayBeLost = last?.attempt.isLost === true && !last.isStored
+    const isRetry = last?.fails === true && this.job.asks > last.asks
+    const invariant = 'only a step in flight at a crash repeats, or a failed one that the handler retries'
+    ledger.mustUnlessRenumbered(last === undefined || mayBeLost || isRetry, invariant, path, { hadFailed: last?.fails })
+    ledger.mustUnlessRenumbered((last?.key ?? key) === key, 'a step keeps its idempotency key', path)
+    const other = ledger.payments.entries().find(([at, payment]) => at !== path && payment.key === key)?.[0]
+    ledger.mustUnlessRenumbered(other === undefined, 'no two steps share an idempotency key', path, { other })
+    if (mayBeLost && isRetry) ledger.doubts.push(path)
+    const count = (last?.count ?? 0) + (mayBeLost && !isRetry ? 0 : 1)
+    const payment = { step, key, count, fails: fails(step, place, count - 1) }
+    ledger.payments.set(path, { ...payment, attempt: this, asks: this.#asks, isStored: false })
+    ledger.note(`${this.process} pays for ${path}${payment.fails ? ', which will fail' : ''}`)
+    for (const fact of this.#facts.slice(0, this.#factsBefore.get(path) ?? 0)) fact.isStored = true
+    ledger.onEvent?.(this, false)
+    return payment.fails
+  }
+
+  isFirstVisit(path: string): boolean {
+    const { visits } = this.#ledger
+    if (visits.has(path) || !this.#isLive) return false
+    visits.set(path, this)
+    return true
+  }
+
+  threw({ path }: Call, error: unknown): void {
+    const { thrown } = this.#ledger
+    // A step that outlives its attempt may still store an error, but never one that only reports that end.
+    if (this.#isLive || !(error instanceof MeshError) || error instanceof RemoteError)
+      thrown.set(path, [...(thrown.get(path) ?? []), fieldsOf(error)])
+  }
+
+  settled(call: Call, result: PromiseSettledResult<unknown>): void {
+    if (!this.#isLive) return
+    const ledger = this.#ledger
+    const { path } = call
+    this.#numbering.settled(call, result.status)
+    const isError = result.status === 'rejected'
+    const outcome = isError ? fieldsOf(result.reason) : result.value
+    ledger.note(`${this.process} gets ${isError ? `the error "${result.reason}"` : 'a value'} from ${path}`)
+    if (isError)
+      ledger.mustUnlessRenumbered(
+        this.#hasThrown(call, result.reason),
+        'a handler sees only errors that its calls threw',
+        path,
+        {
+          outcome
+        }
+      )
+    else ledger.mustUnlessRenumbered(this.#hasReturned(call, outcome), 'a call gets its own value', path, { outcome })
+    const last = ledger.outcomes.get(path)
+    const mayChange = last === undefined || (last.isError && this.#mayUndo(last))
+    const details = { outcome, earlier: last?.outcome }
+    ledger.must(
+      mayChange || isDeepStrictEqual(outcome, last.outcome),
+      'every attempt gets the same outcome',
+      path,
+      details
+    )
+    const fact = { outcome, isError, attempt: this, asks: this.#asks, isStored: !isError }
+    ledger.outcomes.set(path, fact)
+    this.#facts.push(fact)
+    const payment = ledger.payments.get(path)
+    if (payment !== undefined) {
+      payment.isStored ||= !isError || payment.attempt !== this
+      payment.asks = this.#asks
+      this.#facts.push(payment)
+    }
+    ledger.onEvent?.(this, isError)
+  }
+
+  #hasThrown({ kind, path }: Call, error: Caught): boolean {
+    const { payments, thrown, jobs } = this.#ledger
+    const child = jobs.get(`${path}.job`)
+    if (kind === 'child') return child !== undefined && child.asks > 0 && error.child?.id === child.id
+    if (kind === 'outer') return thrown.get(path)?.some((own) => isDeepStrictEqual(own, fieldsOf(error))) === true
+    const payment = payments.get(path)
+    return payment?.fails === true && error.message === path && error.status === payment.step.status
+  }
+
+  #hasReturned({ kind, path }: Call, value: unknown): boolean {
+    if (kind === 'step') return value === path && this.#ledger.payments.get(path)?.fails === false
+    return Array.isArray(value) && (JSON.stringify(value).match(/job-[\w.]+/g) ?? []).every((at) => isWithin(at, path))
+  }
+
+  #mayUndo({ asks, isStored, attempt }: Fact & { attempt: Attempt }): boolean {
+    return this.job.asks > asks || (attempt.isLost && !isStored)
+  }
+
+  decided(path: string, branch: number, isFinal: boolean): void {
+    // A plain timer still fires after a handover, but the handler's next call never starts.
+    if (!this.#isLive || this.#signal?.aborted) return
+    const ledger = this.#ledger
+    const last = ledger.decisions.get(path)
+    const isRetry = last !== undefined && this.job.asks > last.asks
+    const isSame = last?.branch === branch
+    ledger.note(`${this.process} follows branch ${branch} of ${path}`)
+    if (last !== undefined && !isSame) {
+      const mayChange = !last.isStored || (isRetry && !last.isFinal)
+      ledger.must(mayChange, 'a race keeps its winner once a later step has begun', path, { branch })
+      if (isRetry) ledger.doubts.push(path)
+    }
+    const isKept = isSame && (!isRetry || last.isFinal)
+    const fact = {
+      branch,
+      attempt: this,
+      asks: this.#asks,
+      isStored: isKept && last.isStored,
+      isFinal: isFinal || (isKept && last.isFinal)
+    }
+    ledger.decisions.set(path, fact)
+    this.#facts.push(fact)
+  }
+
+  ended(how: Ending): void {
+    if (!this.#isLive) return
+    const asks = how !== 'return'
+    this.#isOver = true
+    if (asks) this.job.asks++
+    if (this.job.asks > MAX_ASKS) this.#ledger.violate('a retry runs the step that has failed', this.job.data.path)
+    this.#ledger.note(`${this.process} ends ${this.job.data.path} with ${how}`)
+    this.#ledger.onEvent?.(this, asks)
+  }
+}
+
+/** The fields that a stored error keeps. */
+function fieldsOf(error: unknown): unknown {
+  if (error === undefined) return undefined
+  const { name, message, code, status, cause } = error as Error & { code?: string; status?: number }
+  return { name, message, code, status, cause: fieldsOf(cause) }
+}

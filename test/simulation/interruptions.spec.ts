@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict'
+import { runSeed } from '../../scripts/simulate/campaign.ts'
+import { failureText } from '../../scripts/simulate/report.ts'
+import { httpInterruptions, interruptions } from '../../scripts/simulate/scenarios/interruptions/interruptions.ts'
+import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
+
+/** The notes that show that the seeds have reached each way to interrupt or repeat a job. */
+const REACHED = [/with postpone$/, /with nak$/, /with term$/, /# retry /, /# deploy /, /# kill /, /# change the leader/]
+const MIN_COMPARED_SHARE = 0.6
+
+/** Resolves with the scenario's notes. */
+async function play(scenario: Scenario, first: number, last: number): Promise<string[]> {
+  const notes: string[] = []
+  for (let seed = first; seed <= last; seed++) {
+    const outcome = await runSeed(scenario, seed)
+    if (outcome.violation !== undefined) assert.fail(failureText(outcome))
+    notes.push(...outcome.trace.filter((line) => line.includes(' # ')))
+  }
+  return notes
+}
+
+// `scenarios.spec.ts` runs the seeds 1 and 2.
+for (const scenario of [interruptions, httpInterruptions]) {
+  describe(`random handlers in the scenario ${scenario.name}`, function () {
+    this.timeout(120_000)
+
+    it('have the results and effects of undisturbed runs', async () => {
+      await play(scenario, 3, 5)
+    })
+
+    it('meet every kind of interruption, and mostly have a prediction [slow]', async () => {
+      const notes = await play(scenario, 6, 40)
+      const count = (pattern: RegExp): number => notes.filter((note) => pattern.test(note)).length
+      for (const pattern of REACHED) assert.ok(count(pattern) > 0, `no note matches ${pattern}`)
+      const share = count(/ is compared$/) / count(/# job-\d+ is /)
+      assert.ok(share >= MIN_COMPARED_SHARE, `only ${share} of the jobs have a prediction`)
+    })
+  })
+}
