@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { APICallError } from 'ai'
 import fc from 'fast-check'
+import { z } from 'zod'
 import { readDataCopy } from '../../protocols/envelope/header/read-data.ts'
 import type { Payload } from '../../protocols/envelope/message/message.ts'
 import { MeshError, RemoteError } from '../../protocols/errors.ts'
@@ -54,10 +55,11 @@ describe('the error of a step', () => {
       }
     }
     const error = replayed(new NotFound('gone'))
-    assert.deepEqual([error.constructor, error.name, error.status], [TypeError, 'NotFound', 404])
+    assert.deepEqual([Object.getPrototypeOf(error.constructor), error.name, error.status], [TypeError, 'NotFound', 404])
+    assert.equal(error.constructor.name, 'NotFound')
     const sdk = replayed(new APICallError({ message: 'busy', url: 'u', requestBodyValues: {}, statusCode: 429 }))
     assert.ok(APICallError.isInstance(sdk))
-    assert.deepEqual([sdk.statusCode, sdk.isRetryable], [429, true])
+    assert.deepEqual([sdk.statusCode, sdk.isRetryable, sdk.requestBodyValues], [429, true, undefined])
   })
 
   it('is a new object each time', () => {
@@ -99,6 +101,17 @@ describe('the error of a step', () => {
     const wide = replayed(errorWith({ ...many, ...wanted, isRetryable: true }))
     assert.deepEqual([wide.status, wide.response.status, wide.cause.code, wide.isRetryable], [500, 502, 'E', true])
     assert.equal(replayed(errorWith({ body: huge }, 'm'.repeat(2_000))).message.length, 2_000)
+  })
+
+  it('keeps getters and hidden lists, but no hidden objects', () => {
+    class Busy extends Error {
+      get retryable() {
+        return true
+      }
+    }
+    const busy = replayed(Object.defineProperty(new Busy(), 'options', { value: { token: 'secret' } }))
+    assert.deepEqual([busy.retryable, busy.options], [true, undefined])
+    assert.equal(replayed(z.string().safeParse(1).error).issues[0].code, 'invalid_type')
   })
 
   it('survives values that cannot be read or stored', () => {

@@ -3,7 +3,7 @@
  * stored as a MessagePack map of its fields, which the leader can show without restoring it.
  */
 
-import { isDate, isMap, isNativeError, isSet } from 'node:util/types'
+import { isDate, isMap, isNativeError, isPromise, isProxy, isSet } from 'node:util/types'
 import { containerOf } from '../../../protocols/envelope/bytes/realm.ts'
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
@@ -13,6 +13,7 @@ import { needsToJson, withoutMethod } from '../../../protocols/envelope/values/p
 import { isTypedArray } from '../../../protocols/envelope/values/typed-arrays.ts'
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Value } from '../../../protocols/replicated-jobs/messages.ts'
+import { inheritedMembers } from './step-value.ts'
 
 const MAX_BYTES = 32_768
 const MAX_LEVELS = 16
@@ -25,6 +26,8 @@ const MARKER = '\0class'
 /** Says how to restore the map that holds it. */
 interface Marker {
   readonly type: string
+  /** The name of an error's own class. Some clients' errors differ in nothing else. */
+  readonly subclass?: string
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
   /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
@@ -51,8 +54,8 @@ const CLASSES = new Map<string, new (...args: never[]) => Error>(
 const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'ok', 'headers']
 /** These are kept even if they are inherited or not enumerable, and they are the last to be cut. */
 const ERROR_FIELDS = ['name', 'code', 'message', 'stack', 'cause', 'errors', 'status', 'statusCode', 'response']
-/** HTTP clients keep credentials in `config` and `request`. */
-const OMITTED_FIELDS = ['config', 'request', MARKER]
+/** Clients keep credentials in these copies of the request. */
+const OMITTED_FIELDS = ['config', 'request', 'requestBodyValues', MARKER]
 const OMITTED: unique symbol = Symbol('omitted')
 
 type Fields = Record<string, unknown>
@@ -146,14 +149,16 @@ class Pruner {
   }
 
   #copyError(error: Error, chars: number): Fields {
-    const own = new Set(Object.keys(error))
-    const fields = this.#copyFields(error, [...ERROR_FIELDS, ...own], chars)
+    const own = Object.keys(error)
+    const fields = this.#copyFields(error, [...ERROR_FIELDS, ...own, ...hiddenFieldsOf(error)], chars)
     const [type = 'Error'] = CLASSES.entries().find(([, base]) => error instanceof base) ?? []
-    const hidden = ERROR_FIELDS.filter((key) => key in fields && !own.has(key))
+    const enumerable = new Set(own.map((key) => key.toWellFormed()))
+    const hidden = Object.keys(fields).filter((key) => !enumerable.has(key))
+    const subclass = this.#cut(String(propertyOf(error.constructor, 'name') ?? type), chars / 2)
     const brands = Object.getOwnPropertySymbols(error)
       .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
       .flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
-    return { ...fields, [MARKER]: { type, hidden, brands: this.#copyItems(brands, chars) } }
+    return { ...fields, [MARKER]: { type, subclass, hidden, brands: this.#copyItems(brands, chars) } }
   }
 
   #copyItems(items: Iterable<unknown>, chars: number): unknown[] {
@@ -183,6 +188,18 @@ class Pruner {
   }
 }
 
+/** The getters and own fields that hold a primitive or a list. Clients hide other objects because they hold credentials. */
+function hiddenFieldsOf(error: Error): string[] {
+  const getters = inheritedMembers(error)
+    .entries()
+    .flatMap(([key, { get }]) => (get === undefined ? [] : [key]))
+  return [...Object.getOwnPropertyNames(error), ...getters].filter((key) => {
+    const field = propertyOf(error, key)
+    if (isPromise(field)) field.catch(() => {})
+    return typeof field !== 'object' || (!isProxy(field) && Array.isArray(field))
+  })
+}
+
 /** The order in which fields are kept if not all fit: the usual ones, numbers and flags, texts, and objects. */
 function rankOf(key: string, field: unknown): number {
   if (ERROR_FIELDS.includes(key)) return 0
@@ -205,15 +222,18 @@ function restore(data: unknown): unknown {
   }
 }
 
-function instanceOf({ type, hidden = [], brands = [] }: Marker, fields: Fields): unknown {
+function instanceOf({ type, subclass = type, hidden = [], brands = [] }: Marker, fields: Fields): unknown {
   if (type === 'Buffer') return fields['bytes'] instanceof Uint8Array ? Buffer.from(fields['bytes']) : fields
   if (type === 'Headers') return new Headers(fields as Record<string, string>)
   if (type === 'Response') return new Response(null, fields)
+  const base = (CLASSES.get(type) ?? Error) as ErrorConstructor
+  const { prototype } =
+    subclass === type ? base : Object.defineProperty(class extends base {}, 'name', { value: subclass })
   // The constructors are bypassed, because those of the mesh derive fields that are stored.
   const error: Error =
     type === 'DOMException'
       ? new DOMException(String(fields['message']), String(fields['name']))
-      : Object.setPrototypeOf(new Error(), (CLASSES.get(type) ?? Error).prototype)
+      : Object.setPrototypeOf(new Error(), prototype)
   delete error.stack
   for (const [key, value] of Object.entries(fields)) {
     Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })

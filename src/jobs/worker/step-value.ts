@@ -277,7 +277,7 @@ function hasHiddenContent(value: object): boolean {
 }
 
 /** The methods and accessors of an instance's classes, without those of `Object`. */
-function inheritedMembers(value: object): Map<string, PropertyDescriptor> {
+export function inheritedMembers(value: object): Map<string, PropertyDescriptor> {
   const members = new Map<string, PropertyDescriptor>()
   for (
     let type = Object.getPrototypeOf(value);
