@@ -5,6 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
+import { currentRun } from '../messaging/trace-context.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { GroupClient } from './client/group-client.ts'
 import type { ProposalReply } from './client/types.ts'
@@ -103,6 +104,12 @@ export abstract class Group implements ConsensusGroup {
       [Symbol.asyncDispose]: () => lock.release().catch(() => {})
     }
     all.add(held)
+    // A handler whose job has moved never reaches its own release, and the next attempt needs the lock.
+    currentRun()?.job?.stranded.catch(async (reason: MeshError) => {
+      if (!all.has(held)) return
+      holding.giveUp(reason)
+      await lock[Symbol.asyncDispose]()
+    })
     holding.lost.addEventListener('abort', () => all.delete(held), { once: true })
     return lock
   }

@@ -100,8 +100,8 @@ function shown(text: string): string {
   return text.slice(0, SHOWN_CHARS).toWellFormed()
 }
 
-/** Set on the receipt of a child that an earlier attempt has submitted with other data. */
-export const OTHER_DATA: unique symbol = Symbol('other data')
+/** The key of the `ExistingJob` on the receipt of a child that an earlier attempt has submitted. */
+export const EXISTING: unique symbol = Symbol('existing job')
 
 const FAILED_AT = Symbol('failed at')
 
@@ -124,6 +124,8 @@ export interface ChildCall {
 
 export interface SubmittedChild {
   readonly hasOtherData: boolean
+  /** By the leader's clock. It is 0 unless the child had ended before this attempt submitted it. */
+  readonly finishedAt: number
   result(): Promise<unknown>
 }
 

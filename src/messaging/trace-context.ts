@@ -19,6 +19,8 @@ export interface Handling {
   readonly message: Pick<Message, 'trace' | 'routing'>
   /** The run that this context is part of, unless it is the run itself. */
   readonly outer?: Handling | undefined
+  /** Set for the run of a replicated job. See `JobOutput`. */
+  readonly job?: { readonly stranded: Promise<never> } | undefined
 }
 
 /** The process's OpenTelemetry context, in which a handler may open its own spans. */

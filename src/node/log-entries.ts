@@ -96,7 +96,7 @@ export function messageOf(event: NodeEvent): string {
       return (
         `job-step-retried: job ${event.id} of agent "${event.agent}" asked for another attempt after "${event.step}" ` +
         `had failed. That call will run again, but "${event.later}", which followed it, is stored and stands. If it ` +
-        'cleaned up or fell back, end the job with ctx.term() or return, instead of throwing or postponing.'
+        'is a clean-up, end the job with ctx.term(). If it is a fallback, put both calls into one outer step.'
       )
     case 'job-child-mismatch':
       return (
@@ -107,7 +107,7 @@ export function messageOf(event: NodeEvent): string {
     case 'job-steps-unreached':
       return (
         `job-steps-unreached: job ${event.id} of agent "${event.agent}" succeeded without reaching its stored steps ` +
-        `${event.steps.map((step) => `"${step}"`).join(', ')}. A step that a deployment has renamed runs again.`
+        `${event.steps.map((step) => `"${step}"`).join(', ')}. Its code has changed, or it took another path.`
       )
     case 'send-cycle':
       return cycleMessage(event)

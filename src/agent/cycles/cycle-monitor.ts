@@ -10,7 +10,6 @@ import type { Membership } from '../../membership/types.ts'
 import type { ReceiptLog } from '../../messaging/outgoing/receipt.ts'
 import type { AgentEvent } from '../events.ts'
 import type { ActiveCall, ActiveHandlers } from '../handlers/active-handlers.ts'
-import { jobOf } from '../handlers/active-handlers.ts'
 import { ReceiveContext } from '../handlers/context.ts'
 import type { AgentRegistry } from '../host/registry.ts'
 import { CycleDetector } from './core/cycle-detector.ts'
@@ -127,7 +126,7 @@ export class CycleMonitor {
           request,
           type: optionalHash(type),
           except: type === undefined ? siblings.map((other) => hashText(other.type!)) : [],
-          full: queue.saturated && waiting.length === all.length && !all.some((run) => jobOf(run)?.steps?.willWait),
+          full: queue.saturated && waiting.length === all.length && !all.some((run) => run.job?.steps?.willWait),
           runs: waiting.map((run) => describeRun(run, waits.get(run)!.map(describe)))
         })
       }

@@ -17,17 +17,13 @@ export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender 
 /** A run of a request handler. */
 export interface ActiveCall extends IntrusiveSetMember, SendingRun {
   readonly message: Message
+  readonly job: JobOutput | undefined
   readonly owner: RunOwner
   /** Monotonic ms. Set once the run continues asynchronously. */
   startedAt: number | undefined
   /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
   phase: 'handler' | 'stream' | 'reply'
   readonly call: Pick<ServedCall, 'streamed' | 'interrupt' | 'job'>
-}
-
-/** Undefined unless the run is that of a replicated job. */
-export function jobOf(run: ReceiveContext | ActiveCall): JobOutput | undefined {
-  return ('call' in run ? run.call : run.inbound).job
 }
 
 export class ActiveHandlers {

@@ -185,6 +185,10 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     this.inbound.job?.progress(value)
   }
 
+  get job(): Inbound['job'] {
+    return this.inbound.job
+  }
+
   step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
     return handled((this.#steps ??= this.newSteps()).step(name, fn))
   }

@@ -23,7 +23,7 @@ import {
   refuse,
   type WorkItem
 } from '../work-item.ts'
-import { type ActiveHandlers, jobOf } from './active-handlers.ts'
+import type { ActiveHandlers } from './active-handlers.ts'
 import { Slot, type SlotQueue, type SlotRun } from './slot.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
@@ -87,6 +87,8 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   running = 0
   /** Slots in use by runs whose signal was aborted. */
   abandoned = 0
+  /** The jobs that have left their slots with a commit. They go on until their handlers return. */
+  committedJobs = 0
   readonly returning: Set<Slot> = new Set()
   protected readonly concurrency: number
   protected readonly scope: AsyncScope
@@ -367,12 +369,12 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   }
 
   get runsJob(): boolean {
-    return Iterator.from(this.#host.handling.all()).some((run) => run.owner === this && jobOf(run) !== undefined)
+    return Iterator.from(this.#host.handling.all()).some((run) => run.owner === this && run.job !== undefined)
   }
 
   /** Refuses the reservations, and lets the running replicated jobs move before their next step. */
   #handOver(): void {
-    for (const run of this.#host.handling.all()) if (run.owner === this) jobOf(run)?.leave()
+    for (const run of this.#host.handling.all()) if (run.owner === this) run.job?.leave()
     if (this.reservations.length + this.offered === 0) return
     const error = new MeshError('ERR_STOPPED', `Agent "${this.#host.name}" is closing on this node.`)
     this.#host.offers.refuseReservations(this, error)

@@ -307,7 +307,7 @@ export class Inbox {
   /** Running handlers whose result is still wanted. */
   get active(): number {
     let active = 0
-    for (const queue of this.#queues()) active += queue.running - queue.abandoned
+    for (const queue of this.#queues()) active += queue.running - queue.abandoned + queue.committedJobs
     return active
   }
 

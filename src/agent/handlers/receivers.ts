@@ -359,6 +359,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#remember(context, this.#host.clock.monotonic() - startedAt)
       if (returned === undefined) ended?.()
       else returned()
+      if (tail && job !== undefined) this.committedJobs--
       if (tail) this.#committing--
       else {
         this.running--
@@ -381,7 +382,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         tail = true
         this.#committing++
         this.running--
-        if (context.inbound.job === undefined) this.#host.timerQueue.remove(context)
+        if (job === undefined) this.#host.timerQueue.remove(context)
+        else this.committedJobs++
         this.runEnded(startedAt, false)
         this.advance()
       }

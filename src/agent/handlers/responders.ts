@@ -186,6 +186,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const run: Run = {
       call,
       message: call.message,
+      job: call.job,
       phase: 'handler',
       stopStream: undefined,
       owner: this,

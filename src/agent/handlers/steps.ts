@@ -1,15 +1,16 @@
 /** Implements `ctx.step()` and `ctx.child()` for one call of a handler. */
 
 import type { Payload } from '../../../protocols/envelope/message/message.ts'
-import { RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
+import type { ExistingJob } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
 import {
   type ChildCall,
+  EXISTING,
   failedAtOf,
-  OTHER_DATA,
   Step,
   type StepContext,
   type StepRunner,
@@ -26,6 +27,7 @@ export interface StepHost {
 }
 
 const FIXED_OPTIONS = ['id', 'durable', 'rerun', 'to']
+const NO_LEADER: readonly unknown[] = ['ERR_NO_QUORUM', 'ERR_NO_CONSENSUS']
 
 export class Steps {
   readonly #item: WorkItem
@@ -67,9 +69,14 @@ export class Steps {
       const receipt = await host.send(agent, data, { ...rest, ...bounds, ...family, id, durable: 'replicated' })
       const result = (): Promise<unknown> =>
         host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout }).catch((error: unknown) => {
-          throw error instanceof RemoteError ? childError(error, agent, id) : error
+          if (error instanceof RemoteError) throw childError(error, agent, id)
+          // In a job only the timeout ends the wait, and an election must not change its error.
+          if (parent === undefined || !NO_LEADER.includes(propertyOf(error, 'code'))) throw error
+          const message = `Child "${id}" has no result after ${timeout} ms. It continues.`
+          throw new MeshError('ERR_TIMEOUT', message, { details: { agent, id }, cause: error })
         })
-      return { result, hasOtherData: OTHER_DATA in receipt }
+      const [, finishedAt = 0, hasOtherData = false] = (propertyOf(receipt, EXISTING) as ExistingJob | undefined) ?? []
+      return { result, hasOtherData, finishedAt }
     }
     return (await step.follow(this.#runner.child(step, { agent, type: rest.type, data, submit }))) as T
   }

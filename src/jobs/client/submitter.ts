@@ -13,8 +13,7 @@ import type {
   Call,
   ExistingJob,
   Submission,
-  SubmitReply,
-  WireState
+  SubmitReply
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { ATTEMPT_OVER } from '../../agent/work-item.ts'
 import { Shares } from '../../base/core/flow/fair-share.ts'
@@ -28,7 +27,7 @@ import type { SendOverrides } from '../../delivery/sender/sends/send-policy.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft, type MessageBuilder } from '../../messaging/outgoing/message-builder.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
-import { OTHER_DATA } from '../../messaging/step.ts'
+import { EXISTING } from '../../messaging/step.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { ControlReply } from '../leader/job-control.ts'
 import { encodeValue, timeOf } from '../values.ts'
@@ -211,14 +210,14 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
       const isNew = mayBeNew && !equal?.isStored
       if (isNew && equal !== undefined) equal.isStored = true
       if (!mayBeNew && needsRerun(pending, known)) reruns.push(this.#rerun(pending, agent, known))
-      else this.#resolve(pending, agent, isNew, known?.[0], known?.[2])
+      else this.#resolve(pending, agent, isNew, known)
     }
     return reruns
   }
 
   /** Queues the job, if it has not ended again since. If its record has expired meanwhile, the send stays unsettled. */
   async #rerun(pending: PendingJob, agent: string, known: ExistingJob | undefined): Promise<void> {
-    const [, finishedAt, hasOtherData] = known ?? []
+    const [, finishedAt, hasOtherData = false] = known ?? []
     const { source } = pending.attributes
     const caller = isForeign(source) ? agentOf(source) : undefined
     const call = { op: 'retry', agent, id: pending.job.id, finishedAt, caller } as const
@@ -227,23 +226,18 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     try {
       const { changed, state } = await this.leader.call<ControlReply>(call, { isWanted: () => !pending.gone, repeated })
       this.answeredAt = this.clock.monotonic()
-      if (state !== undefined && !pending.gone) this.#resolve(pending, agent, changed || inDoubt, state, hasOtherData)
+      if (state !== undefined && !pending.gone)
+        this.#resolve(pending, agent, changed || inDoubt, [state, 0, hasOtherData])
     } catch (error) {
       this.fail(pending, error)
     }
   }
 
-  #resolve(
-    pending: PendingJob,
-    agent: string,
-    isNew: boolean,
-    state: WireState | undefined,
-    hasOtherData = false
-  ): void {
+  #resolve(pending: PendingJob, agent: string, isNew: boolean, known: ExistingJob | undefined): void {
     const status = isNew ? 'stored' : 'duplicate'
-    const receipt = new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, state)
+    const receipt = new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, known?.[0])
     this.settle(pending)
-    pending.resolve(hasOtherData ? Object.assign(receipt, { [OTHER_DATA]: true }) : receipt)
+    pending.resolve(known && pending.job.parent ? Object.assign(receipt, { [EXISTING]: known }) : receipt)
   }
 
   protected release({ attributes, equal }: PendingJob): void {

@@ -10,6 +10,8 @@ export interface SeenCall {
   readonly position: number
   /** The call *follows* the positions below this one, because its caller had those outcomes when it began. */
   readonly seen: number
+  /** The `seen` of the call that began its group. A group of parallel calls lasts while any of them is open. */
+  readonly groupSeen?: number | undefined
   /** It was stored after the handler's last request for a retry. */
   readonly isNew: boolean
   /** The call has failed before, and a retry has run it again. */
@@ -27,6 +29,8 @@ export interface RetryRequest {
   readonly givenUp: number
   /** The caller has reached its time limit, and has not asked for the retry itself. */
   readonly hasTimedOut: boolean
+  /** The caller has waited for all its calls and thrown an error of its own, as after `Promise.allSettled()`. */
+  readonly hasCollected: boolean
 }
 
 export interface RetryPlan {
@@ -52,13 +56,18 @@ export interface RetryPlan {
  * After a time limit, exactly the errors that no success has followed run again. Replaying a loop of errors and delays
  * would reach that limit again.
  */
-export function planRetry(calls: readonly SeenCall[], { thrown, givenUp, hasTimedOut }: RetryRequest): RetryPlan {
+export function planRetry(calls: readonly SeenCall[], request: RetryRequest): RetryPlan {
+  const { thrown, givenUp, hasTimedOut, hasCollected } = request
   const isStuck = givenUp === 0 && !calls.some(({ isNew }) => isNew)
   const successes = calls.filter(({ kind }) => kind === 'value' || (kind === 'open' && !(hasTimedOut && isStuck)))
   const isRepeated = repeatedBy(successes)
   const errors = calls.filter((call) => call.kind === 'error' && (thrown.has(call.position) || !isRepeated(call)))
   const seenBySuccess = highestSeen(successes)
-  const seenByError = Math.max(givenUp, highestSeen(errors))
+  // Under a limiter the items of one group follow each other, although none depends on another.
+  const seenByError = errors.reduce(
+    (highest, { seen, groupSeen = seen }) => Math.max(highest, hasCollected ? groupSeen : seen),
+    givenUp
+  )
   const firstThrown = thrown.size === 0 ? 0 : lowest(thrown)
   const hasNewError = givenUp > 0 || errors.some(({ isNew }) => isNew)
   const hasFailedAgain = errors.some(({ isNew, isRepeat }) => isNew && isRepeat)

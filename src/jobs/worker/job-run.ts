@@ -299,7 +299,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   strand(reason: MeshError): void {
-    this.#stranded?.reject(reason)
+    const { promise, reject } = (this.#stranded ??= Promise.withResolvers())
+    void handled(promise)
+    reject(reason)
     this.slot?.abandon()
   }
 

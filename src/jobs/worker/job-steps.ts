@@ -3,14 +3,14 @@
 import { MeshError, propertyOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Part, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
-import { ATTEMPT_OVER } from '../../agent/work-item.ts'
-import { abortable, handled } from '../../base/deadline.ts'
+import { ATTEMPT_OVER, INTERRUPTED } from '../../agent/work-item.ts'
+import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { type ChildCall, type RunSlot, Step, type StepContext, type StepRunner } from '../../messaging/step.ts'
 import type { RunAddress } from './commit-records.ts'
-import type { StepOrder, StepOrderHost } from './step-order.ts'
-import { type RetryCause, StepReplay, type StepWarning } from './step-replay.ts'
-import { type FailedCall, OpenCall, StepScope } from './step-scope.ts'
+import { StepOrder, type StepOrderHost } from './step-order.ts'
+import { StepReplay, type StepWarning } from './step-replay.ts'
+import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
 /** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
@@ -24,12 +24,18 @@ const WAITING_MS = 1_000
 const OWN_WORK_MS = 100
 /** How long steps may go on after their handler has ended. It is enough for a model call. */
 const LINGER_MS = 120_000
+/** A timer may have begun this long before the call that it has beaten, as a deadline for several steps does. */
+const TIMER_LEAD_MS = 600_000
+/** The longest delay of a replayed error, and the same for a job that is suspected of crashing its workers. */
+const ERROR_DELAY_MS = 1_000
+const SUSPECT_ERROR_DELAY_MS = 10_000
 
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
 
 export interface StepsRun extends RunAddress {
   readonly bytes: number
+  readonly suspect: boolean
   readonly slot: RunSlot | undefined
   /** The worker is stopping. */
   readonly isLeaving: boolean
@@ -86,6 +92,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #waiting: { bytes: number; since: number } | undefined
   #isReviewDue = false
+  /** A call waits for the next worker. The handler gets no more outcomes, and its end does not count. */
+  #isMoving = false
+  /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
+  #finishedChildren: StepOrder | undefined
 
   constructor(run: Run, host: StepsHost<Run>) {
     const { clock, messageBytes } = host
@@ -176,9 +186,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#call(step, child, async (call, context) => {
       try {
         const failedAt = this.#replay.failedAt(context.idempotencyKey)
-        const { result, hasOtherData } = await child.submit(context, this.#replay.parent, failedAt)
+        const { result, hasOtherData, finishedAt } = await child.submit(context, this.#replay.parent, failedAt)
         if (hasOtherData) this.#host.warn(this.#run, { kind: 'job-child-mismatch', step: step.name })
-        return await this.#wait(call, result())
+        const outcome = handled(result())
+        if (finishedAt > 0)
+          await this.#wait(call, (this.#finishedChildren ??= new StepOrder(this)).wait(finishedAt, false, outcome))
+        return await this.#wait(call, outcome)
       } catch (error) {
         const { code, details } = error as MeshError
         if (error instanceof RemoteError || (code === 'ERR_ABORTED' && details?.['id'] !== undefined))
@@ -196,23 +209,24 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (this.#abort.signal.aborted) return this.#fail(this.#abort.signal.reason)
     if (this.#end?.isSuccess === false && !this.#hasOwnWork(outer)) {
       for (let at = outer; at !== undefined; at = at.outer) at.isVoid = true
-      throw ATTEMPT_OVER
+      return this.#fail(ATTEMPT_OVER)
     }
     const scope = outer === undefined ? this.#scope : (outer.inner ??= new StepScope(this))
     const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic())
     const { signal } = call.controller
     const { isTimed } = call
-    const rival = isTimed ? scope.open.values().next().value : undefined
+    const rival = isTimed && !this.#isFrozen(call) ? scope.oldest : undefined
+    const racedMs = rival && call.beganAt - Math.max(scope.beganAt, rival.beganAt - TIMER_LEAD_MS)
     if (isTimed && step.overlaps) this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     this.#opened(call)
     try {
       await this.#load()
       const digest = child && this.#replay.digestOf(child)
-      const { key, known } = this.#replay.begin(call, rival && call.beganAt - rival.beganAt)
+      const { key, known } = this.#replay.begin(call, racedMs)
       const run = (): Promise<unknown> => work(call, { signal, idempotencyKey: key })
       if (known === undefined) return await this.#execute(call, key, digest, run)
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
-      await this.#awaitTurn(call, known, false, fetched)
+      await this.#awaitTurn(call, known, false, fetched ?? this.#delayOf(call, known))
       this.#replay.replayed(call, known, digest)
       return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
     } catch (error) {
@@ -224,6 +238,17 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       await this.#reclaim()
       this.#closed(call)
     }
+  }
+
+  /**
+   * A lone call replays its error at about its first pace. The handler may await other I/O before it attaches its `catch`,
+   * and an earlier rejection would be unhandled in every attempt. Beside other calls, a delay could change a race.
+   */
+  #delayOf({ scope, beganAt }: OpenCall, { details, ms }: KnownStep): Promise<void> | undefined {
+    const { portable, suspect } = this.#run
+    if (details.kind !== 'error' || portable !== undefined || scope.open.size > 1) return undefined
+    const left = beganAt + Math.min(ms, suspect ? SUSPECT_ERROR_DELAY_MS : ERROR_DELAY_MS) - this.clock.monotonic()
+    return left > 0 ? sleep(this.clock, left) : undefined
   }
 
   #load(): Promise<void> {
@@ -242,7 +267,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const replay = this.#replay
     const { signal } = call.controller
     await this.#reclaim()
-    if (this.#mustMove() && !this.#hasOwnWork(call.outer)) await this.#wait(call, new Promise(() => {}))
+    if (this.#mustMove() && this.#mayMove(call)) await this.#awaitMove(call)
     await replay.whenDecided()
     signal.throwIfAborted()
     if (replay.store.refusal !== undefined) throw replay.store.refusal
@@ -257,7 +282,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       signal.throwIfAborted()
       if (call.isVoid || error === ATTEMPT_OVER || error === replay.store.refusal) throw error
       // The call has used a part of this node that the stop has closed already.
-      if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) await this.#wait(call, new Promise(() => {}))
+      if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) await this.#awaitMove(call)
       if (this.#end?.isSuccess && call.outer === undefined)
         this.#report([call], `failed after its handler had returned. Await each step. ${toRemoteShape(error).message}`)
       // The outer step has already listed the errors to retry, and nothing can follow this one any more.
@@ -283,6 +308,25 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#run.isLeaving && this.#run.mayRestart && this.#end === undefined
   }
 
+  /** False if the next attempt would repeat the paid work of an outer step, or would not make the call because that has ended. */
+  #mayMove({ step, outer }: OpenCall): boolean {
+    for (let at = step.outer!; at.outer !== undefined; at = at.outer) {
+      const call = this.#open.get(at)
+      if (call === undefined || call.outcome !== undefined) return false
+    }
+    return !this.#hasOwnWork(outer)
+  }
+
+  /** Rejects when the attempt is over. */
+  #awaitMove(call: OpenCall): Promise<unknown> {
+    this.#isMoving = true
+    return this.#wait(call, new Promise(() => {}))
+  }
+
+  #isFrozen(call: OpenCall): boolean {
+    return this.#isMoving && this.#run.mayRestart && this.#mayMove(call)
+  }
+
   /** Waits for `ready`, and then for the outcome's place in the order. */
   async #awaitTurn(
     call: OpenCall,
@@ -294,11 +338,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const turn = call.step.forgetsErrors ? undefined : call.scope.order.wait(known.position, isLatest, ready)
     if (ready !== undefined) await ready
     if (turn !== undefined) await this.#wait(call, turn)
+    if (this.#isFrozen(call)) await this.#awaitMove(call)
     call.controller.signal.throwIfAborted()
     if (call.isDropped) throw ATTEMPT_OVER
   }
 
   async #settle(call: OpenCall, known: KnownStep, read: () => unknown): Promise<unknown> {
+    // An HTTP worker may repeat a request, and its call would then seem to follow itself.
+    if (this.#run.portable !== undefined && call.scope.hasSettled(known)) return read()
     // A replay repeats the handler's delays, so it restarts the time limit where the first attempt did.
     if (call.isChild || known.details.kind !== 'error') this.#run.slot?.advanced(call.isChild)
     try {
@@ -313,7 +360,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Ends a call of an attempt that is over. If the job goes on, the handler must not notice, so the call never settles. */
   #fail(reason: MeshError): Promise<never> {
-    const goesOn = reason.code === 'ERR_STOPPED' || reason === POSTPONED || this.#run.hasMoved
+    const goesOn =
+      reason.code === 'ERR_STOPPED' ||
+      reason === POSTPONED ||
+      this.#run.hasMoved ||
+      (this.#isMoving && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
     if (!goesOn || this.#run.portable !== undefined) return Promise.reject(reason)
     this.#run.strand(reason)
@@ -425,6 +476,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   defers(finish: () => void, end: AttemptEnd, error?: unknown): boolean {
     if (this.#abort.signal.aborted) return false
     if (this.#end !== undefined) return true
+    // The handler may have given up on a call only because the handover delays it.
+    if (this.#isMoving && this.#run.mayRestart && end !== 'cut') {
+      this.#run.refuse(INTERRUPTED)
+      return true
+    }
     const scopes = [this.#scope]
     for (let call = this.#open.get(Step.current!); call !== undefined; call = call.outer) {
       call.isVoid = true

@@ -11,12 +11,12 @@ import type { Clock } from '../../base/ports.ts'
 import { canonicalData } from '../../delivery/sender/ids/canonical-data.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { type ChildCall, failedAtOf, Step } from '../../messaging/step.ts'
-import type { RetryPlan, RetryRequest } from '../core/retry-plan.ts'
+import type { RetryPlan } from '../core/retry-plan.ts'
 import { childOf } from '../records.ts'
 import { encodeValue } from '../values.ts'
 import type { RunAddress } from './commit-records.ts'
 import { decodeStepError, encodeStepError } from './step-error.ts'
-import type { FailedCall, OpenCall, StepScope } from './step-scope.ts'
+import type { FailedCall, OpenCall, RetryCause, StepScope } from './step-scope.ts'
 import { type KnownStep, StepStore } from './step-store.ts'
 import { decodeStepValue, encodeStepValue } from './step-value.ts'
 
@@ -39,14 +39,6 @@ export interface ReplayComponents {
   repeatPart(part: Part): void
   warn(warning: StepWarning): void
   dropped(error: MeshError): void
-}
-
-/** Why the job gets another attempt. */
-export interface RetryCause extends Omit<RetryRequest, 'thrown'> {
-  readonly error: unknown
-  /** The failed call that an HTTP worker has named. */
-  readonly step: string | undefined
-  readonly isPostponed: boolean
 }
 
 /** Invariant: no call has an effect before the voters have the errors and races that may have led to it. */
@@ -99,7 +91,7 @@ export class StepReplay {
 
   /**
    * Returns the call's key, and its outcome unless it has to run. `racedMs` is set if timing has decided that the call
-   * begins while others are open, and is the age of the oldest.
+   * begins while others are open, and is how long a replay may hold their outcomes for it.
    */
   begin(call: OpenCall, racedMs: number | undefined): { key: string; known: KnownStep | undefined } {
     const { store } = this
@@ -289,14 +281,17 @@ export class StepReplay {
   // ---- the end of the attempt --------------------------------------------------------------------------------------
 
   /** `scopes` has the handler's, and then those of the outer steps that have asked for the retry. */
-  saveRetry(scopes: readonly StepScope[], { error, step, isPostponed, ...request }: RetryCause): void {
+  saveRetry(scopes: readonly StepScope[], cause: RetryCause): void {
+    const { error, step, isPostponed, hasTimedOut } = cause
     const { store } = this
-    const plans = scopes.map((scope, i) => scope.planRetry(store, scope.blame(error, step), i === 0 ? request : {}))
+    const plans = scopes.map((scope, i) =>
+      scope.planRetry(store, scope.blame(error, step), i === 0 ? cause : { isPostponed })
+    )
     const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
     const all = new Set(plans.flatMap(({ retried }) => retried))
     if (conflict !== undefined) this.#components.warn({ kind: 'job-step-retried', ...conflict })
     const { hidden } = plans[0]!
-    if (hidden !== undefined && !isPostponed && !request.hasTimedOut)
+    if (hidden !== undefined && !isPostponed && !hasTimedOut)
       this.#components.warn({ kind: 'job-step-ambiguous', step: hidden })
     // A handler that polls fails in the same way for days, and would fill the job's steps.
     const discarded = store.discard(

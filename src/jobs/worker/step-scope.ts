@@ -16,6 +16,14 @@ export interface FailedCall {
   readonly child?: { readonly agent: string; readonly id: string } | undefined
 }
 
+/** Why the job gets another attempt. */
+export interface RetryCause extends Pick<RetryRequest, 'givenUp' | 'hasTimedOut'> {
+  readonly error: unknown
+  /** The failed call that an HTTP worker has named. */
+  readonly step: string | undefined
+  readonly isPostponed: boolean
+}
+
 /** A call's place in its branch: the number of calls before it, and the name of the one whose outcome has led to it. */
 interface Stage {
   readonly depth: number
@@ -33,6 +41,7 @@ export class OpenCall {
   readonly controller: AbortController = new AbortController()
   /** The state of its scope when it began. */
   readonly seen: number
+  readonly groupSeen: number
   readonly ordinal: number
   readonly round: number
   readonly stage: Stage
@@ -68,6 +77,7 @@ export class OpenCall {
     this.scope = scope
     this.outer = outer
     this.seen = scope.seen
+    this.groupSeen = scope.oldest?.groupSeen ?? scope.seen
     this.ordinal = scope.order.calls
     this.round = scope.order.round
     this.isTimed = !step.forgetsErrors && !scope.order.called()
@@ -79,6 +89,7 @@ export class OpenCall {
 /** What is known about the call of an outcome. A stored step alone has only `seen`. */
 interface CallFacts {
   readonly seen: number
+  readonly groupSeen?: number | undefined
   readonly stage?: Stage | undefined
   readonly conflict?: RetryPlan['conflict']
 }
@@ -91,6 +102,8 @@ interface Settled extends CallFacts {
 
 export class StepScope {
   readonly order: StepOrder
+  /** The time of its first call, in monotonic ms. */
+  readonly beganAt: number
   /** Oldest first. */
   readonly open: Set<OpenCall> = new Set()
   /** The caller has had the outcomes below this position. */
@@ -102,13 +115,18 @@ export class StepScope {
   /** The calls up to this ordinal have their races stored. */
   racedUpTo = -1
   /** The outcomes from the first error on. */
-  readonly #settled: Settled[] = []
+  readonly #settled = new Map<KnownStep, Settled>()
   #hasNewValue = false
   #stage: Stage = { depth: 0, after: '' }
   #maxDepth = 0
 
   constructor(host: StepOrderHost) {
     this.order = new StepOrder(host)
+    this.beganAt = host.clock.monotonic()
+  }
+
+  get oldest(): OpenCall | undefined {
+    return this.open.size === 0 ? undefined : this.open.values().next().value
   }
 
   /** The branch of a timed call is unknown, so it counts as later than all outcomes. */
@@ -120,7 +138,7 @@ export class StepScope {
   /** The caller gets this outcome. */
   settle(
     known: KnownStep,
-    { seen, stage, conflict }: CallFacts,
+    { seen, groupSeen, stage, conflict }: CallFacts,
     isNew: boolean,
     error: unknown,
     source: FailedCall
@@ -129,13 +147,17 @@ export class StepScope {
     this.#stage = { depth: (stage?.depth ?? 0) + 1, after: known.name }
     this.#maxDepth = Math.max(this.#maxDepth, this.#stage.depth)
     this.hasError ||= known.details.kind === 'error'
-    if (this.hasError) this.#settled.push({ known, seen, stage, conflict, error, source })
+    if (this.hasError) this.#settled.set(known, { known, seen, groupSeen, stage, conflict, error, source })
     else this.#hasNewValue ||= isNew
+  }
+
+  hasSettled(known: KnownStep): boolean {
+    return this.#settled.has(known)
   }
 
   /** The failed calls whose errors `error` is or wraps, outermost first. An HTTP worker gives a `name` instead. */
   blame(error: unknown, name?: string): Settled[] {
-    const errors = this.#settled.filter(({ known }) => known.details.kind === 'error')
+    const errors = [...this.#settled.values()].filter(({ known }) => known.details.kind === 'error')
     if (name !== undefined) return errors.filter(({ known }) => known.name === name)
     // Several calls may have thrown one object, and the latest of them counts.
     const byError = new Map(errors.map((settled) => [settled.error, settled]))
@@ -146,7 +168,7 @@ export class StepScope {
   planRetry(
     store: StepStore,
     thrown: readonly Settled[],
-    { givenUp = 0, hasTimedOut = false }: Partial<RetryRequest> = {}
+    { givenUp = 0, hasTimedOut = false, isPostponed = false }: Partial<RetryCause> = {}
   ): RetryPlan & { hasDecisions: boolean } {
     const races = this.key === undefined ? [] : store.racesIn(this.key)
     const outcomes = this.#outcomes(store)
@@ -159,7 +181,13 @@ export class StepScope {
     ]
     for (const { step, seen, stage, outcome } of this.open)
       if (outcome === undefined) calls.push({ ...unplaced, kind: 'open', name: step.name, seen, stage: textOf(stage) })
-    const plan = planRetry(calls, { thrown: new Set(thrown.map(({ known }) => known.position)), givenUp, hasTimedOut })
+    const hasCollected = !isPostponed && thrown.length === 0 && this.open.size === 0
+    const plan = planRetry(calls, {
+      thrown: new Set(thrown.map(({ known }) => known.position)),
+      givenUp,
+      hasTimedOut,
+      hasCollected
+    })
     const nested = outcomes
       .entries()
       .find(([{ position }, { conflict }]) => conflict && plan.retried.includes(position))
@@ -172,7 +200,7 @@ export class StepScope {
    * now end there in every attempt, for example after an `instanceof` on a replayed error.
    */
   #outcomes(store: StepStore): Map<KnownStep, CallFacts> {
-    const outcomes = new Map<KnownStep, CallFacts>(this.#settled.map((settled) => [settled.known, settled]))
+    const outcomes = new Map<KnownStep, CallFacts>(this.#settled)
     for (const call of this.open) if (call.outcome !== undefined) outcomes.set(call.outcome, call)
     if (outcomes.size === 0) return outcomes
     const followed = new Set(outcomes.keys().map(({ position }) => position + 1))
@@ -186,11 +214,21 @@ export class StepScope {
   }
 }
 
-function seenCall(store: StepStore, known: KnownStep, { seen, stage }: CallFacts): SeenCall {
+function seenCall(store: StepStore, known: KnownStep, { seen, groupSeen, stage }: CallFacts): SeenCall {
   const { name, position, isRepeat, details } = known
   const kind = details.kind === 'error' || details.kind === 'race' ? details.kind : 'value'
   const digest = Buffer.from(details.digest).toString('hex')
-  return { kind, name, position, seen, isRepeat, isNew: store.isNew(known), stage: stage && textOf(stage), digest }
+  return {
+    kind,
+    name,
+    position,
+    seen,
+    groupSeen,
+    isRepeat,
+    isNew: store.isNew(known),
+    stage: stage && textOf(stage),
+    digest
+  }
 }
 
 function textOf({ depth, after }: Stage): string {

@@ -16,6 +16,40 @@ for (const kind of ['receive', 'handle']) {
       assert.deepEqual(caught[1], caught[0])
     })
 
+    it('releases its locks', async () => {
+      await using kit = await replayMesh({}, kind)
+      const group = await kit.mesh.nodes[1]!.consensus('control-plane')
+      await kit.start(async (_, { child }) => {
+        await using _lock = await group.lock('account')
+        return await child('a', { ms: 500 })
+      })
+      await kit.deployDuring('a')
+      assert.equal(await kit.result(), 'a')
+    })
+
+    it('ignores a timeout that expires only because a call waits for the next worker', async () => {
+      await using kit = await replayMesh({}, kind)
+      await kit.start(async (ctx, { step }) => {
+        const long = step('long', { ms: 2_000 })
+        await step('a', { ms: 200 })
+        return (await Promise.race([step('check'), kit.mesh.sleep(500)])) ? long : ctx.term('The check timed out.')
+      })
+      await kit.deployDuring('a')
+      assert.deepEqual([await kit.result(), kit.calls], ['long', ['long', 'a', 'check']])
+    })
+
+    it('loses no call that the handler starts just before it returns', async () => {
+      await using kit = await replayMesh({}, kind)
+      await kit.start(async (_, { step }) => {
+        await step('a', { ms: 200 })
+        void step('audit')
+        for (let i = 0; i < 20; i++) await null
+      })
+      await kit.deployDuring('a')
+      await kit.result()
+      assert.deepEqual(kit.calls, ['a', 'audit'])
+    })
+
     it('aborts the signal, runs no catch block and leaves no rejection unhandled', async () => {
       await using kit = await replayMesh({}, kind)
       const seen: string[] = []
@@ -60,6 +94,74 @@ describe('an interruption', () => {
       await kit.deployDuring('late')
       assert.deepEqual([await kit.result(), kit.calls.length], [['late', 'last'], 3])
     })
+
+  it('keeps the win of a deadline that began before an earlier step', async () => {
+    await using kit = await replayMesh()
+    await kit.start(async (_, { step }) => {
+      const deadline = kit.mesh.sleep(2_200).then(() => 'late')
+      await step('prepare', { ms: 2_000 })
+      const winner = await Promise.race([step('answer', { ms: 500 }), deadline])
+      return [await step(winner, { ms: 1_000 }), await step('last')]
+    })
+    await kit.deployDuring('late')
+    assert.deepEqual(await kit.result(), ['late', 'last'])
+  })
+
+  it('lets the child win that has ended first while no worker had the parent', async () => {
+    await using kit = await replayMesh()
+    await kit.start(async (ctx, { child }) => {
+      if (ctx.attempt > 1) await kit.mesh.sleep(1_000)
+      return Promise.race([child('slow', { ms: 600 }), child('fast', { ms: 300 })])
+    })
+    await kit.deployDuring('fast')
+    assert.equal(await kit.result(), 'fast')
+  })
+
+  it('does not replay an error before the handler has attached its catch', async () => {
+    await using kit = await replayMesh({ a: 1 })
+    await kit.start(async (_, { step }) => {
+      const pending = step('a', { ms: 500 }).then(String)
+      await kit.mesh.sleep(200)
+      return [await pending.catch(() => step('b', { ms: 200 })), await step('last')]
+    })
+    await kit.deployDuring('b')
+    assert.deepEqual(await kit.result(), ['b', 'last'])
+  })
+
+  it('lets a branch finish that has outlived its outer step', async () => {
+    await using kit = await replayMesh({ car: 1 })
+    await kit.start(async (ctx, { step, child }) => {
+      const book = () => Promise.all([step('car'), step('reserve', { ms: 500 }).then(() => step('confirm'))])
+      await ctx.step('book', book).catch(() => child('slow', { ms: 1_000 }))
+    })
+    await kit.deployDuring('slow')
+    await kit.result()
+    assert.deepEqual(kit.calls, ['car', 'reserve', 'slow', 'confirm'])
+  })
+
+  it('waits for an exactly-once job that has committed', async () => {
+    await using kit = await replayMesh()
+    const once = { delivery: 'exactly-once' }
+    const handler = async (ctx, { step }) => {
+      await step('a', { ms: 200 })
+      await ctx.commit([{ type: 'put', key: 'k', value: 1 }])
+      return step('ship', { ms: 1_000 })
+    }
+    await kit.start(handler, once, once)
+    await kit.until(() => kit.calls.length === 1)
+    await kit.mesh.nodes[1]!.stop()
+    assert.equal(await kit.result(5_000), 'ship')
+  })
+
+  it("of the leader does not change the error of a child's timeout", async () => {
+    await using kit = await replayMesh()
+    const codes: string[] = []
+    await kit.start((_, { child }) => child('a', { ms: 5_000, timeout: 1_000 }).catch(({ code }) => codes.push(code)))
+    await kit.mesh.advance(300)
+    await kit.mesh.crash(0)
+    await kit.until(() => codes.length === 1)
+    assert.deepEqual(codes, ['ERR_TIMEOUT'])
+  })
 
   it('does not add up the time between calls that restart maxDuration', async () => {
     await using kit = await replayMesh()

@@ -66,6 +66,24 @@ for (const kind of ['step', 'child']) {
       assert.deepEqual([result.join(''), calls.toSorted().join('')], ['abc', 'aabcc'])
     })
 
+    it('runs again with all others if the handler collects errors under a limiter', async () => {
+      const { calls } = await retried({ a: 1, c: 1, e: 1 }, async (call) => {
+        const items = ['a', 'b', 'c', 'd', 'e', 'f'].values()
+        const lane = () => Array.fromAsync(items, (item) => Promise.allSettled([call(item, { ms: 50 })]))
+        return valuesOf((await Promise.all([lane(), lane()])).flat(2))
+      })
+      assert.equal(calls.toSorted().join(''), 'aabccdeef')
+    })
+
+    it('stays failed after a postponement if an outer step holds it and its fallback', async () => {
+      await using kit = await replayMesh({ a: 1 })
+      await kit.start(async (ctx, calls) => {
+        const text = await ctx.step('text', () => calls[kind]('a').catch(() => calls[kind]('b')))
+        return ctx.attempt < 3 ? ctx.postpone(10) : text
+      })
+      assert.deepEqual([await kit.result(), kit.calls], ['b', ['a', 'b']])
+    })
+
     it('runs again, and alone, if a slower branch has since made the same call', async () => {
       const { result, calls } = await retried({ 'sum 10': 1 }, (call) => {
         const branch = async (ms) =>
