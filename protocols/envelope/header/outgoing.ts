@@ -20,6 +20,8 @@ export interface Extra {
   deadline?: number | undefined
   /** True if the message is a replayed dead letter. */
   replayed?: boolean | undefined
+  /** True if the message is a replicated job that has stored steps. */
+  steps?: boolean | undefined
   /** Merged with the extensions of the attribute set. */
   extensions?: Message['extensions']
   /** Sequence number in the total order, starting at 1. */

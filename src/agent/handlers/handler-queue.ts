@@ -368,6 +368,11 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
     return (job.slot = new Slot(this, run))
   }
 
+  /** An external slot is taken by the call of the handler, so that call cannot wait. */
+  protected loadSteps(job: JobOutput | undefined): Promise<void> | undefined {
+    return job === undefined || this.#host.slots !== undefined ? undefined : job.loadSteps()
+  }
+
   get runsJob(): boolean {
     return Iterator.from(this.#host.handling.all()).some((run) => run.owner === this && run.job !== undefined)
   }

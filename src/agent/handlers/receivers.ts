@@ -300,6 +300,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #call(context: ReceiveContext): Promise<unknown> | undefined {
     const { message } = context
     context.owner = this
+    const loading = this.loadSteps(context.job)
+    if (loading !== undefined) return loading.then(() => within(context, () => this.#handler(message, context)))
     const before = enter(context)
     try {
       const result = this.#asynchronous

@@ -209,7 +209,12 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const free = this.#borrows ? borrow(call) : undefined
     let work: PromiseLike<void> | undefined
     try {
-      const result = this.#handler(call.message, new CallContext(call, this.#host))
+      const context = new CallContext(call, this.#host)
+      const loading = this.loadSteps(call.job)
+      const result =
+        loading === undefined
+          ? this.#handler(call.message, context)
+          : loading.then(() => within(run, () => this.#handler(call.message, context)))
       if (isThenable(result)) {
         this.#asynchronous = true
         work = Promise.resolve(result).then((value) => this.#respond(run, value))

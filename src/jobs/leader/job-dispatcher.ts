@@ -117,6 +117,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     }
     const send = new JobSend(template, draft, row, sequence[row]!, job.time, recorded)
     if (update?.kind === 'running') send.startedAt = updatedAt
+    if (state.table.steps.has(row)) send.announceSteps()
     send.isAlias = unreadable !== undefined && job.id === aliasOf(state.table.rows, row)
     return send
   }

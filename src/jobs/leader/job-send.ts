@@ -113,6 +113,12 @@ export class JobSend extends PendingSend {
     return this.sequence
   }
 
+  /** Tells the next worker to load the job's steps before it calls the handler. */
+  announceSteps(): void {
+    const draft = this.draft!
+    if (draft.extra?.steps !== true) draft.extra = { ...draft.extra, steps: true }
+  }
+
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)

@@ -286,6 +286,17 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   // ---- JobOutput ---------------------------------------------------------------------------------------------------
 
+  loadSteps(): Promise<void> | undefined {
+    if (this.message.extra?.steps !== true) return undefined
+    const start = (): Promise<void> | undefined => {
+      if (this.phase !== 'ended') return undefined
+      this.strand(ATTEMPT_OVER)
+      return new Promise(() => {})
+    }
+    // The first call reports an error of the load.
+    return (this.steps ??= new JobSteps<JobRun>(this, this.#host)).load().then(start, start)
+  }
+
   stepRunner(signal: AbortSignal): StepRunner | undefined {
     if (this.isTurn && this.message.guarantee!.maxRetries === 0) return undefined
     this.steps ??= new JobSteps<JobRun>(this, this.#host)

@@ -124,7 +124,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Continues an attempt that began on another gateway, which has produced `parts`. */
   async resume(parts: readonly Part[]): Promise<void> {
-    await this.#load()
+    await this.load()
     this.#replay.resume(this.#scope, parts)
   }
 
@@ -147,7 +147,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#end !== undefined
   }
 
-  /** The positions of the stored steps that the handler has not reached. Undefined if it has made no call. */
+  /** The positions of the stored steps that the handler has not reached. Undefined if they were not loaded. */
   unreached(): number[] | undefined {
     return this.#loaded && this.#replay.unreached()
   }
@@ -220,7 +220,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (isTimed && step.overlaps) this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     this.#opened(call)
     try {
-      await this.#load()
+      await this.load()
       const digest = child && this.#replay.digestOf(child)
       const { key, known } = this.#replay.begin(call, racedMs)
       const run = (): Promise<unknown> => work(call, { signal, idempotencyKey: key })
@@ -251,7 +251,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return left > 0 ? sleep(this.clock, left) : undefined
   }
 
-  #load(): Promise<void> {
+  load(): Promise<void> {
     const { signal } = this.#abort
     const read = (from: number): Promise<StepsReply> => this.#host.readSteps(this.#run, from, signal)
     return (this.#loaded ??= abortable(this.#replay.load(read), signal))

@@ -102,7 +102,7 @@ interface Settled extends CallFacts {
 
 export class StepScope {
   readonly order: StepOrder
-  /** The time of its first call, in monotonic ms. */
+  /** When its caller began or made its first call, in monotonic ms. */
   readonly beganAt: number
   /** Oldest first. */
   readonly open: Set<OpenCall> = new Set()

@@ -50,6 +50,11 @@ export interface JobOutput {
   readonly commitsOnce: boolean
   /** Set by the handler's queue once the run continues asynchronously. */
   slot: RunSlot | undefined
+  /**
+   * Undefined for a job without stored steps. The handler starts after the load, so that its timers cannot beat a stored
+   * outcome. If the attempt ends first, the promise never settles.
+   */
+  loadSteps(): Promise<void> | undefined
   /** `signal` is that of the handler. Undefined for a task's turn that is never repeated, and so stores no steps. */
   stepRunner(signal: AbortSignal): StepRunner | undefined
   /** `blame` names the failed call with which an HTTP worker is about to end the attempt. */

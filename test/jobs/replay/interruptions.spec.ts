@@ -16,6 +16,16 @@ for (const kind of ['receive', 'handle']) {
       assert.deepEqual(caught[1], caught[0])
     })
 
+    it('does not let a timer beat a stored value while the steps are loaded', async () => {
+      await using kit = await replayMesh({}, kind)
+      await kit.start(async (ctx, { step, child }) => {
+        const timer = kit.mesh.sleep(ctx.attempt === 1 ? 1_000 : 1)
+        return [await Promise.race([step('a'), timer]), await child('slow', { ms: 200 })]
+      })
+      await kit.deployDuring('slow')
+      assert.deepEqual(await kit.result(), ['a', 'slow'])
+    })
+
     it('releases its locks', async () => {
       await using kit = await replayMesh({}, kind)
       const group = await kit.mesh.nodes[1]!.consensus('control-plane')
