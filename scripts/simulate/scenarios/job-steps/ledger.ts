@@ -30,7 +30,8 @@ export interface Call {
   readonly run: Run
   readonly value: string
   readonly isFirst: boolean
-  hasThrown: boolean
+  /** It has thrown or postponed, or is an outer step that has not returned. */
+  mayRepeat: boolean
 }
 
 export class Ledger {
@@ -72,7 +73,7 @@ export class Ledger {
 
   called(run: Run, path: string, key: string): Call {
     const calls = this.#calls.get(path) ?? []
-    const call = { run, value: `${path} call ${calls.length + 1}`, isFirst: calls.length === 0, hasThrown: false }
+    const call = { run, value: `${path} call ${calls.length + 1}`, isFirst: calls.length === 0, mayRepeat: false }
     this.#calls.set(path, [...calls, call])
     this.#identify(path, key, 'a step keeps its idempotency key, and shares it with no other')
     const isOpen = run.at <= (this.#resolved.get(path)?.at ?? run.at)
@@ -109,7 +110,7 @@ export class Ledger {
   checkCalls(): void {
     for (const [path, calls] of this.#calls) {
       const stored = this.#resolved.get(path)?.value
-      const wasted = calls.filter(({ value, hasThrown, run }) => !hasThrown && value !== stored && !this.#isLost(run))
+      const wasted = calls.filter(({ value, mayRepeat, run }) => !mayRepeat && value !== stored && !this.#isLost(run))
       this.must(wasted.length === 0, 'only a step in flight on a lost worker or in a cancelled job repeats', { calls })
     }
   }

@@ -76,13 +76,20 @@ class Attempt {
       const call = this.#environment.ledger.called(this.#run, action.path, idempotencyKey)
       this.#environment.note(call.value)
       try {
-        await (action.kind === 'paid' ? this.#pay(action, call) : this.#perform(action.actions))
+        await (action.kind === 'paid' ? this.#pay(action, call) : this.#nest(action.actions, call))
       } catch (error) {
-        call.hasThrown = true
+        call.mayRepeat = true
         throw error
       }
       return call.value
     })
+  }
+
+  /** After a handover the nested calls never settle. */
+  async #nest(actions: readonly Action[], call: Call): Promise<void> {
+    call.mayRepeat = true
+    await this.#perform(actions)
+    call.mayRepeat = false
   }
 
   async #pay({ ms, first }: PaidStep, call: Call): Promise<void> {
@@ -90,7 +97,7 @@ class Attempt {
     if (ms > 0) await sleep(ms)
     if (isBroken || (call.isFirst && first === 'throws')) throw new Error('the model is down')
     if (!call.isFirst || first !== 'postpones') return
-    this.#isPostponed = call.hasThrown = true
+    this.#isPostponed = call.mayRepeat = true
     this.#ctx.postpone(100)
   }
 }
