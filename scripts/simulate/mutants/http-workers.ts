@@ -37,9 +37,9 @@ export const httpWorkers: readonly Mutant[] = [
   {
     ...TAKEOVER,
     name: 'a gateway that takes over a job numbers its parts from 0',
-    file: 'src/jobs/worker/job-worker.ts',
-    find: 'firstPart: nextPart',
-    replace: 'firstPart: 0'
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'this.firstPart = nextPart',
+    replace: 'this.firstPart = 0'
   },
   {
     ...TAKEOVER,

@@ -10,6 +10,7 @@ import { fullDisks } from './full-disks.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
 import { httpWorkers } from './http-workers.ts'
+import { interruptions } from './interruptions.ts'
 import { jobEngine } from './job-engine.ts'
 import { jobSteps } from './job-steps.ts'
 import { keyOrder } from './key-order.ts'
@@ -50,6 +51,7 @@ export const mutants: readonly Mutant[] = [
   ...rollingUpdate,
   ...replicatedJobs,
   ...jobSteps,
+  ...interruptions,
   ...httpWorkers,
   ...replicatedTopics,
   ...fullDisks,

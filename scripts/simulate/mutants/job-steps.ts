@@ -10,8 +10,8 @@ export const jobSteps: readonly Mutant[] = [
     name: 'the idempotency key of a step depends on the attempt',
     soon: true,
     file: 'src/jobs/worker/job-steps.ts',
-    find: 'work({ signal, idempotencyKey: key }, parent)',
-    replace: 'work({ signal, idempotencyKey: isChild ? key : key + this.#run.attempt }, parent)'
+    find: '{ signal, idempotencyKey: key }',
+    replace: '{ signal, idempotencyKey: call.isChild ? key : key + this.#run.attempt }'
   },
   {
     ...STEPS,
@@ -24,14 +24,14 @@ export const jobSteps: readonly Mutant[] = [
     ...STEPS,
     name: 'a step resolves before the voters have its value',
     file: 'src/jobs/worker/step-store.ts',
-    find: 'this.#saving.push(saving)',
-    replace: 'saving.resolve()'
+    find: 'if (position < this.first) return undefined',
+    replace: 'return undefined'
   },
   {
     ...STEPS,
     name: 'a retry gets its stored values in the order of its calls',
     file: 'src/jobs/worker/job-steps.ts',
-    find: 'await this.#order.wait(known.position, isNew)',
+    find: 'if (turn !== undefined) await this.#wait(call, turn)',
     replace: ''
   },
   {

@@ -23,6 +23,7 @@ export type Invariant =
   | 'a rolling update loses nothing'
   | 'replicated jobs survive faults'
   | 'a step is paid for once'
+  | 'an interruption changes nothing'
   | 'the job of an HTTP worker outlives its gateway'
   | 'replicated topics survive faults'
   | 'a lost payload affects nothing else'

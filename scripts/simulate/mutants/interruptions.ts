@@ -1,0 +1,101 @@
+/** Mutants of the replay of steps and children, and of the choice of the calls that a retry runs again. */
+
+import type { Mutant } from './types.ts'
+
+const NODE = { guarantee: 'an interruption changes nothing', scenario: 'interruptions' } as const
+const HTTP = { ...NODE, scenario: 'http-interruptions' } as const
+
+export const interruptions: readonly Mutant[] = [
+  {
+    ...NODE,
+    name: 'the error of a step is not stored',
+    soon: true,
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'replay.saveError(call, key, elapsed(), error, digest)',
+    replace: 'undefined'
+  },
+  {
+    ...NODE,
+    name: 'a handover rejects the open calls',
+    file: 'src/jobs/worker/job-steps.ts',
+    find: '!goesOn || ',
+    replace: 'true || '
+  },
+  {
+    ...NODE,
+    name: 'a replay ignores the order of the stored outcomes',
+    file: 'src/jobs/worker/step-order.ts',
+    find: '{ at: position, slot: -1, isReady',
+    replace: '{ at: isLatest ? position : 0, slot: -1, isReady'
+  },
+  {
+    ...NODE,
+    name: 'a replay does not hold back the loser of a race',
+    file: 'src/jobs/worker/step-order.ts',
+    find: 'if (this.#holds.size === 0) return false',
+    replace: 'return false'
+  },
+  {
+    ...NODE,
+    name: 'a fallback starts before the voters have the error',
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'await replay.whenDecided()',
+    replace: ''
+  },
+  {
+    ...NODE,
+    name: 'a retry runs every failed call again',
+    file: 'src/jobs/core/retry-plan.ts',
+    find: 'errors.filter(runsAgain)',
+    replace: "calls.filter(({ kind }) => kind === 'error')"
+  },
+  {
+    ...NODE,
+    name: 'a retry runs no failed call again',
+    file: 'src/jobs/core/retry-plan.ts',
+    find: 'errors.filter(runsAgain)',
+    replace: '[]'
+  },
+  {
+    ...NODE,
+    name: 'postpone() counts as an interruption',
+    file: 'src/jobs/worker/job-run.ts',
+    find: "return 'postponed'",
+    replace: "return 'cut'"
+  },
+  {
+    ...NODE,
+    name: 'a stored step does not repeat its progress',
+    file: 'src/jobs/worker/step-replay.ts',
+    find: 'repeatPart({ ...value, step })',
+    replace: '{}'
+  },
+  {
+    ...NODE,
+    name: 'retry() runs a child that its parent has replaced',
+    file: 'src/jobs/leader/wanted-children.ts',
+    find: 'if (replaced.size === 0) return true',
+    replace: 'return true'
+  },
+  {
+    ...HTTP,
+    name: 'a gateway runs a step again instead of replaying its error',
+    file: 'src/gateways/http2/workers/leased-steps.ts',
+    find: '!errors',
+    replace: 'true'
+  },
+  {
+    ...HTTP,
+    name: 'a gateway replays a step before the voters have its progress',
+    file: 'src/gateways/http2/workers/assignment-actions.ts',
+    find: 'if (!(await assignment.stored())) throw unstored()',
+    replace: ''
+  },
+  {
+    ...HTTP,
+    name: 'a gateway accepts the failure of a job that has moved',
+    file: 'src/gateways/http2/workers/assignment-router.ts',
+    find: 'accepted = answer',
+    replace: 'return answer'
+  }
+]
