@@ -63,9 +63,10 @@ const REQUEST_ID_PATHS = [
 const READABLE_ATTEMPT = f.lenient(f.map({ attempt: f.count, endedAt: f.count }))
 
 /** Shortens the texts of any thrown value until it fits `MAX_TRACE_BYTES`. Never throws. */
-export function encodeTrace(error: unknown, step?: string): string {
+export function encodeTrace(error: unknown, step?: string, source?: unknown): string {
   for (let chars = MAX_TRACE_BYTES; ; chars >>= 1) {
-    const json = JSON.stringify({ ...traceOf(error, chars, MAX_CAUSES), step: step?.slice(0, chars).toWellFormed() })
+    const trace = traceOf(error, chars, MAX_CAUSES, source)
+    const json = JSON.stringify({ ...trace, step: step?.slice(0, chars).toWellFormed() })
     if (Buffer.byteLength(json) <= MAX_TRACE_BYTES) return json
   }
 }
@@ -91,18 +92,19 @@ function memberOf(value: unknown, key: string): unknown {
   }
 }
 
-function traceOf(error: unknown, chars: number, causes: number): AttemptError {
+/** `source` has the status and the request id. */
+function traceOf(error: unknown, chars: number, causes: number, source: unknown = error): AttemptError {
   const cut = (text: string, length = chars >> 2): string => text.slice(0, length).toWellFormed()
   const { name, code, message } = toRemoteShape(error)
   const stack = propertyOf(error, 'stack')
   // A failed connection is an `AggregateError` with an empty message.
   const cause = propertyOf(error, 'cause') ?? propertyOf(propertyOf(error, 'errors'), '0') ?? undefined
-  const requestId = fieldsAt(error, REQUEST_ID_PATHS).find((field) => typeof field === 'string')
+  const requestId = fieldsAt(source, REQUEST_ID_PATHS).find((field) => typeof field === 'string')
   return {
     name: cut(name),
     code: cut(code),
     message: cut(message),
-    status: fieldsAt(error, STATUS_PATHS).find(Number.isInteger) as number | undefined,
+    status: fieldsAt(source, STATUS_PATHS).find(Number.isInteger) as number | undefined,
     requestId: requestId && cut(requestId),
     // A stack begins with the message, which must not push out the frames.
     stack:

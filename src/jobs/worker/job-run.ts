@@ -497,11 +497,13 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
       const { step, child } = this.steps?.failedCall ?? {}
+      // An HTTP worker only names the step, whose error has the status and the request id.
+      const source = this.portable && step !== undefined ? this.steps!.errorOf(step)?.error : undefined
       this.#end({
         ok: false,
         error: boundedError({ ...shape, thrown, child }),
         delay,
-        trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step) : undefined,
+        trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,
         isFinal: this.steps?.isFinal(reason)
       })

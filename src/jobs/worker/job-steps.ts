@@ -8,6 +8,7 @@ import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { type ChildCall, type RunSlot, Step, type StepContext, type StepRunner } from '../../messaging/step.ts'
 import type { RunAddress } from './commit-records.ts'
+import { decodeStepError } from './step-error.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
 import { StepReplay, type StepWarning } from './step-replay.ts'
 import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
@@ -154,6 +155,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   isFinal(error: unknown): boolean {
     return this.#replay.isFinal(error)
+  }
+
+  errorOf(name: string): { error: unknown } | undefined {
+    const failed = this.#scope.blame(undefined, name).at(-1)
+    return failed && { error: decodeStepError(failed.known.value) }
   }
 
   blame(name: string): void {

@@ -39,6 +39,14 @@ export interface PortableRun {
   readonly ended: Promise<boolean>
 }
 
+interface RunSteps {
+  readonly willWait: boolean
+  /** Names the failed call with which an HTTP worker is about to end the attempt. */
+  blame(name: string): void
+  /** The stored error that this attempt has had from the call with this name. */
+  errorOf(name: string): { error: unknown } | undefined
+}
+
 /** Takes what a handler produces for a replicated job. */
 export interface JobOutput {
   readonly attempt: number
@@ -57,8 +65,7 @@ export interface JobOutput {
   loadSteps(): Promise<void> | undefined
   /** `signal` is that of the handler. Undefined for a task's turn that is never repeated, and so stores no steps. */
   stepRunner(signal: AbortSignal): StepRunner | undefined
-  /** `blame` names the failed call with which an HTTP worker is about to end the attempt. */
-  readonly steps: { readonly willWait: boolean; blame(name: string): void } | undefined
+  readonly steps: RunSteps | undefined
   /** Rejects once the job has moved while its handler waits for a step or a child, which then never settles. */
   readonly stranded: Promise<never>
   /** Set from the start for a run that was taken over. */
