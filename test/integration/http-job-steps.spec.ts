@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { defineAgent } from '../../src/index.ts'
+import { defineAgent, MeshError } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { eventsOf, plainNode } from '../kit/plain-http.ts'
 
@@ -78,6 +78,49 @@ describe('the steps of jobs over HTTP', function () {
     }
   })
 
+  it('give a failed attempt the status and request id of its step', async () => {
+    await submit()
+    for (const end of [{}, { delay: 1 }, { retry: false }]) {
+      const job = await pull()
+      await job.run('ask', BUSY)
+      await job.accept('fail', { message: 'no answer', step: 'ask', ...end })
+    }
+    const attempt = { step: 'ask', error: { status: 429, requestId: 'req-7' } }
+    assert.partialDeepStrictEqual(await read(''), { history: [attempt, attempt, attempt] })
+  })
+
+  it('replay the errors that a handler on a node has stored', async () => {
+    const cases = [
+      [new MeshError('ERR_TIMEOUT', 'late'), { code: 'ERR_TIMEOUT', message: 'late' }],
+      [new MeshError('ERR_ABORTED', 'gone'), { code: 'ERR_ABORTED', message: 'gone' }],
+      [
+        new TypeError('bad', { cause: new Error('why') }),
+        { name: 'TypeError', message: 'bad', cause: { message: 'why' } }
+      ],
+      ['text', { message: 'text' }],
+      [null, { message: 'null' }]
+    ] as const
+    const handler = await http.node.agent(agent, {
+      receive: async (_, ctx) => {
+        for (const [n, [error]] of cases.entries())
+          await ctx.step(`ask-${n}`, () => Promise.reject(error)).catch(() => {})
+        await ctx.child('slow', 'nobody', 1, { timeout: 1 }).catch(() => {})
+        await ctx.step('mail', () => Promise.reject(new Error('no mail')))
+      }
+    })
+    await http.post(`/replicated/jobs/${agent}?id=job&maxRetries=0`, 1)
+    await assert.rejects(http.node.jobs.result(agent, 'job'), /no mail/)
+    await handler.close()
+    await http.node.jobs.retry(agent, 'job')
+
+    const job = await pull()
+    for (const [n, [, error]] of cases.entries())
+      assert.partialDeepStrictEqual(await job.replay(`ask-${n}`), { status: 409, body: { error } })
+    const child = await job.call('child?name=slow&agent=nobody', 1)
+    assert.partialDeepStrictEqual(child, { status: 409, body: { code: 'ERR_TIMEOUT' } })
+    await job.accept('reply')
+  })
+
   it('keep a stored error when another gateway takes over the job', async () => {
     await using old = await plainNode({}, { bootstrap: http.node.multiaddrs })
     await old.node.ready({ peers: 1, timeout: 50_000 })
@@ -147,7 +190,8 @@ describe('the steps of jobs over HTTP', function () {
     await submit()
     const job = await pull()
     await http.post(`/jobs/${job.assignment.id}/child?name=later&agent=absent`, 1, { prefer: 'wait=0' })
-    assert.equal((await job.call('child?name=review&agent=critic', 1)).status, 409)
+    const review = await job.call('child?name=review&agent=critic', 1)
+    assert.partialDeepStrictEqual(review, { status: 409, body: { child: { agent: 'critic' } } })
     await job.accept('fail', { message: 'no review', step: 'review', retry: false })
     assert.partialDeepStrictEqual(await read('/result'), { status: 409, child: { agent: 'critic' } })
 

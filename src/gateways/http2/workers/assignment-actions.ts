@@ -2,7 +2,7 @@
 
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
-import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
+import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import {
   parseFailure,
@@ -110,7 +110,9 @@ async function child(assignment: Assignment, { path, wait }: WorkerRequest, data
   } catch (error) {
     // The usual status of a failed child's code could be a 5xx, which a worker would take for a fault of the gateway.
     const isCancelled = propertyOf(error, 'code') === 'ERR_ABORTED' && !isFenced(error)
-    if (error instanceof RemoteError || isCancelled) return failure(error, { child: propertyOf(error, 'child') })
+    const isStored = problemOf(error).status >= 500 && assignment.steps.errorOf(name!) !== undefined
+    if (error instanceof RemoteError || isCancelled || isStored)
+      return failure(error, { child: propertyOf(error, 'child') })
     throw error
   }
 }
@@ -135,7 +137,16 @@ function valueAnswer(value: unknown): WorkerAnswer {
 }
 
 function errorAnswer(error: unknown): WorkerAnswer {
-  return failure(error, { thrown: true, error: { ...(error as object) } })
+  return failure(error, { thrown: true, error: membersOf(error) })
+}
+
+/** A handler on a node may have thrown any value, and the main fields of an `Error` are not enumerable. */
+function membersOf(error: unknown): object {
+  const { name, message } = toRemoteShape(error)
+  if (typeof error !== 'object' || Array.isArray(error)) return { message }
+  if (!(error instanceof Error)) return { ...error, message }
+  const cause = error.cause instanceof Error ? membersOf(error.cause) : error.cause
+  return { ...error, name, message, code: propertyOf(error, 'code'), status: propertyOf(error, 'status'), cause }
 }
 
 function failure(error: unknown, members: object): WorkerAnswer {

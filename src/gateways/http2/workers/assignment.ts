@@ -68,7 +68,7 @@ export class Assignment {
     this.#kind = isRequest ? (context.call.stream ? 'stream' : 'request') : 'message'
     this.#outcome = this.#kind === 'stream' ? streamedOutcome() : singleOutcome()
     this.result = this.#outcome.result
-    this.steps = new LeasedSteps(() => new Steps(item, context, host))
+    this.steps = new LeasedSteps(() => new Steps(item, context, host), item.job)
     this.run = item.job?.makePortable(portable)
     this.#nextPart = this.run?.nextPart ?? 0
     context.signal.addEventListener('abort', () => {

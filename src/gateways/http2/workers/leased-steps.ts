@@ -4,11 +4,12 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
+import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
 import { Step } from '../../../messaging/step.ts'
 
 const MAX_OPEN_CALLS = 16_384
 
-/** What a worker has stored. Its errors are plain objects, and those of the mesh reject instead. */
+/** What a worker has stored. */
 export type StepOutcome = { readonly value: unknown } | { readonly error: unknown }
 
 interface OpenCall {
@@ -21,19 +22,21 @@ interface OpenCall {
 /** A name stands for one step. Repeating a request is therefore safe, also at a gateway that has taken over the job. */
 export class LeasedSteps {
   readonly #newSteps: () => Steps
+  readonly #job: JobOutput | undefined
   readonly #open = new Map<string, OpenCall>()
   /** The steps that the worker is running, oldest first. */
   readonly #running = new Map<string, Step>()
 
   /** Each call gets its own `Steps`, which would otherwise number a repeated name. */
-  constructor(newSteps: () => Steps) {
+  constructor(newSteps: () => Steps, job: JobOutput | undefined) {
+    this.#job = job
     this.#newSteps = newSteps
   }
 
   /** Resolves with the stored outcome, or with the key of a step that has to run. Without `errors`, a failed one has to. */
   begin(name: string, errors: boolean): Promise<StepOutcome | string> {
     const { key, done } = this.#step(name, errors)
-    return Promise.race([key.promise, outcomeOf(done)])
+    return Promise.race([key.promise, this.#outcomeOf(name, done, errors)])
   }
 
   /** Resolves once the voters have an outcome of the step. */
@@ -41,7 +44,24 @@ export class LeasedSteps {
     const { value, done } = this.#step(name, 'error' in outcome)
     if ('error' in outcome) value.reject(outcome.error)
     else value.resolve(outcome.value)
-    await outcomeOf(done)
+    await this.#outcomeOf(name, done, 'error' in outcome)
+  }
+
+  /** A `MeshError` is this gateway's own failure, unless a handler on a node has stored it in an earlier attempt. */
+  async #outcomeOf(name: string, done: Promise<unknown>, errors: boolean): Promise<StepOutcome> {
+    try {
+      return { value: await done }
+    } catch (error) {
+      if (!(error instanceof MeshError)) return { error }
+      const stored = errors ? this.errorOf(name) : undefined
+      if (stored === undefined) throw error
+      return stored
+    }
+  }
+
+  /** The stored error that the step or child has had in this attempt. */
+  errorOf(name: string): StepOutcome | undefined {
+    return this.#job?.steps?.errorOf(name)
   }
 
   child(name: string, agent: string, data: unknown, options: ChildOptions): Promise<unknown> {
@@ -86,14 +106,5 @@ export class LeasedSteps {
     for (const promise of [call.done, call.value.promise]) promise.catch(() => {})
     this.#open.set(name, call)
     return call
-  }
-}
-
-async function outcomeOf(done: Promise<unknown>): Promise<StepOutcome> {
-  try {
-    return { value: await done }
-  } catch (error) {
-    if (error instanceof MeshError) throw error
-    return { error }
   }
 }
