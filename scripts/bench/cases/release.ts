@@ -2,6 +2,7 @@ import { measureInSlices, measurePair } from '../harness/pair.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Measurement, Pattern } from '../harness/types.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
+import { replicatedSteps } from './replicated-steps.ts'
 import { type Case, job, latestRelease, rate } from './types.ts'
 
 function againstRelease(pattern: Pattern, messages: number, inFlight: number): Case {
@@ -50,6 +51,13 @@ const replicated: Case = {
   against: [latestRelease(replicatedJobs)]
 }
 
+const steps: Case[] = replicatedSteps.slice(0, 2).map(({ name, unit, measure, value, ours }) => ({
+  ...{ unit, measure, value, ours },
+  name: name.replace('replicated', 'release'),
+  kind: 'ours one-way',
+  against: [latestRelease({ ours, unit })]
+}))
+
 /** Regression check: the same benchmark code drives the working tree and the latest release in alternation. */
 export const releaseCases: readonly Case[] = [
   startup,
@@ -57,5 +65,6 @@ export const releaseCases: readonly Case[] = [
   againstRelease('acknowledged', 250_000, 4_096),
   againstRelease('requests', 120_000, 256),
   againstRelease('durable', 60_000, 256),
-  replicated
+  replicated,
+  ...steps
 ]
