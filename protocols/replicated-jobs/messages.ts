@@ -324,7 +324,9 @@ export const STEP_DETAILS = b.struct({
   /** The errors among them whose calls the next attempt is certain to make. */
   wanted: b.list(b.count),
   /** For a `race`: the number of calls that the caller had begun before. */
-  ordinal: b.count
+  ordinal: b.count,
+  /** For an `error` during a handover: how many ms after the handover had begun to hold back calls. */
+  lateMs: b.count
 })
 
 export type StepDetails = Readonly<b.Infer<typeof STEP_DETAILS>>

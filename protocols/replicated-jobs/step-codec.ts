@@ -15,7 +15,8 @@ export const NO_DETAILS: StepDetails = {
   failedAt: 0,
   retried: [],
   wanted: [],
-  ordinal: 0
+  ordinal: 0,
+  lateMs: 0
 }
 
 /** The value may be large, so the buffer has its size from the start. */

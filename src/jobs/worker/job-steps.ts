@@ -27,9 +27,9 @@ const OWN_WORK_MS = 100
 const LINGER_MS = 120_000
 /** A timer may have begun this long before the call that it has beaten, as a deadline for several steps does. */
 const TIMER_LEAD_MS = 600_000
-/** The longest delay of a replayed error, and the same for a job that is suspected of crashing its workers. */
+/** The longest delay of a replayed error. The second is for a late one, and for a job suspected of crashing workers. */
 const ERROR_DELAY_MS = 1_000
-const SUSPECT_ERROR_DELAY_MS = 10_000
+const LONG_ERROR_DELAY_MS = 10_000
 
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
@@ -93,8 +93,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #waiting: { bytes: number; since: number } | undefined
   #isReviewDue = false
-  /** A call waits for the next worker. The handler gets no more outcomes, and its end does not count. */
-  #isMoving = false
+  /** Since when a call waits for the next worker, in monotonic ms. */
+  #movingSince: number | undefined
   /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
   #finishedChildren: StepOrder | undefined
 
@@ -228,9 +228,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     try {
       await this.load()
       const digest = child && this.#replay.digestOf(child)
-      const { key, known } = this.#replay.begin(call, racedMs)
+      let { key, known } = this.#replay.begin(call, racedMs)
       const run = (): Promise<unknown> => work(call, { signal, idempotencyKey: key })
       if (known === undefined) return await this.#execute(call, key, digest, run)
+      if (known.details.lateMs > 0 && this.#run.portable === undefined) {
+        // The error came before the calls that the handover held back, so those first get the time that they lost.
+        await abortable(sleep(this.clock, Math.min(known.details.lateMs, LONG_ERROR_DELAY_MS)), signal)
+        known = this.#replay.saveAgain(known, this.#lateMsOf(call))
+      }
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
       await this.#awaitTurn(call, known, false, fetched ?? this.#delayOf(call, known))
       this.#replay.replayed(call, known, digest)
@@ -253,7 +258,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #delayOf({ scope, beganAt }: OpenCall, { details, ms }: KnownStep): Promise<void> | undefined {
     const { portable, suspect } = this.#run
     if (details.kind !== 'error' || portable !== undefined || scope.open.size > 1) return undefined
-    const left = beganAt + Math.min(ms, suspect ? SUSPECT_ERROR_DELAY_MS : ERROR_DELAY_MS) - this.clock.monotonic()
+    const left = beganAt + Math.min(ms, suspect ? LONG_ERROR_DELAY_MS : ERROR_DELAY_MS) - this.clock.monotonic()
     return left > 0 ? sleep(this.clock, left) : undefined
   }
 
@@ -294,7 +299,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       // The outer step has already listed the errors to retry, and nothing can follow this one any more.
       if (this.#end?.isSuccess === false && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined)
         throw error
-      const failed = replay.saveError(call, key, elapsed(), error, digest)
+      const failed = replay.saveError(call, key, elapsed(), error, digest, this.#lateMsOf(call))
       if (failed === undefined) throw error
       // An HTTP worker may go on at another gateway, so it is told only what the voters have.
       await this.#awaitTurn(call, failed, false, this.#run.portable && replay.whenDecided())
@@ -325,10 +330,20 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Rejects when the attempt is over. */
   #awaitMove(call: OpenCall): Promise<unknown> {
-    this.#isMoving = true
+    this.#movingSince ??= this.clock.monotonic()
     return this.#wait(call, new Promise(() => {}))
   }
 
+  /** While a call waits for the next worker, the handler gets no more outcomes, and its end does not count. */
+  get #isMoving(): boolean {
+    return this.#movingSince !== undefined
+  }
+
+  #lateMsOf(call: OpenCall): number {
+    return this.#isFrozen(call) ? Math.ceil(this.clock.monotonic() - this.#movingSince!) : 0
+  }
+
+  /** Whether the caller gets this call's outcome only on the next worker. */
   #isFrozen(call: OpenCall): boolean {
     return this.#isMoving && this.#run.mayRestart && this.#mayMove(call)
   }

@@ -220,7 +220,8 @@ export class StepReplay {
     key: string,
     ms: number,
     error: unknown,
-    digest: Uint8Array | undefined
+    digest: Uint8Array | undefined,
+    lateMs: number
   ): KnownStep | undefined {
     const { step, isChild, inner, seen } = call
     if (!this.store.keepsDetails) return undefined
@@ -230,12 +231,21 @@ export class StepReplay {
     const failure = { isFinal: this.#final.has(error), failedAt: (isChild && failedAtOf(error)) || 0, retried, wanted }
     const details = {
       kind: 'error',
+      lateMs,
       seen,
       parts: this.#partsOf(call, value),
       digest: digest ?? EMPTY,
       ...failure
     } as const
     return this.#saveDecision(key, step.name, isChild, ms, value, details)
+  }
+
+  /** Stores a late error again, behind the outcomes that this attempt has had meanwhile. */
+  saveAgain(known: KnownStep, lateMs: number): KnownStep {
+    const { key, name, isChild, ms, value, details } = known
+    const copy = this.#saveDecision(key, name, isChild, ms, value, { ...details, lateMs }) ?? known
+    copy.isReached = false
+    return copy
   }
 
   #partsOf({ step, parts, partBytes }: OpenCall, { data }: Value): StepDetails['parts'] {

@@ -113,7 +113,10 @@ export class StepStore {
     position: number,
     isReached: boolean
   ): KnownStep {
-    const isRepeat = this.#outcomes.has(key)
+    const previous = this.#outcomes.get(key)
+    // The copy of a late error is the same failure.
+    const isCopy = previous !== undefined && previous.details.lateMs > 0 && !previous.isRetried
+    const isRepeat = isCopy ? previous.isRepeat : previous !== undefined
     const known = { key, name, isChild, ms, value, details, position, isRepeat, isRetried: false, isReached }
     this.#steps[position] = known
     for (const retried of details.retried) if (this.#steps[retried]) this.#steps[retried].isRetried = true

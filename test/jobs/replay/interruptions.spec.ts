@@ -138,6 +138,24 @@ describe('an interruption', () => {
     assert.deepEqual(await kit.result(), ['b', 'last'])
   })
 
+  it('does not let an error overtake the call that waited for the next worker', async () => {
+    await using kit = await replayMesh({ enrich: 1 })
+    const seen: string[] = []
+    await kit.start(async (ctx, { step }) => {
+      const note = (text) => seen.push(`${text} ${ctx.attempt}`)
+      const pending = step('enrich', { ms: 1_000 }).catch(() => note('error'))
+      await step('a', { ms: 200 })
+      note(await step('b', { ms: 200 }))
+      await pending
+      await step('slow', { ms: 200 }).then(() => step('last'))
+    })
+    await kit.deployDuring('a')
+    await kit.deployDuring('slow')
+    await kit.result()
+    assert.deepEqual(seen, ['b 2', 'error 2', 'b 3', 'error 3'])
+    assert.deepEqual(kit.calls, ['enrich', 'a', 'b', 'slow', 'last'])
+  })
+
   it('lets a branch finish that has outlived its outer step', async () => {
     await using kit = await replayMesh({ car: 1 })
     await kit.start(async (ctx, { step, child }) => {

@@ -19,11 +19,12 @@ const details: StepDetails = {
   failedAt: 8,
   retried: [3, 4],
   wanted: [3],
-  ordinal: 6
+  ordinal: 6,
+  lateMs: 10
 }
 const STEP_BYTES = [1, 107, 1, 110, 1, 5, 1, 1, 7]
 /** Without the kind, which comes first. */
-const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6]
+const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6, 10]
 const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, child: { agent: 'a', id: 'j/c' } }
 
 describe('the codecs of replicated jobs', () => {
