@@ -104,7 +104,9 @@ export function parsePostponement(body: Uint8Array, limit?: DecodeLimit): number
   throw new MeshError('ERR_MALFORMED', 'A postponement needs a delay in ms, as in {"delay": 30000}.')
 }
 
-/** Returns the error in the body of `POST /jobs/{id}/store?failed=true`, with all its members. Throws `ERR_MALFORMED`. */
+/**
+ * Returns the error in the body of `POST /jobs/{id}/store?failed=true`, with all its members. Throws `ERR_MALFORMED`.
+ */
 export function parseStepError(body: Uint8Array, limit?: DecodeLimit): object {
   const error = body.length === 0 ? undefined : parsePlain(body, limit)
   if (typeof (error as JobFailure | undefined)?.message === 'string') return error as object

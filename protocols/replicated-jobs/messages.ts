@@ -384,7 +384,9 @@ const REPORT_HEADER = {
   recalls: optionalFlag,
   /** One entry for each run. */
   portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS)),
-  /** The position of a successful run, and those of the steps that it did not reach. None means that it called no step. */
+  /**
+   * The position of a successful run, and those of the steps that it did not reach. None means that it called no step.
+   */
   unreached: f.optional(f.list(f.tuple(f.count, f.list(f.count, MAX_UNREACHED)), MAX_ITEMS))
 }
 

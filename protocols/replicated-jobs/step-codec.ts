@@ -38,7 +38,9 @@ export function decodeStep(bytes: Uint8Array): StoredStep {
   return { ...step, details }
 }
 
-/** The step as a worker of version 2 reads it. Anything but a value is empty, like a lost step, so its call runs again. */
+/**
+ * The step as a worker of version 2 reads it. Anything but a value is empty, like a lost step, so its call runs again.
+ */
 export function withoutDetails(bytes: Uint8Array): Uint8Array {
   const { details, ...step } = decodeStep(bytes)
   if (details === undefined) return bytes

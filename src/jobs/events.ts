@@ -5,11 +5,17 @@ export type JobEvent =
   | { kind: 'job-failed'; agent: string; id: string; attempts: number; code: string; message: string }
   /** Raised on the leader when an exactly-once job has committed, but its handler did not return. */
   | { kind: 'job-unfinished'; agent: string; id: string; attempts: number; code: string; message: string }
-  /** Raised on the worker when a handler's return value, a part of its progress, or a step that is left running is not stored. */
+  /**
+   * Raised on the worker when a handler's return value, a part of its progress, or a step that is left running is not
+   * stored.
+   */
   | { kind: 'job-result-dropped'; agent: string; id: string; code: string; message: string }
   /** Raised on the worker, once for each handler, when a later attempt cannot tell calls with one name apart. */
   | { kind: 'job-step-ambiguous'; agent: string; id: string; step: string }
-  /** Raised on the worker, once for each handler, when a retry will run the failed `step` although `later` has followed it. */
+  /**
+   * Raised on the worker, once for each handler, when a retry will run the failed `step` although `later` has followed
+   * it.
+   */
   | { kind: 'job-step-retried'; agent: string; id: string; step: string; later: string }
   /** Raised on the worker when an attempt passes other data to a child than the attempt that submitted it. */
   | { kind: 'job-child-mismatch'; agent: string; id: string; step: string }

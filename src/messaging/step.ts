@@ -39,7 +39,9 @@ export class Step {
   readonly path: string
   /** An earlier call with this name was open when this one began. */
   readonly overlaps: boolean
-  /** It is the step of an HTTP worker that neither reports nor reads errors, so it may stay open after it has failed. */
+  /**
+   * It is the step of an HTTP worker that neither reports nor reads errors, so it may stay open after it has failed.
+   */
   forgetsErrors = false
   readonly #root: Step
   readonly #series: Series

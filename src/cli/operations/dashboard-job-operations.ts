@@ -176,6 +176,7 @@ function summaryOf(job: JobRecord, indent: number, maxChars: number): JobSummary
   const { data: _, result: __, truncated: ___, history: ____, progress, error, ...facts } = job
   return {
     ...facts,
+    // The page does not show `details`, which may hold values that JSON cannot carry.
     error: error && { ...error, details: undefined, message: error.message.slice(0, maxChars) },
     progress: progress === undefined ? undefined : previewOf(progress, indent, maxChars)
   }

@@ -9,8 +9,13 @@ import {
   PART_OVERHEAD,
   RECORD_OVERHEAD
 } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Command, SubmittedJob, Update, WireState } from '../../../protocols/replicated-jobs/messages.ts'
-import { versionOf } from '../../../protocols/replicated-jobs/messages.ts'
+import {
+  type Command,
+  type SubmittedJob,
+  type Update,
+  versionOf,
+  type WireState
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { fitsShare, Shares } from '../../base/core/flow/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
 import { Family } from './family.ts'

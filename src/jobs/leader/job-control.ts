@@ -155,8 +155,8 @@ export class JobControl {
   }
 
   /**
-   * Queues the job after the descendants that it wants, or it would meet their old errors. Adds its effect to `effects`,
-   * and those for the descendants that `scan` matches.
+   * Queues the job after the descendants that it wants, or it would meet their old errors. Adds its effect to
+   * `effects`, and those for the descendants that `scan` matches.
    */
   async #retry(
     row: number,

@@ -310,7 +310,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
-  /** A running job outlasts its ttl, so it must also outlast its move to the next worker. A turn's ttl bounds its run. */
+  /**
+   * A running job outlasts its ttl, so it must also outlast its move to the next worker. A turn's ttl bounds its run.
+   */
   #allowResuming(send: JobSend): void {
     const { sending, state } = this.#components
     const { steps, family } = state.table

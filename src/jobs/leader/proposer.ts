@@ -57,7 +57,9 @@ export class JobProposer extends Proposer<Section> {
     return stepBytes.fits(Math.min(this.#limits.backlogBytes / 4 + MAX_STEP_BYTES, onDisk), agent, bytes)
   }
 
-  /** Moves the group to `version`, or as far towards it as all its members read. Returns the version that it will have. */
+  /**
+   * Moves the group to `version`, or as far towards it as all its members read. Returns the version that it will have.
+   */
   upgrade(version = 2): number {
     if (this.#wanted < version) this.#wanted = Math.max(this.#wanted, Math.min(version, this.version))
     return (this.#wanted = Math.max(this.#wanted, this.#state.version))

@@ -30,7 +30,10 @@ const SHOWN_BYTES = 4 * 2 ** 20
 /** The pages that are read at a time. */
 const READ_AHEAD = 16
 
-/** Whether a worker that has lost the job is to hand it over silently, because the job has neither failed nor been cancelled. */
+/**
+ * Whether a worker that has lost the job is to hand it over silently, because the job has neither failed nor been
+ * cancelled.
+ */
 export function goesOn({ table }: JobState, row: number): boolean {
   return table.rows.status[row]! < Status.failed
 }
@@ -91,7 +94,7 @@ export async function loadSteps(
   return reply
 }
 
-/** The latest outcome of the latest steps that can be read, without children. Without `outcomes`, only their values count. */
+/** Describes the last readable steps, without children. Without `outcomes`, it omits failed steps and all values. */
 export async function describeSteps(state: JobState, row: number, outcomes: boolean): Promise<WireStep[]> {
   const latest = new Map<string, WireStep>()
   const first = Math.max(0, (state.table.steps.get(row)?.length ?? 0) - SHOWN_STEPS)

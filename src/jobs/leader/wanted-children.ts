@@ -29,7 +29,9 @@ export class WantedChildren {
     return id !== undefined && !replaced.has(id.slice(-CHILD_KEY_CHARS))
   }
 
-  /** The ends of the ids of the children whose latest outcome is an error that the next attempt may not ask for again. */
+  /**
+   * The ends of the ids of the children whose latest outcome is an error that the next attempt may not ask for again.
+   */
   async #readReplaced(parent: number): Promise<Set<string>> {
     const errors = new Map<string, number>()
     const nested = new Map<number, readonly number[]>()

@@ -48,7 +48,9 @@ export function withoutResult(cause: unknown): RunSuccess {
   return { ok: true, result: NO_VALUE, error: boundedError({ ...shape, message }) }
 }
 
-/** A handler asks for another attempt with a throw, `nak()` or `postpone()`. After `term()`, `jobs.retry()` may follow. */
+/**
+ * A handler asks for another attempt with a throw, `nak()` or `postpone()`. After `term()`, `jobs.retry()` may follow.
+ */
 function endOf(reason: unknown, thrown: boolean): AttemptEnd {
   const code = thrown || reason === CANCELLED ? undefined : (reason as MeshError | undefined)?.code
   if (code === 'ERR_POSTPONED') return 'postponed'

@@ -59,7 +59,9 @@ export interface StepsHost<Run> {
   readonly messageBytes: number
   /** The sum that `MAX_WAITING_BYTES` bounds. */
   waitingBytes: number
-  /** Asks the leader until it answers or `signal` aborts. If the attempt is over, it aborts the run before it rejects. */
+  /**
+   * Asks the leader until it answers or `signal` aborts. If the attempt is over, it aborts the run before it rejects.
+   */
   readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
   changed(run: Run, urgent: boolean): void
   resultDropped(run: Run, error: RemoteErrorShape): void
@@ -202,7 +204,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         const { code, details } = error as MeshError
         if (error instanceof RemoteError || (code === 'ERR_ABORTED' && details?.['id'] !== undefined))
           this.#replay.markFinal(error)
-        // This job may have been cancelled with its child, or may have moved. The handler must not then pay for a fallback.
+        // This job may have been cancelled with its child, or may have moved. The handler must not then pay for a
+        // fallback.
         if ((code === 'ERR_ABORTED' || error === ATTEMPT_OVER) && !context.signal.aborted)
           await this.#host.readSteps(this.#run, Number.MAX_SAFE_INTEGER, this.#abort.signal).catch(() => {})
         throw error
@@ -252,8 +255,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   /**
-   * A lone call replays its error at about its first pace. The handler may await other I/O before it attaches its `catch`,
-   * and an earlier rejection would be unhandled in every attempt. Beside other calls, a delay could change a race.
+   * The only open call of a scope throws its stored error after about its original duration. The handler may await
+   * other I/O before it attaches its `catch`, and an earlier rejection would be unhandled in every attempt. Beside
+   * other calls, a delay could change a race.
    */
   #delayOf({ scope, beganAt }: OpenCall, { details, ms }: KnownStep): Promise<void> | undefined {
     const { portable, suspect } = this.#run
@@ -287,7 +291,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
     try {
       value = await run()
-      this.#checkCounts(call)
+      this.#throwIfVoid(call)
       known = replay.saveValue(call, key, elapsed(), value, digest)
     } catch (error) {
       signal.throwIfAborted()
@@ -310,7 +314,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
   }
 
-  #checkCounts({ controller, isVoid }: OpenCall): void {
+  #throwIfVoid({ controller, isVoid }: OpenCall): void {
     controller.signal.throwIfAborted()
     if (isVoid) throw ATTEMPT_OVER
   }
@@ -319,7 +323,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#run.isLeaving && this.#run.mayRestart && this.#end === undefined
   }
 
-  /** False if the next attempt would repeat the paid work of an outer step, or would not make the call because that has ended. */
+  /**
+   * False if the next attempt would repeat the paid work of an outer step, or would skip the call because its outer
+   * step has ended.
+   */
   #mayMove({ step, outer }: OpenCall): boolean {
     for (let at = step.outer!; at.outer !== undefined; at = at.outer) {
       const call = this.#open.get(at)
@@ -379,7 +386,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     }
   }
 
-  /** Ends a call of an attempt that is over. If the job goes on, the handler must not notice, so the call never settles. */
+  /**
+   * Ends a call of an attempt that is over. If the job goes on, the handler must not notice, so the call never settles.
+   */
   #fail(reason: MeshError): Promise<never> {
     const goesOn =
       reason.code === 'ERR_STOPPED' ||
@@ -529,7 +538,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#open.values().some((call) => call.outcome !== undefined && !call.isDropped && isNeeded(call))
   }
 
-  /** The handler may have had a look at its earlier calls. Those of its last round it has only started, so they finish. */
+  /** Calls from before the handler's last wait may be the losers of a race, and are dropped. Later calls finish. */
   #dropLosers(): void {
     const { round } = this.#scope.order
     for (const call of this.#open.values()) if (call.outer?.isDropped ?? call.round !== round) this.#drop(call)

@@ -188,7 +188,9 @@ class Pruner {
   }
 }
 
-/** The getters and own fields that hold a primitive or a list. Clients hide other objects because they hold credentials. */
+/**
+ * The getters and own fields that hold a primitive or a list. Clients hide other objects because they hold credentials.
+ */
 function hiddenFieldsOf(error: Error): string[] {
   const getters = inheritedMembers(error)
     .entries()

@@ -28,8 +28,9 @@ interface Hold extends Due {
 }
 
 /**
- * Gives the handler, or an outer step, one outcome in each event loop iteration, in the order in which they were stored.
- * Parallel branches of a later attempt then make their next calls in the order of the first, and get the same numbers.
+ * Gives the handler, or an outer step, one outcome in each event loop iteration, in the order in which they were
+ * stored. Parallel branches of a later attempt then make their next calls in the order of the first, and get the same
+ * numbers.
  */
 export class StepOrder {
   /** The calls that have begun. */
@@ -51,7 +52,10 @@ export class StepOrder {
     this.#host = host
   }
 
-  /** Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this iteration. */
+  /**
+   * Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this
+   * iteration.
+   */
   called(): boolean {
     this.calls++
     if (this.#isCalling || (this.#isReleasing && !this.#awaitsSlot)) return true
@@ -64,7 +68,9 @@ export class StepOrder {
     return false
   }
 
-  /** In an earlier attempt, the call with this `ordinal` began after `ms`, and before the outcomes from `position` on. */
+  /**
+   * In an earlier attempt, the call with this `ordinal` began after `ms`, and before the outcomes from `position` on.
+   */
   hold(position: number, ordinal: number, ms: number): void {
     this.#holds.add({ at: position, slot: -1, ordinal, ms })
   }

@@ -127,7 +127,9 @@ export class StepReplay {
     this.#saveDecision(scope.key!, step.name, false, Math.ceil(ms), NO_VALUE, { kind: 'race', seen, ordinal })
   }
 
-  /** Undefined if it cannot be stored. That leaves a job as it was in 0.3.0, or at a limit that its next step meets. */
+  /**
+   * Stores an error or a race. Undefined below version 3, or at a size limit, which the job's next step then reports.
+   */
   #saveDecision(
     key: string,
     name: string,
@@ -214,7 +216,9 @@ export class StepReplay {
     }
   }
 
-  /** An outer step that fails asks for a retry of its nested calls, as a handler does. Undefined if it is not stored. */
+  /**
+   * An outer step that fails asks for a retry of its nested calls, as a handler does. Undefined if it is not stored.
+   */
   saveError(
     call: OpenCall,
     key: string,
@@ -267,7 +271,9 @@ export class StepReplay {
     throw error
   }
 
-  /** Call when the caller gets a stored outcome. A client discards the output of earlier attempts, so it is repeated. */
+  /**
+   * Call when the caller gets a stored outcome. A client discards the output of earlier attempts, so it is repeated.
+   */
   replayed(call: OpenCall, known: KnownStep, digest: Uint8Array | undefined): void {
     const { repeatPart, warn } = this.#components
     const { details, isReached } = known

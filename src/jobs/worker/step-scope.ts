@@ -66,7 +66,9 @@ export class OpenCall {
   conflict: RetryPlan['conflict']
   /** It waits for a child, for its place in the order or for the handover. */
   isWaiting = false
-  /** Its function has seen the end of the attempt, for example after `ctx.postpone()`, so its outcome does not count. */
+  /**
+   * Its function has seen the end of the attempt, for example after `ctx.postpone()`, so its outcome does not count.
+   */
   isVoid = false
   /** The handler has succeeded without it. */
   isDropped = false
@@ -164,7 +166,9 @@ export class StepScope {
     return byError.size === 0 ? [] : [...causesOf(error)].flatMap((cause) => byError.get(cause) ?? [])
   }
 
-  /** `hasDecisions` tells whether there is an error or a race, so that the request counts even if it retries nothing. */
+  /**
+   * `hasDecisions` tells whether there is an error or a race, so that the request counts even if it retries nothing.
+   */
   planRetry(
     store: StepStore,
     thrown: readonly Settled[],
@@ -196,8 +200,8 @@ export class StepScope {
 
   /**
    * The outcomes that a retry would replay: those that the caller has had, those that await their turn, and those that
-   * followed them in an attempt that got further. What once followed its last outcome is left out, because the caller may
-   * now end there in every attempt, for example after an `instanceof` on a replayed error.
+   * followed them in an attempt that got further. What once followed its last outcome is left out, because the caller
+   * may now end there in every attempt, for example after an `instanceof` on a replayed error.
    */
   #outcomes(store: StepStore): Map<KnownStep, CallFacts> {
     const outcomes = new Map<KnownStep, CallFacts>(this.#settled)

@@ -94,7 +94,9 @@ export class StepStore {
     return this.#races.get(key)?.filter(({ isRetried }) => !isRetried) ?? []
   }
 
-  /** Throws `ERR_MESSAGE_TOO_LARGE` beyond the job's limit. A `retry` is always taken, as the last step of its attempt. */
+  /**
+   * Throws `ERR_MESSAGE_TOO_LARGE` beyond the job's limit. A `retry` is always taken, as the last step of its attempt.
+   */
   add(step: StoredStep): KnownStep {
     const isExempt = step.details?.kind === 'retry'
     if (this.refusal !== undefined && !isExempt) throw this.refusal

@@ -59,8 +59,8 @@ export interface JobOutput {
   /** Set by the handler's queue once the run continues asynchronously. */
   slot: RunSlot | undefined
   /**
-   * Undefined for a job without stored steps. The handler starts after the load, so that its timers cannot beat a stored
-   * outcome. If the attempt ends first, the promise never settles.
+   * Undefined for a job without stored steps. The handler starts after the load, so that its timers cannot beat a
+   * stored outcome. If the attempt ends first, the promise never settles.
    */
   loadSteps(): Promise<void> | undefined
   /** `signal` is that of the handler. Undefined for a task's turn that is never repeated, and so stores no steps. */

@@ -34,7 +34,9 @@ export interface FailedPublication {
 }
 
 export interface HandlerPolicy {
-  /** Identifies the subscription with its agent, or the queue group. Idempotency keys derive from it, so keep its form. */
+  /**
+   * Identifies the subscription with its agent, or the queue group. Idempotency keys derive from it, so keep its form.
+   */
   readonly id: string
   readonly maxRetries: number
   /** Stores a dead letter. Resolves with false if the subscription has closed before that. Never rejects. */

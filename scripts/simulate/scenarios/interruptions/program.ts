@@ -70,7 +70,9 @@ export type Expression =
   /** Evaluates `body`, which ends the attempt, only on the first visit. It stands for a resource that is not ready. */
   | { readonly kind: 'once'; readonly body: Expression }
 
-/** Whether a step fails after `earlier` calls at this place. A call that is wrongly repeated thus takes another path. */
+/**
+ * Whether a step fails after `earlier` calls at this place. A call that is wrongly repeated thus takes another path.
+ */
 export function fails({ failures }: PaidStep, { round }: Place, earlier: number): boolean {
   return round + earlier < failures
 }

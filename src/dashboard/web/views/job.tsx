@@ -79,8 +79,8 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
       )}
       {job.unreachedSteps && (
         <Notice tone="warn" title="Unreached steps">
-          The successful attempt did not use these stored steps: {job.unreachedSteps.join(', ')}. A deployment may have
-          renamed or removed them.
+          The successful attempt did not use these stored steps: {job.unreachedSteps.join(', ')}. Its code has changed,
+          or it took another path.
         </Notice>
       )}
       <div class="columns top">

@@ -33,7 +33,9 @@ export class LeasedSteps {
     this.#newSteps = newSteps
   }
 
-  /** Resolves with the stored outcome, or with the key of a step that has to run. Without `errors`, a failed one has to. */
+  /**
+   * Resolves with the stored outcome, or with the key of a step that has to run. Without `errors`, a failed one has to.
+   */
   begin(name: string, errors: boolean): Promise<StepOutcome | string> {
     const { key, done } = this.#step(name, errors)
     return Promise.race([key.promise, this.#outcomeOf(name, done, errors)])
@@ -68,7 +70,10 @@ export class LeasedSteps {
     return this.#call(name, () => this.#newSteps().child(name, agent, data, options)).done
   }
 
-  /** Calls `work` as a part of the running step with this name, if there is one. A worker without `errors` names none, so its latest step is taken. */
+  /**
+   * Calls `work` as a part of the running step with this name, if there is one. A worker without `errors` names none,
+   * so its latest step is taken.
+   */
   within<T>(name: string | undefined, work: () => T): T {
     const step =
       name === undefined
