@@ -11,7 +11,7 @@ export const interruptions: readonly Mutant[] = [
     name: 'the error of a step is not stored',
     soon: true,
     file: 'src/jobs/worker/job-steps.ts',
-    find: 'replay.saveError(call, key, elapsed(), error, digest)',
+    find: 'replay.saveError(call, key, elapsed(), error, digest, this.#lateMsOf(call))',
     replace: 'undefined'
   },
   {
