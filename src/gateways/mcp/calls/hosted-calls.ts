@@ -17,6 +17,7 @@ import {
   type ClientProfile,
   decodePart,
   encodeFrame,
+  type Handle,
   type JsonObject,
   type Outcome,
   outcomeOf,
@@ -80,6 +81,15 @@ export class HostedCalls {
   /** Where a link to this resource was last seen. */
   originOf(uri: string): LinkOrigin | undefined {
     return this.#links.get(uri)
+  }
+
+  /**
+   * The parked call that a 2026 client's request continues. Its server may be missing from the catalog, because a
+   * draining host withdraws the agent and then waits for the answer. The host checks the state and starts no call for it.
+   */
+  parkedCallOf({ requestState }: JsonObject): Handle | undefined {
+    const handle = parseHandle(requestState)
+    return handle?.id && this.#catalog.exposes(handle.agent) ? handle : undefined
   }
 
   /** Rejects only if the server gave no answer. */

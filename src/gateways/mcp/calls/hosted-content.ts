@@ -71,7 +71,10 @@ export class HostedContent {
 
   async readResource(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
     const uri = stringIn(params, 'uri')
-    const owners = await this.#ownersOf('resources/read', uri, parseHandle(params.requestState)?.agent)
+    const parked = this.#hosted.parkedCallOf(params)
+    const owners = parked
+      ? [{ agent: parked.agent, uri: unqualify(parked.agent, uri) ?? uri }]
+      : await this.#ownersOf('resources/read', uri, parseHandle(params.requestState)?.agent)
     const outcome = await this.#firstResult(uri, owners, channel, async (owner, hedged) => {
       const read = await this.#call(owner, 'resources/read', { ...params, uri: owner.uri }, hedged)
       if ('error' in read || owner.uri === uri) return this.present(owner.agent, read, uri)
@@ -98,7 +101,9 @@ export class HostedContent {
   }
 
   async getPrompt(params: JsonObject, channel: ClientChannel): Promise<Outcome> {
-    const { agent, name } = await this.#findPrompt(stringIn(params, 'name'))
+    const full = stringIn(params, 'name')
+    const parked = this.#hosted.parkedCallOf(params)
+    const { agent, name } = parked ? promptOf(parked.agent, full) : await this.#findPrompt(full)
     const outcome = await this.#call({ agent }, 'prompts/get', { ...withOwnUris(agent, params), name }, channel)
     return this.present(agent, outcome)
   }
@@ -125,7 +130,7 @@ export class HostedContent {
       full.startsWith(`${name}_`)
     )
     if (servers.length === 0) throw invalidParams(`Unknown prompt "${full}".`)
-    const prompts = servers.map(({ name: agent }) => ({ agent, name: full.slice(agent.length + 1) }))
+    const prompts = servers.map(({ name }) => promptOf(name, full))
     if (prompts.length === 1) return prompts[0]!
     const lists = await Promise.all(servers.map((server) => this.#lists.keys(server, 'prompts/list', waitMs)))
     const listed = prompts.find(({ name }, index) => lists[index]!.has(name))
@@ -203,6 +208,11 @@ export class HostedContent {
     }
     return asked[0] ?? Promise.reject(new ResourceNotFoundError(uri))
   }
+}
+
+/** Removes the server's prefix from the listed name of a prompt. */
+function promptOf(agent: string, full: string): { agent: string; name: string } {
+  return { agent, name: full.slice(agent.length + 1) }
 }
 
 /** Restores the server's own URIs, which a model may have copied from a link into the arguments. */

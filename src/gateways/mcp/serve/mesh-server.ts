@@ -5,7 +5,8 @@ import {
   type JSONRPCRequest,
   ProtocolError,
   ProtocolErrorCode,
-  type ServerContext
+  type ServerContext,
+  type Tool
 } from '@modelcontextprotocol/server'
 import { isJsonObject } from '../../json-values.ts'
 import { APPS, declaresApps, mapPages, pagesOf } from '../apps.ts'
@@ -137,8 +138,11 @@ class RelayedRequest {
     const { catalog, hosted, settings } = this.#view
     const name = stringIn(params, 'name')
     const tool = await catalog.tool(name)
-    if (tool === undefined)
+    if (tool === undefined) {
+      const parked = hosted.parkedCallOf(this.#withRound(params))
+      if (parked !== undefined) return this.#callHosted({ ...parked, idempotent: false }, params)
       throw invalidParams(`Unknown tool "${name}". Its agent may be down, not exposed, or closed to this caller.`)
+    }
     if (!isJsonObject(params.arguments ?? {})) throw invalidParams('"arguments" must be an object.')
     const peer = async (): Promise<string | undefined> => {
       const isPool = tool.kind === 'hosted' && (await catalog.describe(tool.agent))?.instances !== 1
@@ -147,17 +151,17 @@ class RelayedRequest {
     const own = tool.kind === 'hosted' ? withOwnUris(tool.agent, params) : params
     const task = this.#view.tasks.call(tool, own, this.#context, { session: this.#session.id, peer })
     if (task !== undefined) return { result: await task }
-    if (tool.kind === 'hosted') return this.#view.content.present(tool.agent, await this.#callHosted(tool, own))
+    if (tool.kind === 'hosted') return this.#callHosted(tool, own, tool.definition.outputSchema)
     const result = await callAgentTool(catalog.agent(), tool, params, this.#channel(), settings)
     const { outputSchema } = forRevision(tool.definition, this.#context.mcpReq.envelope !== undefined)
     return { result: this.#server.projectCallToolResult(result, outputSchema) }
   }
 
   async #callHosted(
-    { agent, type, definition, idempotent }: MeshTool,
-    { task: _, ...params }: JsonObject
+    { agent, type, idempotent }: Pick<MeshTool, 'agent' | 'type' | 'idempotent'>,
+    { task: _, ...params }: JsonObject,
+    outputSchema?: Tool['outputSchema']
   ): Promise<Outcome> {
-    const { outputSchema } = definition
     const channel = this.#channel()
     if (!channel.profile.modern) this.#session.followLogs(agent)
     const request = { agent, type, isTool: true, params: this.#withRound(params), idempotent }
@@ -167,11 +171,12 @@ class RelayedRequest {
     })
     // The call may have opened the caller's session, or lost its host.
     if (!channel.profile.modern) this.#session.followLogs(agent)
-    if ('error' in outcome || outcome.result.resultType === 'input_required') return outcome
+    const present = (each: Outcome): Promise<Outcome> => this.#view.content.present(agent, each)
+    if ('error' in outcome || outcome.result.resultType === 'input_required') return present(outcome)
     // Revision 2026-07-28 requires content, and earlier ones allow only an object as structured content.
     const result = (channel.profile.modern ? { content: [], ...outcome.result } : outcome.result) as CallToolResult
     const isAsItIs = channel.profile.modern || (result.structuredContent === null && outputSchema === undefined)
-    return { result: isAsItIs ? result : this.#server.projectCallToolResult(result, outputSchema) }
+    return present({ result: isAsItIs ? result : this.#server.projectCallToolResult(result, outputSchema) })
   }
 
   #channel(): ClientChannel {

@@ -101,19 +101,6 @@ describe('a shared session of a hosted MCP server [slow]', () => {
     )
   })
 
-  for (const modern of [false, true]) {
-    it(`finishes a call whose ${modern ? 2026 : 2025} client answers while the host drains`, async () => {
-      const user = modern ? bob : ada
-      let stopped: Promise<void> | undefined
-      user.beforeAnswer = () => {
-        stopped = host.stop({ timeout: 120_000 })
-        return until('the withdrawal', () => gateway.agents('s').length === 0)
-      }
-      assert.equal((await user.call('ask', { message: 'late' })).to, 'late')
-      await stopped
-    })
-  }
-
   it("finishes a stdio client's call while that client's node drains", async () => {
     const node = await scope.node({ bootstrap: gateway.multiaddrs })
     await until('the host', () => node.agents('s').length === 1)

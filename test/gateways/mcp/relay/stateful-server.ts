@@ -59,12 +59,15 @@ const tools: Record<string, (args: Json) => unknown> = {
   }
 }
 
+const answerTo = async (message: string): Promise<string> => JSON.stringify(await tools.ask!({ message }))
+
 const methods: Record<string, (params: Json) => unknown> = {
   initialize({ capabilities }) {
     state.declared = Object.keys(capabilities)
     const offered = {
       tools: {},
       logging: {},
+      prompts: {},
       resources: { subscribe: true },
       tasks: { requests: { tools: { call: {} } } }
     }
@@ -86,6 +89,9 @@ const methods: Record<string, (params: Json) => unknown> = {
     structuredContent: (await tools[name]!(args)) ?? {}
   }),
   'resources/list': () => ({ resources: [{ uri: `value://${state.value}`, name: 'value' }] }),
+  'resources/read': async ({ uri }) => ({ contents: [{ uri, text: await answerTo(uri) }] }),
+  'prompts/list': () => ({ prompts: [{ name: 'ask' }] }),
+  'prompts/get': async ({ name }) => ({ description: await answerTo(name), messages: [] }),
   'resources/subscribe': ({ uri }) => void subscribed.add(uri),
   'resources/unsubscribe': ({ uri }) => void subscribed.delete(uri)
 }
