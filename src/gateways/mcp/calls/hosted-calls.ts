@@ -85,7 +85,8 @@ export class HostedCalls {
 
   /**
    * The parked call that a 2026 client's request continues. Its server may be missing from the catalog, because a
-   * draining host withdraws the agent and then waits for the answer. The host checks the state and starts no call for it.
+   * draining host withdraws the agent and then waits for the answer. A forged handle starts no call, because the host
+   * only matches it against the caller's parked calls.
    */
   parkedCallOf({ requestState }: JsonObject): Handle | undefined {
     const handle = parseHandle(requestState)
