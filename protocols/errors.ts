@@ -111,6 +111,28 @@ export class MeshError extends Error {
   }
 }
 
+/** The retry policy of a handler. The sender's options of the same names take precedence. */
+export interface RetryOptions {
+  /** How many times a failed item is retried. Without `retryFor`, it also limits transient errors. Default 3. */
+  readonly maxRetries?: number | undefined
+  /** The delay before the first retry, in ms. Later delays double. */
+  readonly retryDelay?: number | undefined
+  /**
+   * How long transient errors, such as a 429, a 503 or a network failure, cost durable work no retry, in ms. A stored
+   * step restarts it. Default one hour, unless `maxRetries` is set. With 0, they count like any other error.
+   */
+  readonly retryFor?: number | undefined
+}
+
+/** What a worker knows about a failed run, with the options of its handler. */
+export interface RetryAdvice extends RetryOptions {
+  readonly transient?: boolean | undefined
+  /** For a transient error: the least delay before the next attempt, in ms. */
+  readonly retryAfter?: number | undefined
+  /** For a replicated job: the number of stored values that the run has reached. */
+  readonly steps?: number | undefined
+}
+
 /** The wire form of an error. It never includes a stack. */
 export interface RemoteErrorShape {
   name: string
@@ -123,6 +145,15 @@ export interface RemoteErrorShape {
   detailsJson?: string | undefined
   /** Only in the error of a replicated job: the child whose failure caused it. */
   child?: { readonly agent: string; readonly id: string } | undefined
+  /** Only in a worker's answer. It is not stored. */
+  advice?: RetryAdvice | undefined
+}
+
+const ADVICE = Symbol('retry advice')
+
+/** The advice that came with a worker's answer. */
+export function adviceOf(error: unknown): RetryAdvice | undefined {
+  return propertyOf(error, ADVICE) as RetryAdvice | undefined
 }
 
 /** An error from a remote node, with its original class, code and message. */
@@ -134,6 +165,8 @@ export class RemoteError extends MeshError {
   readonly thrown: boolean
   /** Set for the error of a child, and for that of a job which such an error has failed. */
   declare readonly child?: { readonly agent: string; readonly id: string }
+  /** Set if the handler's error was transient and named a delay, as `Retry-After` does. In ms. */
+  declare readonly retryAfter?: number
 
   constructor(shape: RemoteErrorShape, details?: Record<string, unknown>) {
     super('ERR_HANDLER', shape.message, details && { details })
@@ -142,6 +175,8 @@ export class RemoteError extends MeshError {
     this.retryable = shape.retryable
     this.thrown = shape.thrown === true
     if (shape.child !== undefined) this.child = shape.child
+    if (shape.advice?.retryAfter !== undefined) this.retryAfter = shape.advice.retryAfter
+    if (shape.advice !== undefined) Object.defineProperty(this, ADVICE, { value: shape.advice })
   }
 }
 

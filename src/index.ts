@@ -128,7 +128,7 @@ export type {
   Rumour,
   SpreadOptions
 } from './gossip/types.ts'
-export type { StepContext } from './messaging/step.ts'
+export type { StepContext, StepOptions } from './messaging/step.ts'
 export type {
   GuaranteeOptions,
   MailboxOverflow,
@@ -217,7 +217,7 @@ export type { MessageAttributes } from '../protocols/envelope/message/create.ts'
 export type { Consistency, ExtensionValue, Payload, RetryStrategy } from '../protocols/envelope/message/message.ts'
 export type { MessageTypes } from '../protocols/envelope/message/taxonomy.ts'
 export type { Comparison as ClockComparison } from '../protocols/envelope/message/vector-clock.ts'
-export type { MeshErrorOptions, RemoteErrorShape } from '../protocols/errors.ts'
+export type { MeshErrorOptions, RemoteErrorShape, RetryAdvice, RetryOptions } from '../protocols/errors.ts'
 export type { Lane } from '../protocols/framing/constants.ts'
 export type { SigningAlgorithm } from '../protocols/keys/messages.ts'
 export type { PipelineStats } from '../protocols/pipeline/messages.ts'

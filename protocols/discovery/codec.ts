@@ -18,6 +18,9 @@ const OPERATION = f.map({
   metadata: document,
   idempotent: f.optional(f.flag),
   maxDuration: f.optional(f.number(0, MAX_DURATION_MS)),
+  maxRetries: f.optional(f.count),
+  retryDelay: f.optional(f.number(0, MAX_DURATION_MS)),
+  retryFor: f.optional(f.number(0, MAX_DURATION_MS)),
   digest: text,
   validated: f.optional(f.flag)
 })

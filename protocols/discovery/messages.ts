@@ -1,13 +1,14 @@
 /** Types of discovery queries and agent descriptions. */
 
 import * as f from '../envelope/control/fields.ts'
+import type { RetryOptions } from '../errors.ts'
 import { MAX_PATTERNS } from './constants.ts'
 
 /** A JSON Schema document, by default of draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 
 /** One message type that an agent handles. */
-export interface OperationDescription {
+export interface OperationDescription extends RetryOptions {
   /** The message type, or `'*'` for a catch-all handler. */
   readonly type: string
   /** Whether to call it with `request()`, `stream()` or `send()`. */

@@ -81,7 +81,9 @@ export interface JobFailure {
   code?: string
   /** False gives a message up at once. */
   retry?: boolean
-  /** Time in ms before a message is retried. */
+  /** Whether waiting can fix the failure. By default its `code` decides, and the stored error of its `step`. */
+  transient?: boolean
+  /** Time in ms before a message is retried. After a transient failure it is the least delay. */
   delay?: number
   /** The step or child whose error ends the attempt. A retry runs it again. */
   step?: string
@@ -93,6 +95,7 @@ export const FAILURE_MEMBERS: MemberTypes = {
   name: 'string',
   code: 'string',
   retry: 'boolean',
+  transient: 'boolean',
   delay: 'number',
   step: 'string'
 }

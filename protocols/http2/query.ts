@@ -52,7 +52,8 @@ const SUBMIT = {
   maxRetries: ['integer', 'How many times to retry after the first attempt', [0, 2 ** 31 - 1]],
   retryStrategy: ['string', 'How the delay between retries grows'],
   retryDelay: ['integer', 'The delay before the first retry, in ms', DURATION],
-  maxRetryDelay: ['integer', 'The longest delay between retries, in ms', DURATION]
+  maxRetryDelay: ['integer', 'The longest delay between retries, in ms', DURATION],
+  retryFor: ['integer', 'For how many ms transient errors cost no retry', DURATION]
 } as const
 
 const { id: _id, rerun: _rerun, timeout: _timeout, ...CHILD } = SUBMIT

@@ -89,7 +89,8 @@ export const SCHEDULE_MEMBERS: MemberTypes = {
   maxRetries: 'number',
   retryStrategy: 'string',
   retryDelay: 'number',
-  maxRetryDelay: 'number'
+  maxRetryDelay: 'number',
+  retryFor: 'number'
 }
 
 /** Checks only the names and types of the members. `Jobs.schedule()` checks their values. Throws `ERR_MALFORMED`. */

@@ -1,6 +1,8 @@
 /** Exports of the jobs protocol. */
 
+export * from './constants.ts'
 export * from './messages.ts'
 export * from './operations.ts'
 export * from './outcomes.ts'
 export * from './reservation.ts'
+export * from './retry-advice.ts'

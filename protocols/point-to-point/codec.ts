@@ -4,6 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/bytes/varint.ts'
 import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
+import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { MAX_ERROR_TEXT, MAX_FLOW_BYTES, MAX_NAME_BYTES, MAX_RANGES } from './constants.ts'
 import type { Urgency } from './messages.ts'
 
@@ -45,15 +46,16 @@ export interface Nak {
 }
 
 export function encodeNak({ sequence, error, delay }: Nak): Uint8Array {
-  return pack([sequence, ...shapeToArray(error), delay ?? null])
+  const fields = [sequence, ...shapeToArray(error), delay ?? null]
+  return pack(error.advice === undefined ? fields : [...fields, RETRY_ADVICE.encode(error.advice)])
 }
 
 export function decodeNak(body: Uint8Array): Nak {
-  const [sequence, name, code, message, retryable, thrown, delay] = unpackArray(body, 7)
+  const [sequence, name, code, message, retryable, thrown, delay, advice] = unpackArray(body, 7, 8)
   if (!Number.isSafeInteger(sequence)) throw new MeshError('ERR_MALFORMED', 'nak has no valid sequence number')
   return {
     sequence: sequence as number,
-    error: arrayToShape([name, code, message, retryable, thrown]),
+    error: arrayToShape([name, code, message, retryable, thrown], advice),
     delay: typeof delay === 'number' && delay >= 0 ? delay : undefined
   }
 }
@@ -123,7 +125,8 @@ export function shapeToArray(error: RemoteErrorShape): [string, string, string, 
   return [clip(error.name), clip(error.code), clip(error.message), error.retryable, error.thrown === true]
 }
 
-export function arrayToShape([name, code, message, retryable, thrown]: unknown[]): RemoteErrorShape {
+export function arrayToShape([name, code, message, retryable, thrown]: unknown[], given?: unknown): RemoteErrorShape {
+  const advice = RETRY_ADVICE.decode(given)
   if (typeof name !== 'string' || typeof code !== 'string' || typeof message !== 'string') {
     throw new MeshError('ERR_MALFORMED', "a remote error's name, code and message must be strings")
   }
@@ -132,7 +135,8 @@ export function arrayToShape([name, code, message, retryable, thrown]: unknown[]
     code: clip(code),
     message: clip(message),
     retryable: retryable === true,
-    thrown: thrown === true
+    thrown: thrown === true,
+    ...(advice && { advice })
   }
 }
 

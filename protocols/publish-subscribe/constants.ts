@@ -54,9 +54,12 @@ export const MAX_BATCH_EXPANSION = 524_288
 /** How many records back a record on disk may find its head. */
 export const MAX_RECORD_DISTANCE = 1_024
 /** The value of the `queue-groups` entry. */
-export const QUEUE_GROUPS_VERSION = 3
-/** From these versions, a publisher bounds retries and reads the state `unread`, and a member reads any number of redeliveries. */
-export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3 } as const
+export const QUEUE_GROUPS_VERSION = 4
+/**
+ * From these versions, a publisher bounds retries and reads the state `unread`, a member reads any number of
+ * redeliveries, and a publisher reads the advice of a failure.
+ */
+export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3, advice: 4 } as const
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */

@@ -1,6 +1,9 @@
 /** Messages of the publish-subscribe protocol. Those that carry publications have handwritten codecs. */
 
 import * as b from '../envelope/control/binary-fields.ts'
+import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
+import type { RetryAdvice } from '../errors.ts'
+import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { CHANNELS, MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 
 /** A message in a batch. The topic is separate, so receivers can filter without decoding. */
@@ -199,9 +202,28 @@ export const DEPARTED_LOGS = b.struct({ reader: b.count, logs: b.array(DEPARTED_
 export type DepartedLog = b.Infer<typeof DEPARTED_LOG>
 export type DepartedLogs = b.Infer<typeof DEPARTED_LOGS>
 
-const QUEUE_OUTCOME = b.indexed(['done', 'returned', 'failed', 'declined', 'held', 'interrupted'])
+const QUEUE_OUTCOME = b.indexed(['done', 'returned', 'failed', 'declined', 'held', 'interrupted', 'advised'])
 
-export type QueueOutcome = b.Infer<typeof QUEUE_OUTCOME>
+export type QueueOutcome = Exclude<b.Infer<typeof QUEUE_OUTCOME>, 'advised'>
+
+/** The outcome of the message with this tag. Only `failed` has advice. */
+export type TaggedOutcome = readonly [tag: number, outcome: QueueOutcome, advice?: RetryAdvice]
+
+const MAX_ADVICE_BYTES = 1_024
+
+/** `advised` stands for `failed`, and is followed by the advice. */
+const TAGGED_OUTCOME: b.BinaryField<TaggedOutcome> = {
+  read(input) {
+    const [tag, outcome] = [b.count.read(input), QUEUE_OUTCOME.read(input)]
+    if (outcome !== 'advised') return [tag, outcome]
+    return [tag, 'failed', RETRY_ADVICE.decode(unpackControl(input.bytes(MAX_ADVICE_BYTES))) ?? {}]
+  },
+  write(out, [tag, outcome, advice]) {
+    b.count.write(out, tag)
+    QUEUE_OUTCOME.write(out, advice === undefined ? outcome : 'advised')
+    if (advice !== undefined) out.bytes(pack(RETRY_ADVICE.encode(advice)))
+  }
+}
 
 export interface AssignedMessage {
   /** Identifies this assignment. A message that is assigned again gets a new tag. */
@@ -234,8 +256,7 @@ export const QUEUE_REPORT = b.struct({
   want: b.count,
   /** Whether `outcomes` lists every message that the member holds. */
   complete: b.flag,
-  /** The tag and the outcome of each message. */
-  outcomes: b.repeated(b.pair(b.count, QUEUE_OUTCOME))
+  outcomes: b.repeated(TAGGED_OUTCOME)
 })
 
 /** From a member of a queue group to a publisher. */

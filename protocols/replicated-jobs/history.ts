@@ -1,6 +1,7 @@
 /** The history of a job's attempts, and the errors in it. Both travel and are stored as JSON text. */
 
 import * as f from '../envelope/control/fields.ts'
+import { requestIdOf, statusOf } from '../error-fields.ts'
 import { propertyOf, toRemoteShape } from '../errors.ts'
 
 /** An error with its stack and causes. Only clients that may read the job's record get it. */
@@ -40,6 +41,8 @@ export interface JobAttempt {
     | 'blocked'
     | 'cancelled'
   readonly error?: AttemptError | undefined
+  /** Set if the attempt has failed with a transient error. */
+  readonly transient?: true | undefined
   /** The step or child whose error the handler threw or wrapped, or else a step that was running when it failed. */
   readonly step?: string | undefined
 }
@@ -51,15 +54,6 @@ export const MAX_HISTORY_ATTEMPTS = 10
 export const MAX_HISTORY_BYTES = 20_480
 export const MAX_TRACE_BYTES = 4_096
 const MAX_CAUSES = 4
-/** Where the common HTTP and model clients put these facts. */
-const STATUS_PATHS = ['status', 'statusCode', 'response.status', '$metadata.httpStatusCode']
-const REQUEST_ID_PATHS = [
-  'requestId',
-  'requestID',
-  'request_id',
-  '$metadata.requestId',
-  ...['headers', 'responseHeaders', 'response.headers'].flatMap((at) => [`${at}.x-request-id`, `${at}.request-id`])
-]
 const READABLE_ATTEMPT = f.lenient(f.map({ attempt: f.count, endedAt: f.count }))
 
 /** Shortens the texts of any thrown value until it fits `MAX_TRACE_BYTES`. Never throws. */
@@ -79,19 +73,6 @@ export function decodeTrace(json: unknown): Trace | undefined {
   return JSON.parse(encodeTrace(value, typeof step === 'string' ? step : undefined))
 }
 
-function fieldsAt(error: unknown, paths: readonly string[]): unknown[] {
-  return paths.map((path) => path.split('.').reduce(memberOf, error))
-}
-
-/** Also reads a header of a `Headers` object. */
-function memberOf(value: unknown, key: string): unknown {
-  try {
-    return propertyOf(value, Symbol.toStringTag) === 'Headers' ? (value as Headers).get(key) : propertyOf(value, key)
-  } catch {
-    return undefined
-  }
-}
-
 /** `source` has the status and the request id. */
 function traceOf(error: unknown, chars: number, causes: number, source: unknown = error): AttemptError {
   const cut = (text: string, length = chars >> 2): string => text.slice(0, length).toWellFormed()
@@ -99,12 +80,12 @@ function traceOf(error: unknown, chars: number, causes: number, source: unknown 
   const stack = propertyOf(error, 'stack')
   // A failed connection is an `AggregateError` with an empty message.
   const cause = propertyOf(error, 'cause') ?? propertyOf(propertyOf(error, 'errors'), '0') ?? undefined
-  const requestId = fieldsAt(source, REQUEST_ID_PATHS).find((field) => typeof field === 'string')
+  const requestId = requestIdOf(source)
   return {
     name: cut(name),
     code: cut(code),
     message: cut(message),
-    status: fieldsAt(source, STATUS_PATHS).find(Number.isInteger) as number | undefined,
+    status: statusOf(source),
     requestId: requestId && cut(requestId),
     // A stack begins with the message, which must not push out the frames.
     stack:
@@ -118,11 +99,16 @@ function traceOf(error: unknown, chars: number, causes: number, source: unknown 
   }
 }
 
-/** Drops the oldest attempts that exceed the limits. */
+/**
+ * Drops attempts until the rest fits the limits. Repeated waits go first, so that an outage or a handler that polls does
+ * not push out other errors: those between the first and the latest wait, then the first, and then the oldest attempts.
+ */
 export function encodeHistory(attempts: readonly JobAttempt[]): string {
-  for (let first = Math.max(0, attempts.length - MAX_HISTORY_ATTEMPTS); ; first++) {
-    const json = JSON.stringify(attempts.slice(first))
-    if (Buffer.byteLength(json) <= MAX_HISTORY_BYTES) return json
+  for (let kept = attempts; ; ) {
+    const json = kept.length <= MAX_HISTORY_ATTEMPTS ? JSON.stringify(kept) : undefined
+    if (json !== undefined && Buffer.byteLength(json) <= MAX_HISTORY_BYTES) return json
+    const waits = kept.filter(({ transient, outcome }) => transient || outcome === 'postponed').slice(0, -1)
+    kept = kept.toSpliced(kept.indexOf(waits[1] ?? waits[0] ?? kept[0]!), 1)
   }
 }
 

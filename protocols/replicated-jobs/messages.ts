@@ -61,6 +61,14 @@ export const SETBACKS = {
   crashes: optionalCount,
   /** The weight of the attempts that were lost to a blocked event loop. */
   blocks: f.unchecked<number | undefined>(),
+  /** The handler's `maxRetries`, if it applies. */
+  maxRetries: optionalCount,
+  /** The most stored values that a failed attempt has reached. */
+  steps: optionalCount,
+  /** The transient errors since the last progress: their number, the ms that they have taken, and the last due time. */
+  outage: f.optional(f.tuple(f.count, f.count, f.count)),
+  /** The worker of the last failure, unless `failedOn` has it for that failure. */
+  lastOn: f.optional(f.string),
   /** From `encodeHistory`. */
   history: f.unchecked<string | undefined>(),
   failedOn: f.optional(f.list(f.string)),
@@ -326,7 +334,10 @@ export const STEP_DETAILS = b.struct({
   /** For a `race`: the number of calls that the caller had begun before. */
   ordinal: b.count,
   /** For an `error` during a handover: how many ms after the handover had begun to hold back calls. */
-  lateMs: b.count
+  lateMs: b.count,
+  /** For the `error` of a step with `retries`: how often it has failed in a row, and when it runs again, or 0. */
+  failures: b.count,
+  dueAt: b.count
 })
 
 export type StepDetails = Readonly<b.Infer<typeof STEP_DETAILS>>
@@ -563,6 +574,7 @@ export interface WireRecord extends JobAddress {
   readonly type: string
   readonly state: WireState
   readonly paused?: true
+  readonly poolFailing?: true
   readonly attempts: number
   readonly priority: string
   readonly key: string | undefined

@@ -4,6 +4,8 @@ import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
 import { parse } from '../envelope/control/fields.ts'
 import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
+import { MAX_RETRY_AFTER } from '../jobs/constants.ts'
+import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
@@ -11,7 +13,6 @@ import type { Part, RunOutcome, RunReport, Value } from './messages.ts'
 import { decodeStep } from './step-codec.ts'
 
 const PHASES = ['queued', 'claiming', 'running', 'ended'] as const
-const MAX_DELAY_MS = 86_400_000
 const NO_PARTS: readonly Value[] = []
 const StepFlag = { isWaiting: 1, labelsParts: 2 } as const
 
@@ -38,7 +39,9 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
 function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
   const { ok, error, trace } = outcome
   const flags = ok ? {} : { ...(outcome.isHome && { isHome: true }), ...(outcome.isFinal && { isFinal: true }) }
-  out.number(Number(ok)).bytes(error === undefined ? EMPTY : pack({ ...error, ...(trace && { trace }), ...flags }))
+  const advice = error?.advice && { advice: RETRY_ADVICE.encode(error.advice) }
+  const members = { ...error, ...advice, ...(trace && { trace }), ...flags }
+  out.number(Number(ok)).bytes(error === undefined ? EMPTY : pack(members))
   if (outcome.ok) writeValue(out, outcome.result)
   else out.number(outcome.delay === undefined ? 0 : Math.ceil(outcome.delay) + 1)
 }
@@ -98,10 +101,11 @@ function readOutcome(input: ByteReader): RunOutcome {
   const trace = typeof map?.trace === 'string' ? { trace: map.trace } : undefined
   if (ok) return { ok, error, ...trace, result: readValue(input) }
   if (error === undefined) throw malformed('an error')
-  const delay = input.number(MAX_DELAY_MS + 1)
+  const delay = input.number(MAX_RETRY_AFTER + 1)
+  const advice = RETRY_ADVICE.decode(map!.advice)
   return {
     ok,
-    error,
+    error: advice === undefined ? error : { ...error, advice },
     ...trace,
     ...(map!.isHome === true && { isHome: true }),
     ...(map!.isFinal === true && { isFinal: true }),

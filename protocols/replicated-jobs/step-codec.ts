@@ -16,7 +16,9 @@ export const NO_DETAILS: StepDetails = {
   retried: [],
   wanted: [],
   ordinal: 0,
-  lateMs: 0
+  lateMs: 0,
+  failures: 0,
+  dueAt: 0
 }
 
 /** The value may be large, so the buffer has its size from the start. */

@@ -4,18 +4,20 @@ import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/bytes/varint.t
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { isDetailsJson } from '../error-details.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
+import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { arrayToShape, shapeToArray, unpackArray } from '../point-to-point/codec.ts'
 
 export function encodeFail(call: number, error: RemoteErrorShape): Uint8Array {
   const fields = [call, ...shapeToArray(error)]
+  if (error.advice !== undefined) return pack([...fields, error.detailsJson ?? null, RETRY_ADVICE.encode(error.advice)])
   return pack(error.detailsJson === undefined ? fields : [...fields, error.detailsJson])
 }
 
 export function decodeFail(body: Uint8Array): { call: number; error: RemoteErrorShape } {
-  const [call, ...shape] = unpackArray(body, 6, 7)
+  const [call, ...shape] = unpackArray(body, 6, 8)
   if (!Number.isSafeInteger(call)) throw new MeshError('ERR_MALFORMED', 'fail frame has no valid call number')
-  const error = arrayToShape(shape)
-  const detailsJson = shape[5]
+  const error = arrayToShape(shape, shape[6])
+  const detailsJson = shape.length > 6 ? (shape[5] ?? undefined) : shape[5]
   if (detailsJson === undefined) return { call: call as number, error }
   if (!isDetailsJson(detailsJson)) throw new MeshError('ERR_MALFORMED', 'fail frame has invalid details')
   return { call: call as number, error: { ...error, detailsJson } }

@@ -1,7 +1,8 @@
 /** Public types of the agent API. */
 
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
-import type { StepContext } from '../messaging/step.ts'
+import type { RetryOptions } from '../../protocols/errors.ts'
+import type { StepContext, StepOptions } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
 import type { SubscribeOptions, Subscription } from '../pubsub/common/types.ts'
 import type { Stored } from './stored.ts'
@@ -69,12 +70,13 @@ export interface Context {
       : [Awaited<T>, Stored<Awaited<T>>] extends [Stored<Awaited<T>>, Awaited<T>]
         ? never
         : string,
-    fn: (context: StepContext) => T
+    fn: (context: StepContext) => T,
+    options?: StepOptions
   ): Promise<Stored<Awaited<T>>>
   // No name fits the overload above if the type stays the same or is still generic. One must fit for `unknown`, because
   // the compiler checks the name once before it has inferred `T`.
   /** Plain data keeps its type, and so does a type that is still generic. */
-  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>>
+  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>>
   /**
    * Submits a replicated job, and resolves with its result or rejects with its error. A later attempt finds the same
    * child. A replicated job that only awaits children gives up its slot meanwhile.
@@ -178,7 +180,7 @@ export interface MailboxOptions {
 }
 
 /** Options of `receive()` and `handle()`. The mailbox options apply only to `receive()`. */
-export interface HandlerOptions extends MailboxOptions {
+export interface HandlerOptions extends MailboxOptions, RetryOptions {
   /**
    * Applies the changes that the handler passes to `ctx.commit()` exactly once. If the commit fails with
    * `ERR_CONFLICT`, the handler is run again automatically and keeps its position in the order. Once it has committed,
@@ -210,7 +212,7 @@ export interface HandlerOptions extends MailboxOptions {
 }
 
 /** Options of `subscribe()` with a handler. `delivery` is `'at-least-once'` by default, unless `overflow` may drop messages. */
-export interface SubscribeHandlerOptions extends SubscribeOptions {
+export interface SubscribeHandlerOptions extends SubscribeOptions, RetryOptions {
   /** How many messages are handled at once. Default 1. */
   concurrency?: number | undefined
   /** How long one run may take, in ms, or `Infinity`. Default 30 minutes. The attempt then fails and frees its slot. */

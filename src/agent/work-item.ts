@@ -1,6 +1,7 @@
 /** The work items that handlers process, and helpers to classify and refuse them. */
 
 import type { WireMessage } from '../../protocols/envelope/header/wire-message.ts'
+import type { RetryOptions } from '../../protocols/errors.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { ServedCall } from '../messaging/calls/served-call.ts'
 import type { Inbound } from '../messaging/point-to-point/inbound.ts'
@@ -93,5 +94,6 @@ export function needsConfirmation(item: WorkItem): boolean {
 /** The handler that a run belongs to. */
 export interface RunOwner {
   readonly agent: string
+  readonly retries: RetryOptions | undefined
   readonly prefetch: { readonly meanRunMs: number | undefined }
 }

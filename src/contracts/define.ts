@@ -5,8 +5,9 @@ import * as v from 'valibot'
 import { decodeAnswer, encodeDescription } from '../../protocols/discovery/codec.ts'
 import { MAX_CONTRACT_BYTES } from '../../protocols/discovery/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { MAX_RETRY_AFTER } from '../base/core/retry.ts'
 import { covers } from '../base/core/topic-pattern.ts'
-import { isDuration } from '../messaging/options/options.ts'
+import { isCount, isDuration } from '../messaging/options/options.ts'
 import { inputSchemaOf, replySchemaOf } from './json-schema/export.ts'
 import type { AgentContract, AgentDescription, OperationContract, TopicContract } from './types.ts'
 
@@ -39,6 +40,9 @@ const messageFields = {
   input: schema,
   idempotent: v.optional(v.boolean('must be true or false')),
   maxDuration: v.optional(v.custom((ms) => isDuration(ms) && ms > 0, 'must be a positive number of ms')),
+  maxRetries: v.optional(v.custom(isCount, 'must be a non-negative integer')),
+  retryDelay: v.optional(v.custom((ms) => isDuration(ms) && ms <= MAX_RETRY_AFTER, 'must be at most a day, in ms')),
+  retryFor: v.optional(v.custom(isDuration, 'must be a number of ms')),
   metadata: v.optional(v.custom(isPlainObject, 'must be an object'))
 }
 const section = (fields: v.ObjectEntries): v.GenericSchema =>

@@ -3,13 +3,17 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { JsonSchema } from '../../protocols/discovery/messages.ts'
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
+import type { RetryOptions } from '../../protocols/errors.ts'
 import type { Receipt, RequestOptions, SendOptions, WaitOptions } from '../messaging/types.ts'
 import type { Subscription } from '../pubsub/common/types.ts'
 
 export type { AgentDescription, JsonSchema, OperationDescription } from '../../protocols/discovery/messages.ts'
 
-/** One message type in a contract. A plain JSON Schema is advertised but not enforced. */
-export interface OperationContract {
+/**
+ * One message type in a contract. A plain JSON Schema is advertised but not enforced. The retry options are the defaults
+ * of the handler's.
+ */
+export interface OperationContract extends RetryOptions {
   readonly description?: string | undefined
   /** Validates the data before the handler runs. The handler gets the validator's output. */
   readonly input?: StandardSchemaV1 | JsonSchema | undefined

@@ -117,7 +117,18 @@ export class ReplicatedJobs implements JobSubmissions {
     this.#api = new JobsApi(this.#apiComponents)
     const awaitJob = (agent: string, id: string): ReturnType<JobsApi['succeeded']> => this.#api.succeeded(agent, id)
     this.#submitter = new JobSubmitter({ clock, limits, messageBuilder, client, awaitJob })
-    const worker = (this.#worker = new JobWorker({ clock, limits, client, locator, registry, handling, store, emit }))
+    const { random } = sending
+    const worker = (this.#worker = new JobWorker({
+      clock,
+      random,
+      limits,
+      client,
+      locator,
+      registry,
+      handling,
+      store,
+      emit
+    }))
     registry.onJob = (inbound) => worker.accept(inbound)
     handling.onCancelled = () => worker.abortCancelled()
   }

@@ -26,6 +26,8 @@ export interface JobRecord {
   readonly state: JobState
   /** Set if the job is waiting or scheduled under a pause. */
   readonly paused?: true
+  /** Set if the job is waiting because its pool fails every job. It runs as a probe, or once a probe has succeeded. */
+  readonly poolFailing?: true
   /** The attempts so far, including a running one. */
   readonly attempts: number
   readonly priority: Priority
@@ -36,7 +38,7 @@ export interface JobRecord {
   readonly owner: string
   /** 0 if the submission was evicted or lost. `source` is then empty, and `attempts` may be 0. */
   readonly submittedAt: number
-  /** When a `'scheduled'` job is due. */
+  /** When a `'scheduled'` job, or its next attempt, is due. */
   readonly dueAt: number | undefined
   readonly finishedAt: number | undefined
   /** The peer ID of the worker of the current or last attempt. */
@@ -50,7 +52,10 @@ export interface JobRecord {
    * its result was not stored or has been evicted, or if its handler did not finish after an exactly-once commit (`ERR_UNFINISHED`).
    */
   readonly error: JobError | undefined
-  /** The last attempts that have ended, oldest first: at most 10, in 20 KiB. Only `get()` returns them. */
+  /**
+   * Up to 10 attempts that have ended, oldest first, in 20 KiB. Repeated transient errors and postponements are left out
+   * before any other attempt. Only `get()` returns them.
+   */
   readonly history?: readonly JobAttempt[] | undefined
   /** The last 1,000 stored steps, oldest first. Present only if `get()` was called with `steps: true`. */
   readonly steps?: readonly JobStep[] | undefined
@@ -163,7 +168,16 @@ export interface JobPause {
 /** The send options that a schedule passes on to its jobs. */
 export type ScheduledJobOptions = Pick<
   SendOptions,
-  'type' | 'key' | 'priority' | 'ttl' | 'delivery' | 'maxRetries' | 'retryStrategy' | 'retryDelay' | 'maxRetryDelay'
+  | 'type'
+  | 'key'
+  | 'priority'
+  | 'ttl'
+  | 'delivery'
+  | 'maxRetries'
+  | 'retryStrategy'
+  | 'retryDelay'
+  | 'maxRetryDelay'
+  | 'retryFor'
 >
 
 export interface ScheduleOptions extends ScheduledJobOptions, WaitOptions {

@@ -9,6 +9,7 @@ import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../p
 import type { Hello } from '../../protocols/framing/messages.ts'
 import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
+import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
 import { HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
 import { COMPACT_FEATURE, LARGE_WINDOWS_FEATURE, RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
 import { REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
@@ -107,6 +108,7 @@ export class LinkTable implements Links, LinkOwner {
         EXPIRED_KEYS_FEATURE,
         JOBS_FEATURE,
         INTERRUPTIONS_FEATURE,
+        RETRY_ADVICE_FEATURE,
         ERROR_DETAILS_FEATURE,
         TYPED_ARRAYS_FEATURE,
         RUNS_FEATURE,

@@ -1,7 +1,7 @@
 /** Names the steps of a handler, and defines what a replicated job needs to run them. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { type MeshError, propertyOf } from '../../protocols/errors.ts'
+import { MeshError, propertyOf } from '../../protocols/errors.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 
 /** The argument of a step's function. */
@@ -10,6 +10,20 @@ export interface StepContext {
   readonly signal: AbortSignal
   /** A UUID that is the same in every attempt of this step. Pass it to a service that can ignore a repeated call. */
   readonly idempotencyKey: string
+}
+
+/** Options of `ctx.step()`. */
+export interface StepOptions {
+  /**
+   * How long one call of the function may take, in ms. Its `signal` is then aborted, and the call fails with
+   * `ERR_TIMEOUT`, which is transient.
+   */
+  readonly timeout?: number | undefined
+  /**
+   * How many times the function is called again after any error, before the handler sees that error. The delays double
+   * from 1 s to 45 s, and last at least as long as `Retry-After`. Default 0.
+   */
+  readonly retries?: number | undefined
 }
 
 /** The characters of a name that a job's record and a child's id show. */
@@ -25,7 +39,16 @@ interface Series {
   readonly thrown: number[]
 }
 
-const current = new AsyncLocalStorage<Step>()
+/** One call of a step's function. */
+interface Frame {
+  readonly step: Step
+  /** The `failures` of the step when the call began. */
+  readonly failures: number
+  /** Aborted when this call, or that of an outer step, has timed out. */
+  readonly expiry: AbortSignal | undefined
+}
+
+const current = new AsyncLocalStorage<Frame>()
 
 /**
  * One call of `ctx.step()` or `ctx.child()`, or the handler itself as their root. Each step numbers the calls within it,
@@ -43,6 +66,11 @@ export class Step {
    * It is the step of an HTTP worker that neither reports nor reads errors, so it may stay open after it has failed.
    */
   forgetsErrors = false
+  retries = 0
+  /** Aborted when the call of an outer step's function that began this step has timed out. */
+  expiry: AbortSignal | undefined
+  /** The calls of its function in this attempt that have failed and are followed by another. */
+  #failures = 0
   readonly #root: Step
   readonly #series: Series
   readonly #number: number
@@ -61,14 +89,24 @@ export class Step {
 
   /** The step whose function is running this code. */
   static get current(): Step | undefined {
-    return current.getStore()
+    return current.getStore()?.step
   }
 
-  /** Call on the root. */
+  /** Whether this code belongs to a call of a step's function that has timed out. */
+  static get isExpired(): boolean {
+    return current.getStore()?.expiry?.aborted === true
+  }
+
+  /** Call on the root. Throws in a function whose call has been given up, because another call may have its names. */
   next(name: string): Step {
-    const running = Step.current
-    const outer = running !== undefined && running.#root === this ? running : this
+    const running = current.getStore()
+    const frame = running !== undefined && running.step.#root === this ? running : undefined
+    const outer = frame?.step ?? this
+    frame?.expiry?.throwIfAborted()
+    if (frame !== undefined && frame.failures !== outer.#failures)
+      throw new MeshError('ERR_ABORTED', `This call of step "${outer.name}" has failed, so it cannot begin "${name}".`)
     const step = new Step(outer, name, outer.#calls?.get(name))
+    step.expiry = frame?.expiry
     outer.#calls = (outer.#calls ?? new Map()).set(name, step.#series)
     return step
   }
@@ -89,8 +127,16 @@ export class Step {
     }
   }
 
-  run<T>(work: () => T): T {
-    return current.run(this, work)
+  /** `timeout` is aborted when this call of the function has timed out. */
+  run<T>(work: () => T, timeout?: AbortSignal): T {
+    const expiry = timeout && this.expiry ? AbortSignal.any([timeout, this.expiry]) : (timeout ?? this.expiry)
+    return current.run({ step: this, failures: this.#failures, expiry }, work)
+  }
+
+  /** Its function has failed, and will be called again. That call finds the nested steps of this one. */
+  restart(): void {
+    this.#failures++
+    this.#calls = undefined
   }
 
   childId(parentId: string, key: string): string {

@@ -160,7 +160,10 @@ export interface SendOptions extends MessageOptions {
   delay?: number | undefined
   /** Like `delay`, but sends at this time on the sender's clock. A time in the past means now. */
   at?: Date | undefined
-  /** How many times to retry after the first attempt. Default `limits.maxRetries`, which is 3. */
+  /**
+   * How many times to retry after the first attempt. Without `retryFor`, it also limits transient errors. Default: the
+   * handler's option, or else `limits.maxRetries`, which is 3.
+   */
   maxRetries?: number | undefined
   /** How the delay between retries grows. Default `'exponential'`, with full jitter. */
   retryStrategy?: RetryStrategy | undefined
@@ -171,6 +174,12 @@ export interface SendOptions extends MessageOptions {
   retryDelay?: number | undefined
   /** The longest delay between retries, in ms. Default: 50 times `retryDelay`, and at least 5,000. */
   maxRetryDelay?: number | undefined
+  /**
+   * How long transient errors, such as a 429, a 503 or a network failure, cost no retry, in ms. A stored step restarts
+   * it. With 0, they count like any other error. Default for a durable message or job without `maxRetries`: the
+   * handler's option, or else one hour.
+   */
+  retryFor?: number | undefined
   /** If false, the message is retried only until a link accepts it, and then settles as `'sent'`. Default true. */
   acknowledgmentRequired?: boolean | undefined
   /**
@@ -190,6 +199,7 @@ export interface GuaranteeOptions {
   maxRetries?: number | undefined
   retryDelay?: number | undefined
   maxRetryDelay?: number | undefined
+  retryFor?: number | undefined
   acknowledgmentRequired?: boolean | undefined
   duplicateDetection?: boolean | undefined
 }

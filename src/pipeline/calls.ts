@@ -10,6 +10,7 @@ import { acquitSurvivors, wasAlreadyGone } from '../delivery/core/worker-loss.ts
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
 import type { HeldItems } from '../delivery/sender/pools/held-items.ts'
+import { avoidedBy } from '../delivery/sender/pools/waiting-item.ts'
 import { type Protect, Templates } from '../messaging/options/templates.ts'
 import { sourceOf } from '../messaging/source.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -19,7 +20,7 @@ export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
-  router: Pick<Router, 'has' | 'group' | 'itemSucceeded' | 'itemFailed'>
+  router: Pick<Router, 'has' | 'group' | 'itemSucceeded' | 'itemFailed' | 'hasUntried' | 'outliersOf'>
   stalls: { readonly held: HeldItems }
   clock: Clock
   agents: Pick<AgentManager, 'register'>
@@ -46,15 +47,19 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
   }
   let tickets = 0
   return {
-    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, stage }) => {
+    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, stage, lastOn }) => {
       const { pipeline = '', correlation } = routing
-      return caller.request(templatesOf(pipeline).for(agent, { type }), data, {
+      const template = templatesOf(pipeline).for(agent, { type })
+      const failedOn = stage && lastOn && [...stage.failedOn, lastOn]
+      const avoided =
+        failedOn && avoidedBy(router, { template, wanted: undefined, failedOn, lastOn }, clock.monotonic())
+      return caller.request(template, data, {
         overrides: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
         constraints: undefined,
         timeout,
         signal,
         idempotent: false,
-        stage
+        stage: avoided ? { ...stage, failedOn: avoided } : stage
       })
     },
     hold: (pipeline, { agent, name: type }, probe, signal) => {
@@ -68,7 +73,7 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
         },
         ...probe,
         isOrdered: true,
-        maxRetryDelay: 0,
+        patience: 0,
         release: () => released.resolve()
       })
       return abortable(released.promise, signal)
@@ -78,6 +83,7 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
       if (failedItem === undefined) router.itemSucceeded(member, template, began)
       else router.itemFailed(member, template, failedItem, began, clock.monotonic())
     },
+    poolOf: (pipeline, { agent, name: type }) => router.outliersOf(templatesOf(pipeline).for(agent, { type })),
     acquit: (agent, charges) => acquitSurvivors(charges, router.group(agent), clock.monotonic(), limits.failureTimeout),
     wasGone: (member, ms) => wasAlreadyGone(member, ms, limits.failureTimeout),
     host: async (name, handlers, wait = {}) => {

@@ -223,7 +223,6 @@ export class PipelineDriver {
     let input: PipelineInput
     let member: Member | undefined
     let sentAt = began
-    let isExempt = false
     const sentTo = (chosen: Member): void => {
       sentAt = this.#clock.monotonic()
       member = chosen
@@ -232,15 +231,10 @@ export class PipelineDriver {
       queueMicrotask(() => this.#handle({ kind: 'acquitted', sequence }))
     }
     try {
-      const retries = charges?.retries ?? 0
-      // A stage that has never worked, or has fewer retries than the default, is meant to fail early.
-      const mayBorrow = established && retries >= DEFAULT_MAX_RETRIES
       const probe = {
-        retriesLeft: stage.retries - retries,
-        followers: () => (mayBorrow ? this.#machine.queuedAt(sequence) : 0),
-        exempt: () => {
-          isExempt = mayBorrow
-        }
+        runs: attempt - 1,
+        isLast: charges?.isLast(stage.retries) ?? stage.retries === 0,
+        followers: () => this.#machine.queuedAt(sequence)
       }
       const held = this.#port.hold?.(this.id, stage, probe, cancellation)
       if (held !== undefined) await held
@@ -251,7 +245,8 @@ export class PipelineDriver {
         attempt,
         signal: cancellation,
         timeout: stage.timeout,
-        stage: { failedOn: charges?.failedOn ?? [], established, sentTo }
+        stage: { failedOn: charges?.failedOn ?? [], established, sentTo },
+        lastOn: charges?.lastOn
       })
       if (member !== undefined) this.#port.judge?.(this.id, stage, member, sentAt)
       input = { kind: 'succeeded', sequence, attempt, value: data }
@@ -260,7 +255,6 @@ export class PipelineDriver {
       const outcome = outcomeOfStage(error, wasGone, member?.withdrawn === true)
       if (member !== undefined && outcome === 'failed' && !cancellation.aborted)
         this.#port.judge?.(this.id, stage, member, sentAt, correlation)
-      if (isExempt && outcome === 'failed') charges!.retries--
       if (charges !== undefined) this.#port.acquit?.(stage.agent, charges)
       // A gateway that reports a lost worker is alive itself, so each report counts.
       const process = member === undefined || error instanceof RemoteError ? undefined : lossOf(member, attempt)
@@ -268,7 +262,13 @@ export class PipelineDriver {
       const worker = isLoss ? process : member?.target.locality.peer
       if (isLoss && charges !== undefined && this.#items.has(sequence))
         this.#suspects.set(sequence, { agent: stage.agent, charges })
-      input = { kind: 'failed', sequence, attempt, error, outcome, worker }
+      const now = this.#clock.monotonic()
+      const pool = this.#port.poolOf?.(this.id, stage)
+      // A stage that has never worked, or has fewer retries than the default, is meant to fail early.
+      const borrow = (): boolean =>
+        established && (charges?.retries ?? 0) >= DEFAULT_MAX_RETRIES && pool?.lendRetry(now) === true
+      const run = { ranMs: now - sentAt, isPoolFailing: pool?.isFailing(now) === true, borrow }
+      input = { kind: 'failed', sequence, attempt, error, outcome, worker, ...run }
     }
     this.#flushWithdrawals()
     if (this.#calls.get(sequence) !== cancellation) return

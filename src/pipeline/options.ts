@@ -5,7 +5,8 @@ import { MeshError } from '../../protocols/errors.ts'
 import { MAX_NAME_CHARS, MAX_STAGES } from '../../protocols/pipeline/constants.ts'
 import { MAX_NAME_BYTES } from '../../protocols/point-to-point/constants.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
-import { DEFAULT_MAX_RETRIES } from '../base/core/retry.ts'
+import { DEFAULT_MAX_RETRIES, DEFAULTED_OPTIONS, RETRY_BASE, RETRY_MAX } from '../base/core/retry.ts'
+import { isDuration } from '../messaging/options/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { OnError, StagePlan } from './core/types.ts'
 
@@ -29,6 +30,11 @@ export interface StageOptions {
   retryDelay?: number | undefined
   /** Cap on the retry delay, in ms. Default 5,000. */
   maxRetryDelay?: number | undefined
+  /**
+   * How long transient errors cost an item no retry, in ms. Default with `'retry'` and without `retries`: the handler's
+   * option, or else one hour.
+   */
+  retryFor?: number | undefined
   /**
    * An item becomes a dead letter once this many workers were lost while they ran it, even if it has retries left.
    * `onError` then applies as usual. Default 3, or `retries + 1` if `retries` is set higher: a partition looks like a
@@ -86,14 +92,20 @@ const stage = v.pipe(
       'retry'
     ),
     retries: v.optional(whole(0, 1_000_000)),
-    retryDelay: v.optional(duration, 100),
-    maxRetryDelay: v.optional(duration, 5_000),
+    retryDelay: v.optional(duration),
+    maxRetryDelay: v.optional(duration),
+    retryFor: v.optional(v.custom<number>(isDuration, 'must be a number of ms')),
     maxCrashes: v.optional(whole(1, 1_000_000)),
     timeout: v.optional(v.pipe(duration, v.minValue(1, 'must be 1 ms or more')))
   }),
   v.transform(
     (given): StagePlan => ({
       ...given,
+      retryDelay: given.retryDelay ?? RETRY_BASE,
+      maxRetryDelay: given.maxRetryDelay ?? RETRY_MAX,
+      explicit: DEFAULTED_OPTIONS.filter((name) =>
+        name === 'maxRetries' ? given.retries !== undefined || given.onError !== 'retry' : given[name] !== undefined
+      ),
       maxCrashes: given.maxCrashes ?? Math.max(3, (given.retries ?? 0) + 1),
       repeatable: given.retries !== 0,
       timeout: given.timeout ?? Number.POSITIVE_INFINITY,

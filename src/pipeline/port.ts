@@ -8,6 +8,7 @@ import type { StageCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { LostItem, StageFailure } from '../delivery/sender/dead-letters/lost-item.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { ProbeCandidate } from '../routing/core/failure-streak.ts'
+import type { OutlierDetector } from '../routing/core/outlier-detector.ts'
 import type { Member } from '../routing/core/target-group.ts'
 
 export interface StageCall {
@@ -22,6 +23,8 @@ export interface StageCall {
   /** In ms. */
   timeout?: number | undefined
   stage?: StageCallOptions | undefined
+  /** See `Charges.lastOn`. */
+  lastOn?: string | undefined
 }
 
 interface StageRoute {
@@ -39,11 +42,13 @@ export interface PipelinePort {
   hold?(
     pipeline: string,
     stage: StageRoute,
-    probe: Pick<ProbeCandidate, 'retriesLeft' | 'followers' | 'exempt'>,
+    probe: Pick<ProbeCandidate, 'runs' | 'isLast' | 'followers'>,
     signal: Cancellable
   ): Promise<void> | undefined
   /** Counts a call for the stage's pool: as a success, or as a failure of `failedItem`. */
   judge?(pipeline: string, stage: StageRoute, member: Member, began: number, failedItem?: string): void
+  /** The judge of the stage's pool. Undefined if it has no worker. */
+  poolOf?(pipeline: string, stage: StageRoute): OutlierDetector<object> | undefined
   /** Takes back the crashes that were charged for workers of the agent that are alive. */
   acquit?(agent: string, charges: Charges): void
   /** Whether the worker had fallen silent before a call that it was sent `ms` ago. */

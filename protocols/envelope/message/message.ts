@@ -44,6 +44,10 @@ export interface DeliveryGuarantee {
   /** The delay before the first retry, and the longest delay, in ms. */
   retryDelay?: number | undefined
   maxRetryDelay?: number | undefined
+  /** How long transient errors cost no retry, in ms. */
+  retryFor?: number | undefined
+  /** Those of `maxRetries`, `retryDelay` and `maxRetryDelay` that the caller has set. A handler may replace the others. */
+  explicit?: readonly string[] | undefined
   ordering?: Ordering | undefined
   /** The consensus group that assigns the total order. */
   group?: string | undefined

@@ -94,6 +94,11 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
     maxRetries: COUNT,
     retryDelay: DURATION,
     maxRetryDelay: DURATION,
+    retryFor: DURATION,
+    explicit: rule(
+      'a list of names',
+      (names) => Array.isArray(names) && names.every((name) => typeof name === 'string')
+    ),
     ordering: oneOf(...CHARACTERISTICS.ordering),
     group: TEXT,
     acknowledgmentRequired: FLAG,

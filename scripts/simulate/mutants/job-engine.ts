@@ -71,8 +71,8 @@ const lostBacklogs: readonly Mutant[] = [
     ...OUTCOMES,
     name: 'the probe is the job with the fewest retries left',
     file: 'src/routing/core/failure-streak.ts',
-    find: 'const rank = Math.min(retriesLeft, MAX_RANK)',
-    replace: 'const rank = MAX_RANK - Math.min(retriesLeft, MAX_RANK)'
+    find: 'rank - best.rank ||',
+    replace: 'best.rank - rank ||'
   },
   {
     ...OUTCOMES,

@@ -5,11 +5,12 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
 import { handled } from '../../base/deadline.ts'
 import type { Clock, Coordinator } from '../../base/ports.ts'
+import { adviceFor } from '../../delivery/transient-error.ts'
 import type { JobControl, ServedCall } from '../../messaging/calls/served-call.ts'
 import { checkDelay } from '../../messaging/options/options.ts'
 import type { Inbound, JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import { agentOf, authorOf } from '../../messaging/source.ts'
-import type { StepContext } from '../../messaging/step.ts'
+import type { StepContext, StepOptions } from '../../messaging/step.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { SendingRun } from '../cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
@@ -189,8 +190,8 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return this.inbound.job
   }
 
-  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
-    return handled((this.#steps ??= this.newSteps()).step(name, fn))
+  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>> {
+    return handled((this.#steps ??= this.newSteps()).step(name, fn, options))
   }
 
   child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
@@ -273,8 +274,10 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     if (this.settled) return
     this.settled = true
     this.refusal = error
-    this.inbound.refuse(error, delay, thrown)
-    this.#adopter?.refuse(error, delay, thrown)
+    const retries = this.failed ? this.owner?.retries : undefined
+    const advice = thrown ? adviceFor(error, retries, this.#host.clock.now()) : retries
+    this.inbound.refuse(error, delay, thrown, advice)
+    this.#adopter?.refuse(error, delay, thrown, advice)
   }
 
   /** Aborts `signal` because the result is no longer wanted. */
@@ -346,8 +349,8 @@ export class CallContext implements Context {
     this.call.job?.progress(value)
   }
 
-  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
-    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).step(name, fn))
+  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>> {
+    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).step(name, fn, options))
   }
 
   child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {

@@ -6,7 +6,7 @@ import type { Random } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { handled, sleep } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
-import type { StepContext } from '../../messaging/step.ts'
+import type { StepContext, StepOptions } from '../../messaging/step.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
 import { type DeliveryNamer, deliveryNames } from '../state/delivery-names.ts'
 import { type KeyLocks, keyLocksOf } from '../state/key-locks.ts'
@@ -182,8 +182,8 @@ class Run implements Context {
     if (!this.#finished) this.#context.progress(value)
   }
 
-  step<T>(name: string, fn: (context: StepContext) => T): Promise<Awaited<T>> {
-    return handled((this.#steps ??= this.#context.newSteps()).step(name, fn))
+  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>> {
+    return handled((this.#steps ??= this.#context.newSteps()).step(name, fn, options))
   }
 
   child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {

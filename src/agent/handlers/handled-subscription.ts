@@ -57,14 +57,16 @@ export class HandledSubscription implements HandlerSubscription {
   #isLeaving = false
 
   constructor(handler: Receiver, given: SubscribeHandlerOptions, components: HandledSubscriptionComponents) {
-    const { concurrency = 1, maxDuration = DEFAULT_MAX_DURATION_MS, signal, ...options } = given
+    const { concurrency = 1, maxDuration = DEFAULT_MAX_DURATION_MS, signal, ...rest } = given
+    const { maxRetries, retryDelay, retryFor, ...options } = rest
+    const own = { concurrency, maxDuration, maxRetries, retryDelay, retryFor }
     const { inbox, schema } = components
     const mayDrop = (options.overflow ?? 'reject') !== 'reject'
     this.#c = components
     this.#concurrency = concurrency
     this.#options = { ...options, delivery: options.delivery ?? (mayDrop ? undefined : 'at-least-once') }
     // An async function keeps its run across awaits, by which `#end` recognises a call from the handler.
-    this.#queue = inbox.subscriber(async (message, ctx) => handler(message, ctx), { concurrency, maxDuration }, schema)
+    this.#queue = inbox.subscriber(async (message, ctx) => handler(message, ctx), own, schema)
     this.#inner = this.#open()
     const detach = inbox.attach(this.#queue, () => {
       this.#isLeaving = true
@@ -173,9 +175,9 @@ export class HandledSubscription implements HandlerSubscription {
       pause: ignore,
       done: () => settle(),
       again: () => settle(),
-      refuse: (error, delay, thrown) => {
+      refuse: (error, delay, thrown, advice) => {
         if (isRejection(error, message)) this.#c.invalid(error as Error)
-        settle({ outcome: thrown ? 'failed' : outcomeOfError(error), error, delay })
+        settle({ outcome: thrown ? 'failed' : outcomeOfError(error), error, delay, advice })
       }
     }
     this.#running.add(inbound)

@@ -1,8 +1,10 @@
 /** Validates the options of `receive()` and `handle()`. */
 
 import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
-import { isDuration } from '../../messaging/options/options.ts'
+import { isDuration, RETRY_OPTIONS } from '../../messaging/options/options.ts'
 import type { HandlerOptions } from '../types.ts'
+
+const OPTIONS: readonly string[] = ['concurrency', 'delivery', 'maxDuration', 'borrow', ...RETRY_OPTIONS]
 
 /** Throws `ERR_CONFIG`. */
 export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
@@ -18,8 +20,8 @@ export function borrows({ borrow = false }: HandlerOptions): boolean {
 
 /** Returns the handler's concurrency, and rejects unknown handler options. */
 export function concurrencyOf(options: HandlerOptions, fallback: number): number {
-  const { concurrency = fallback, delivery: _, maxDuration: __, borrow: ___, ...unknown } = options
-  const [key] = Object.keys(unknown)
+  const { concurrency = fallback } = options
+  const key = Object.keys(options).find((name) => !OPTIONS.includes(name))
   if (key !== undefined) throw unknownOption('A handler', key)
   if (!Number.isInteger(concurrency) || concurrency < 1) throw invalidOption('concurrency', 'a positive integer')
   return concurrency

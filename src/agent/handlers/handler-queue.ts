@@ -2,6 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { RetryOptions } from '../../../protocols/errors.ts'
 import { isQuestion, MeshError } from '../../../protocols/errors.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import { scopeOf } from '../../base/async-scope.ts'
@@ -107,7 +108,11 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   #leaving = false
   #registering = false
 
-  constructor(concurrency: number, host: HandlerQueueHost) {
+  /** Undefined if the handler sets none of them. */
+  readonly retries: RetryOptions | undefined
+
+  constructor(concurrency: number, retries: RetryOptions | undefined, host: HandlerQueueHost) {
+    this.retries = retries
     this.concurrency = concurrency
     this.prefetch = new Prefetch(host.slots === undefined ? concurrency : 1)
     this.scope = scopeOf(host.clock)

@@ -9,6 +9,7 @@ import { sleep } from '../../base/deadline.ts'
 import type { CompiledContract } from '../../contracts/define.ts'
 import type { AgentDescription, OperationDescription } from '../../contracts/types.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
+import { retryOptionsOf } from '../../messaging/options/options.ts'
 import { DEFAULT_TYPE } from '../../messaging/options/templates.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
@@ -128,8 +129,9 @@ export class Inbox {
   }
 
   #withContract(type: string | undefined, options: HandlerOptions): HandlerOptions {
-    const { maxDuration = this.#declared(type)?.maxDuration } = options
-    return { ...options, maxDuration }
+    const declared = this.#declared(type)
+    const { maxDuration = declared?.maxDuration } = options
+    return { ...options, ...retryOptionsOf(declared ?? {}), ...retryOptionsOf(options), maxDuration }
   }
 
   #declared(type: string | undefined): OperationDescription | undefined {

@@ -12,6 +12,7 @@ import type { MailboxLimits } from '../../base/limits.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
 import { KeyedSerialQueue } from '../../delivery/core/keyed-serial-queue.ts'
+import { retryOptionsOf } from '../../messaging/options/options.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../../messaging/trace-context.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
@@ -67,7 +68,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     host: ReceiverHost,
     input?: StandardSchemaV1
   ) {
-    super(concurrencyOf(withoutMailbox(options), 1), host)
+    super(concurrencyOf(withoutMailbox(options), 1), retryOptionsOf(options), host)
     this.#exactlyOnce = isExactlyOnce(options)
     const run = this.#exactlyOnce ? exactlyOnce(handler, host) : handler
     this.#handler = host.recorder.wrap(validating<ReceiveContext>(run, input))

@@ -12,7 +12,9 @@ import { OVERLOAD, OverloadDetector } from '../../base/core/flow/overload.ts'
 import type { MailboxLimits } from '../../base/limits.ts'
 import type { Timer } from '../../base/ports.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
+import { adviceFor } from '../../delivery/transient-error.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
+import { retryOptionsOf } from '../../messaging/options/options.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../../messaging/trace-context.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import type { HandlerOptions, RequestHandler } from '../types.ts'
@@ -80,7 +82,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #cancelled = 0
 
   constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost, input?: StandardSchemaV1) {
-    super(concurrencyOf(options, DEFAULT_CONCURRENCY), host)
+    super(concurrencyOf(options, DEFAULT_CONCURRENCY), retryOptionsOf(options), host)
     this.kind = isGeneratorFunction(handler) ? 'stream' : 'request'
     this.#handler = host.recorder.wrap(validating(handler, input))
     this.#asynchronous = isAsynchronous(handler)
@@ -177,6 +179,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       return
     }
     call.onCancel = undefined
+    if (call.control !== undefined) call.control.retries = this.retries
     call.start?.()
     this.scope.runInAsyncScope(this.#enter, this, call)
   }
@@ -303,7 +306,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     this.#stats.failed++
     const thrown = !isRejection(error, call.message)
     if (thrown) this.reportFailure(call.message, new CallContext(call, this.#host).attempt, error, call.signal)
-    call.fail(error, thrown)
+    call.fail(error, thrown, thrown ? adviceFor(error, this.retries, this.#host.clock.now()) : undefined)
   }
 
   protected startQueued(): void {

@@ -4,6 +4,8 @@ import type { Payload } from '../../../protocols/envelope/message/message.ts'
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { ExistingJob } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
+import { NO_JITTER } from '../../base/core/retry.ts'
+import type { Clock } from '../../base/ports.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
@@ -13,14 +15,17 @@ import {
   failedAtOf,
   Step,
   type StepContext,
+  type StepOptions,
   type StepRunner,
   withFailedAt
 } from '../../messaging/step.ts'
 import type { Receipt, WaitOptions } from '../../messaging/types.ts'
 import type { ChildOptions, Context } from '../types.ts'
 import { isCall, isReplay, type WorkItem } from '../work-item.ts'
+import { callWithin, checkStepOptions, pause, stepDelay } from './step-options.ts'
 
 export interface StepHost {
+  readonly clock: Clock
   /** Sends as the handler's agent. */
   send(agent: string, data: unknown, options: TurnOptions): Promise<Receipt>
   jobResult(agent: string, id: string, options: WaitOptions): Promise<unknown>
@@ -38,15 +43,25 @@ export class Steps {
   constructor(item: WorkItem, { signal }: Pick<Context, 'signal'>, host: StepHost) {
     this.#item = item
     this.#host = host
-    this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal)
+    this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal, host.clock)
   }
 
-  async step<T>(name: string, work: (context: StepContext) => T, forgetsErrors = false): Promise<Awaited<T>> {
+  async step<T>(
+    name: string,
+    work: (context: StepContext) => T,
+    options?: StepOptions,
+    forgetsErrors = false
+  ): Promise<Awaited<T>> {
     checkName(name)
     if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
+    if (options !== undefined) checkStepOptions(options)
     const step = this.#root.next(name)
+    const timeout = options?.timeout
+    step.retries = options?.retries ?? 0
     step.forgetsErrors = forgetsErrors
-    return (await step.follow(this.#runner.step(step, (context) => step.run(() => work(context))))) as Awaited<T>
+    const call = (context: StepContext): unknown =>
+      timeout === undefined ? step.run(() => work(context)) : callWithin(step, work, context, timeout, this.#host.clock)
+    return (await step.follow(this.#runner.step(step, call))) as Awaited<T>
   }
 
   async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
@@ -92,14 +107,29 @@ function childError(error: RemoteError, agent: string, id: string): RemoteError 
 }
 
 /** Outside a replicated job nothing is stored. The keys still repeat when the message is delivered again. */
-function unstored(item: WorkItem, signal: AbortSignal): StepRunner {
+function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner {
   const { source, id, time } = item.message
   const origin = JSON.stringify([(isCall(item) ? undefined : item.subscription) ?? item.target, source, id, time])
   // Any other repeat may follow a fallback, which a second run of the failed child would pay for again.
   const failedBy = isReplay(item) ? Number.POSITIVE_INFINITY : undefined
-  const contextOf = (step: Step): StepContext => ({ signal, idempotencyKey: keyOf(step, origin) })
+  const contextOf = (step: Step): StepContext => ({
+    signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
+    idempotencyKey: keyOf(step, origin)
+  })
   return {
-    step: async (step, work) => work(contextOf(step)),
+    step: async (step, work) => {
+      const context = contextOf(step)
+      for (let failures = 1; ; failures++) {
+        try {
+          return await work(context)
+        } catch (error) {
+          const delay = stepDelay(step, failures, error, clock.now(), NO_JITTER)
+          if (delay === undefined || context.signal.aborted) throw error
+          step.restart()
+          await pause(clock, delay, context.signal)
+        }
+      }
+    },
     child: async (step, { submit }) => (await submit(contextOf(step), undefined, failedBy)).result()
   }
 }

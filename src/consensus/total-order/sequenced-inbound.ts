@@ -1,6 +1,7 @@
 /** Wraps a totally ordered incoming message to report when its handling ends. */
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
@@ -110,8 +111,8 @@ export class SequencedInbound implements Inbound, SequencedItem {
     this.#end(true)
   }
 
-  refuse(error: unknown, delay?: number, thrown = false): void {
-    this.#inner.refuse(error, delay, thrown)
+  refuse(error: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
+    this.#inner.refuse(error, delay, thrown, advice)
     this.#end(!thrown && !wasThrown(error) && FINAL.has((error as MeshError).code))
   }
 

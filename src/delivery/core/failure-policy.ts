@@ -3,8 +3,17 @@
  * and queue group publications all use it, so that only an item's own failures count against it.
  */
 
-import { type ErrorCode, isQuestion, wasThrown } from '../../../protocols/errors.ts'
+import { type ErrorCode, isQuestion, type RetryAdvice, wasThrown } from '../../../protocols/errors.ts'
 import type { RunState } from '../../../protocols/jobs/messages.ts'
+import type { Random } from '../../base/core/machine.ts'
+import {
+  effectivePolicy,
+  failureDelay,
+  MAX_RETRY_AFTER,
+  PROVIDER_RETRY_BASE,
+  type RetryPolicy,
+  transientDelay
+} from '../../base/core/retry.ts'
 
 /** How an attempt ended, if it did not succeed. */
 export type Outcome =
@@ -42,6 +51,25 @@ export interface FailureLimits {
   /** False if an item that may have started must not start again. */
   readonly repeatable: boolean
 }
+
+/** A run whose outcome is `failed`. Times are in ms. */
+export interface Failure {
+  readonly advice: RetryAdvice | undefined
+  readonly worker?: string | undefined
+  /** The delay that the handler has asked for with `nak()`. */
+  readonly delay?: number | undefined
+  readonly ranMs: number
+  /** Until the item expires. */
+  readonly leftMs?: number | undefined
+  /** False if a caller waits for the item, which then outlasts an outage only if that caller has set `retryFor`. */
+  readonly isDurable?: boolean | undefined
+  readonly isPoolFailing: boolean
+  /** Called if the item has no retry left. Returns whether other items pay for the failure. */
+  borrow?(): boolean
+}
+
+/** The transient errors of an item since its last progress. `spentMs` counts until `dueAt`, the end of the last delay. */
+export type Outage = readonly [errors: number, spentMs: number, dueAt: number]
 
 /** How long an item that is not durable waits while no worker can take it, in ms. */
 export const STALL_LIMIT_MS = 60_000
@@ -137,6 +165,16 @@ export class Charges {
   blocks = 0
   /** The workers whose handler failed the item, once for each failure. A retry goes to another worker if there is one. */
   failedOn: readonly string[] = []
+  /**
+   * The worker of the last failure, if that does not show a fault of the worker. The next attempt prefers another one,
+   * but not one in `failedOn`: that worker may be broken, and would use up the retries during an outage.
+   */
+  lastOn: string | undefined
+  /** The handler's `maxRetries`, if it replaces the sender's default. */
+  maxRetries: number | undefined
+  /** The most stored values that a failed attempt has reached. Steps with new names in each attempt do not raise it. */
+  steps = 0
+  outage: Outage | undefined
   /** When each worker was lost. A worker counts once, so a connection that keeps breaking is not a series of crashes. */
   #crashedOn: Map<string, number> | undefined
   /**
@@ -155,7 +193,9 @@ export class Charges {
   judge(outcome: Outcome, worker: string | undefined, now: number, limits: FailureLimits): Verdict {
     switch (outcome) {
       case 'not-started':
+        return 'wait'
       case 'postponed':
+        this.outage = undefined
         return 'wait'
       case 'refused':
       case 'invalid':
@@ -173,9 +213,67 @@ export class Charges {
         else (this.#unconfirmedOn ??= new Map()).set(worker, now)
         return this.isPoison(limits.maxCrashes) ? 'poison' : this.#chargeLoss(limits)
       case 'failed':
-        if (worker !== undefined) this.failedOn = [...this.failedOn.slice(1 - MAX_REMEMBERED_FAILURES), worker]
+        if (worker !== undefined) this.avoid(worker)
         return this.#chargeRetry(limits)
     }
+  }
+
+  /** Charges a failure of the handler. Returns the delay before the next attempt, or undefined if no retry is left. */
+  fail(failure: Failure, sent: RetryPolicy, now: number, random: Random): number | undefined {
+    const { advice = {}, worker, delay, leftMs = Number.POSITIVE_INFINITY } = failure
+    const policy = effectivePolicy(sent, advice, failure.isDurable)
+    const { retryFor, maxRetries } = policy
+    const { steps = 0, retryAfter = 0 } = advice
+    const hasAdvanced = steps > this.steps && Boolean(retryFor)
+    // The ordinary retries are a better chance than a delay that would outlast the item.
+    const isTransient = advice.transient === true && retryFor !== 0 && retryAfter < leftMs
+    const least = isTransient ? retryAfter : 0
+    this.maxRetries = maxRetries === sent.maxRetries ? undefined : maxRetries
+    this.steps = Math.max(this.steps, steps)
+    if (hasAdvanced) {
+      this.failedOn = this.failedOn.filter((other) => other !== worker)
+      this.retries = 0
+      this.outage = undefined
+    }
+    const wait = isTransient ? this.#waitOut(failure, policy, least, now, random) : undefined
+    this.lastOn = wait !== undefined || hasAdvanced ? worker : undefined
+    if (wait !== undefined) return wait
+    if (worker !== undefined && !hasAdvanced) this.avoid(worker)
+    if ((this.retries < maxRetries || !failure.borrow?.()) && ++this.retries > maxRetries) return undefined
+    if (delay !== undefined && delay >= 0) return Math.min(delay, MAX_RETRY_AFTER)
+    return Math.max(least, failureDelay(policy, Math.max(1, this.retries), random))
+  }
+
+  /**
+   * Returns the delay after a transient error, or undefined once such errors cost retries. Time in a queue or a pause
+   * does not count towards `retryFor`, unless the pool was failing.
+   */
+  #waitOut(failure: Failure, policy: RetryPolicy, least: number, now: number, random: Random): number | undefined {
+    const { ranMs, isPoolFailing, leftMs = Number.POSITIVE_INFINITY } = failure
+    const [errors, before, dueAt] = this.outage ?? [0, 0, now]
+    const spentMs = before + Math.max(0, Math.min(now - dueAt, isPoolFailing ? Number.POSITIVE_INFINITY : ranMs))
+    const rest = (policy.retryFor ?? 0) - spentMs
+    if (rest <= 0 || leftMs <= 2 * PROVIDER_RETRY_BASE) return undefined
+    const wait = Math.max(least, Math.min(transientDelay(policy, errors + 1, random), rest, leftMs / 2))
+    this.outage = [errors + 1, Math.ceil(spentMs + wait), Math.ceil(now + wait)]
+    return wait
+  }
+
+  /** Sends later attempts to another worker, if there is one. */
+  avoid(worker: string): void {
+    this.failedOn = [...this.failedOn.slice(1 - MAX_REMEMBERED_FAILURES), worker]
+  }
+
+  /** Whether the next failure that costs a retry is the last. `maxRetries` is the sender's. */
+  isLast(maxRetries: number): boolean {
+    return this.retries >= (this.maxRetries ?? maxRetries)
+  }
+
+  /** Gives the item the retries of a new one. */
+  restore(): void {
+    this.retries = this.steps = 0
+    this.outage = undefined
+    this.clearCrashes()
   }
 
   /** Takes back the crashes of the workers that turned out to be alive. Only the connection to them had failed. */
@@ -222,7 +320,7 @@ export class Charges {
   }
 
   #chargeRetry({ maxRetries }: FailureLimits): Verdict {
-    return ++this.retries > maxRetries ? 'exhausted' : 'retry'
+    return ++this.retries > (this.maxRetries ?? maxRetries) ? 'exhausted' : 'retry'
   }
 
   #chargeLoss(limits: FailureLimits): Verdict {

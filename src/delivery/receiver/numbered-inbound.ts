@@ -1,6 +1,7 @@
 /** Wraps an incoming numbered message so that it is recorded before it is acknowledged. */
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { CommitRetry, Inbound, Lease } from '../../messaging/point-to-point/inbound.ts'
@@ -112,11 +113,11 @@ export class NumberedInbound implements Inbound, DedupEntry {
     return this.#recorder.commit(this, changes, retry)
   }
 
-  refuse(error: unknown, delay?: number, thrown = false): void {
+  refuse(error: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
     if (this.#settled) return
     this.#settled = true
     this.#recorder.refused(this)
-    this.reject(error, delay, thrown)
+    this.reject(error, delay, thrown, advice)
   }
 
   /** Called by the recorder once the delivery is on disk. */
@@ -125,9 +126,9 @@ export class NumberedInbound implements Inbound, DedupEntry {
     if (this.#copies !== undefined) for (const copy of this.#copies) this.#answer(copy)
   }
 
-  reject(error: unknown, delay?: number, thrown = false): void {
-    this.#first.refuse(error, delay, thrown)
-    if (this.#copies !== undefined) for (const copy of this.#copies) copy.refuse(error, delay, thrown)
+  reject(error: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
+    this.#first.refuse(error, delay, thrown, advice)
+    if (this.#copies !== undefined) for (const copy of this.#copies) copy.refuse(error, delay, thrown, advice)
   }
 
   #answer(copy: Inbound): void {

@@ -42,7 +42,7 @@ export function targetOf(name: string, { routing }: Pick<Message, 'routing'>): T
  * gateways reject them. A leased timeout is left out, because the other side would take it for a limit on the handler.
  */
 export function requestedGuarantee(guarantee: DeliveryGuarantee): DeliveryGuarantee {
-  const { lease, durable: _, replicated: __, timeout, ...rest } = guarantee
+  const { lease, durable: _, replicated: __, explicit: ___, timeout, ...rest } = guarantee
   return lease === true || timeout === undefined ? rest : { ...rest, timeout }
 }
 

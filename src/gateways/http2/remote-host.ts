@@ -166,7 +166,7 @@ function triedOnce(message: Message): Message {
   const attributes = attributesOf(addressed(message)) as unknown as Message
   const { guarantee } = attributes
   if (guarantee === undefined) return attributes
-  const { retryDelay: _, maxRetryDelay: __, ...requested } = requestedGuarantee(guarantee)
+  const { retryDelay: _, maxRetryDelay: __, retryFor: ___, ...requested } = requestedGuarantee(guarantee)
   return { ...attributes, guarantee: { ...requested, maxRetries: 0 } }
 }
 

@@ -238,8 +238,7 @@ export class JobControl {
     const isLost =
       send.bound === 'ephemeral' || send.error?.code === 'ERR_WORKER_LOST' || send.error?.code === 'ERR_TTL'
     if (send.startsOnce || (isLost && isGone && !send.coordinated)) send.bound = undefined
-    send.history.charges.retries = 0
-    send.history.charges.clearCrashes()
+    send.history.charges.restore()
     send.error = undefined
     // A job that was cancelled with its parent has no update that closes its attempt.
     send.closed = Math.max(send.closed, send.attempts)

@@ -1,7 +1,7 @@
 /** Runs the attempts of the jobs that the leader has loaded, and records what comes of them. */
 
 import { toAnswerShape } from '../../../protocols/error-details.ts'
-import { MeshError, toRemoteShape, wasThrown } from '../../../protocols/errors.ts'
+import { adviceOf, MeshError, toRemoteShape, wasThrown } from '../../../protocols/errors.ts'
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
@@ -12,12 +12,14 @@ import type {
   UpdateKind,
   Value
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
 import { hasCode } from '../../delivery/failures.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempts/attempt-runner.ts'
 import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
 import { aliasOf } from '../core/id-index.ts'
+import { seriesOf } from '../core/retry-plan.ts'
 import { childOf, MAY_HAVE_COMMITTED } from '../records.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
@@ -178,7 +180,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { adoptedFrom } = send
     this.#adopted.delete(send)
     send.adoptedAt = send.adoptedFrom = undefined
-    if (outcome === 'failed') send.avoid(send.worker)
     // The silence may be the leader's own outage. The job then waits for its worker, and is not charged.
     if (error === LEASE_EXPIRED && outcome === 'crashed' && adoptedFrom !== undefined)
       this.#runner.lostAdopted(send, adoptedFrom, error)
@@ -235,7 +236,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { charges } = send.history
     charges.chargeBlock(isCause === 1)
     charges.acquit((process) => process.startsWith(`${worker}/`))
-    send.avoid(worker)
+    charges.avoid(worker)
     const message = `The event loop was blocked for about ${ms} ms while ${isCause ? 'this job' : 'this job and others'} ran.`
     const error = toRemoteShape(new MeshError('ERR_WORKER_LOST', message))
     const endedAt = Math.floor(sending.clock.now())
@@ -260,6 +261,14 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#leaveWindow(send)
     this.#unload(send)
     if (isNews || send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
+  }
+
+  /** The job's worker has reported these new steps. */
+  stepsEnded({ template, attempt }: JobSend, steps: readonly Uint8Array[]): void {
+    const outliers = this.#components.sending.router.outliersOf(template)
+    if (!outliers?.hasStreak || attempt === undefined) return
+    for (const { name, details } of steps.map(decodeStep))
+      if ((details?.kind ?? 'value') === 'value') outliers.stepSucceeded(seriesOf(name), attempt.began)
   }
 
   /** The job has submitted a child. */
@@ -335,7 +344,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Adds the current attempt to the history, which the next update stores. A stack of this node would mislead. */
   #log(send: JobSend, outcome: JobAttempt['outcome'], error?: unknown, trace?: string): void {
-    const { clock } = this.#components.sending
+    const { clock, router } = this.#components.sending
     const endedAt = Math.floor(clock.now())
     // Most starts are not reported, so the time at which the job was sent stands in.
     const sentAt = send.attempt && endedAt - Math.floor(clock.monotonic() - send.attempt.began)
@@ -343,7 +352,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const traced =
       error === undefined ? undefined : (decodeTrace(trace) ?? decodeTrace(encodeTrace(toRemoteShape(error))))
     const failure = traced && { error: { ...traced, step: undefined }, step: traced.step }
-    send.log = withAttempt(send.log, { attempt, worker, startedAt, endedAt, outcome, ...failure })
+    const transient = adviceOf(error)?.transient || undefined
+    send.log = withAttempt(send.log, { attempt, worker, startedAt, endedAt, outcome, ...failure, transient })
+    if (outcome === 'failed' && traced?.step !== undefined)
+      router.outliersOf(send.template)?.stepFailed(seriesOf(traced.step))
     send.startedAt = undefined
     if (outcome === 'interrupted' || outcome === 'crashed') this.#allowResuming(send)
   }
@@ -352,7 +364,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   #foundExpired(send: JobSend): Outcome {
     const { sending, state } = this.#components
     if (sending.clock.now() >= state.table.rows.endsAt[send.row]!) return 'refused'
-    send.avoid(send.worker)
+    send.history.charges.avoid(send.worker)
     return 'shed'
   }
 
@@ -488,9 +500,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** A retry finds its committed state only on the same worker. That worker may be broken, so the last of several moves. */
   #staysHome({ template, home, history }: JobSend): boolean {
-    const { retries } = history.charges
+    const { charges } = history
     const isInPool = this.#components.sending.router.group(template.name)?.targets.has(home!) === true
-    return isInPool && (retries <= 1 || retries < template.policy.maxRetries)
+    return isInPool && (charges.retries <= 1 || !charges.isLast(template.policy.maxRetries))
   }
 
   async #reload(send: JobSend): Promise<void> {
@@ -543,7 +555,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     } else if (reports || !(attempt.exclusive || send.template.attributes.guarantee!.job!.turn))
       this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
-      send.avoid(peer)
+      send.history.charges.avoid(peer)
       this.#runner.judge(send, 'not-started', OLD_WORKER)
     }
   }

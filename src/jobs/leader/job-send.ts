@@ -13,6 +13,7 @@ import type {
   Update
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
+import type { Clock } from '../../base/ports.ts'
 import { Charges } from '../../delivery/core/failure-policy.ts'
 import { PendingSend, Setbacks } from '../../delivery/sender/sends/pending-send.ts'
 import { storedTemplate, type Template } from '../../messaging/options/templates.ts'
@@ -98,9 +99,9 @@ export class JobSend extends PendingSend {
     this.error = setbacks?.error
     this.log = setbacks?.history
     if (setbacks === undefined) return
-    this.setbacks = new Setbacks(new Charges(setbacks.retries, setbacks.crashes))
-    this.setbacks.charges.failedOn = setbacks.failedOn ?? []
-    this.setbacks.charges.blocks = setbacks.blocks ?? 0
+    const { retries, crashes, failedOn = [], blocks = 0, steps = 0, lastOn, maxRetries, outage } = setbacks
+    const charges = { failedOn, blocks, steps, lastOn, maxRetries, outage }
+    this.setbacks = new Setbacks(Object.assign(new Charges(retries, crashes), charges))
   }
 
   /** The job is a turn that must not start a second time. Its claim shows that it may have started. */
@@ -156,10 +157,12 @@ export class JobSend extends PendingSend {
     return this.coordinated ? undefined : this.bound
   }
 
-  /** Sends later attempts to another node, if there is one. */
-  avoid(peer: string): void {
-    const { charges } = this.history
-    charges.failedOn = [...charges.failedOn.slice(-31), peer]
+  override get lastWorker(): string {
+    return this.worker
+  }
+
+  override timeLeft(clock: Clock): number {
+    return (this.draft!.extra?.deadline ?? Number.POSITIVE_INFINITY) - clock.now()
   }
 
   /** Whether a report of this attempt by this peer is about the job's current run. */
@@ -175,8 +178,8 @@ export class JobSend extends PendingSend {
     const { closed, error, bound, coordinated, home, portable, log, unreached } = this
     if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable ?? unreached) === undefined)
       return undefined
-    const { retries, crashes, blocks, failedOn } = this.history.charges
-    const charged = { retries, crashes, blocks, failedOn }
+    const { retries, crashes, blocks, failedOn, steps, lastOn, maxRetries, outage } = this.history.charges
+    const charged = { retries, crashes, blocks, failedOn, steps: steps || undefined, lastOn, maxRetries, outage }
     return {
       ...charged,
       closed,
@@ -238,13 +241,15 @@ export class JobTemplates {
       retryStrategy,
       maxRetries,
       retryDelay,
-      maxRetryDelay
+      maxRetryDelay,
+      retryFor,
+      explicit
     } = guarantee ?? {}
     const attributes: AttributeSet = {
       ...{ type, subject, datacontenttype, dataschema, lineage },
       source: sourceOf(sending.self, access.hasRules ? owner : agentOf(source), source),
       guarantee: {
-        ...{ timeout, lease, retryStrategy, maxRetries, retryDelay, maxRetryDelay },
+        ...{ timeout, lease, retryStrategy, maxRetries, retryDelay, maxRetryDelay, retryFor, explicit },
         mode: guarantee?.mode === 'exactly-once' ? 'exactly-once' : 'at-least-once',
         ordering: 'none',
         acknowledgmentRequired: true,
@@ -256,6 +261,6 @@ export class JobTemplates {
     }
     const template = { ...storedTemplate(attributes, true, sending.limits), operation: jobOperationOf(type) }
     // A turn's `maxRetries` says only whether it is repeated after an interruption. Its handler's error is final.
-    return isTurn ? { ...template, policy: { ...template.policy, maxRetries: 0 } } : template
+    return isTurn ? { ...template, policy: { strategy: 'exponential', maxRetries: 0 } } : template
   }
 }

@@ -2,6 +2,7 @@
 
 import { rootTrace } from '../../../protocols/envelope/message/message-trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
@@ -365,6 +366,12 @@ export class Queries {
     return isPaused ? { state, paused: true } : { state }
   }
 
+  #isPoolFailing(row: number): boolean {
+    const { state, sending } = this.#components
+    const { agent, type } = state.table.flowOf(row)
+    return sending.router.isFailing({ name: agent, operation: jobOperationOf(type) }, sending.clock.monotonic())
+  }
+
   #recordOf(row: number, stored: StoredJob, data: boolean): WireRecord {
     const { attributes, owner, job, submittedAt, update, unreadable } = stored
     const { state, dispatcher } = this.#components
@@ -377,6 +384,7 @@ export class Queries {
       id: job.id,
       type: attributes.type,
       ...this.#statusOf(row),
+      ...(name === 'waiting' && this.#isPoolFailing(row) && { poolFailing: true }),
       attempts: send?.attemptsMade ?? update?.attempt ?? 0,
       priority: attributes.routing!.priority ?? 'normal',
       key: job.key,

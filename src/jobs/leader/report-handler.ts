@@ -190,7 +190,10 @@ export class ReportHandler {
     const fits =
       hasRoom || (stored <= MAX_STEP_BYTES && unsaved.length === 1 && decodeStep(unsaved[0]!).details?.kind === 'retry')
     if (!fits || state.version === 1) return Verdict.full
-    if (bytes > 0) send.announceSteps()
+    if (bytes > 0) {
+      send.announceSteps()
+      dispatcher.stepsEnded(send, unsaved)
+    }
     const update = { kind: 'step', agent, id, sequence: send.sequence, attempt, worker: send.worker } as const
     for (const [i, data] of unsaved.entries()) {
       const index = proposer.add({ ...update, amount: first + i, setbacks: undefined, code: DataCode.bytes, data })

@@ -14,7 +14,7 @@ import { Ticks } from './ticks.ts'
 
 const JOB_OPTIONS: readonly (keyof ScheduledJobOptions)[] = [
   ...(['type', 'key', 'priority', 'ttl', 'delivery'] as const),
-  ...(['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay'] as const)
+  ...(['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay', 'retryFor'] as const)
 ]
 
 /** Throws `ERR_CONFIG`, `ERR_MESSAGE_TOO_LARGE`, or `ERR_UNTRUSTED` if `security.policy` covers the job. */

@@ -2,6 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { RetryAdvice, RetryOptions } from '../../../protocols/errors.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -23,6 +24,7 @@ export class JobCall implements ServedCall, JobControl {
   /** Called once the call has ended in any way. */
   onFinished: (() => void) | undefined
   renew: (() => void) | undefined
+  retries: RetryOptions | undefined
   readonly #run: JobRun
   readonly #clock: Clock
   #controller: AbortController | undefined
@@ -108,7 +110,7 @@ export class JobCall implements ServedCall, JobControl {
   }
 
   refuse(error: MeshError, delay: number | undefined): void {
-    if (this.#finish()) this.#run.refuse(error, delay)
+    if (this.#finish()) this.#run.refuse(error, delay, false, this.retries)
   }
 
   working(): void {
@@ -119,9 +121,9 @@ export class JobCall implements ServedCall, JobControl {
   }
 
   /** An error of the node while the handler runs, such as a part that is too large, must cost a retry too. */
-  fail(error: unknown, thrown = false): void {
+  fail(error: unknown, thrown = false, advice: RetryAdvice | undefined = this.retries): void {
     const isFault = this.#run.started && (error as MeshError | undefined)?.code === 'ERR_LIMIT'
-    if (this.#finish()) this.#run.refuse(error, undefined, thrown || isFault)
+    if (this.#finish()) this.#run.refuse(error, undefined, thrown || isFault, advice)
   }
 
   abort(reason: MeshError): void {
@@ -135,7 +137,7 @@ export class JobCall implements ServedCall, JobControl {
   #abort(answer: MeshError, reason: MeshError): void {
     if (!this.#finish()) return
     this.#reason = reason
-    this.#run.refuse(answer)
+    this.#run.refuse(answer, undefined, false, this.retries)
     this.#controller?.abort(reason)
     this.onCancel?.()
   }

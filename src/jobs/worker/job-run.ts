@@ -2,7 +2,9 @@
 
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { toAnswerShape } from '../../../protocols/error-details.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { isQuestion, MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -23,7 +25,7 @@ import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
 import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/point-to-point/inbound.ts'
 import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
-import type { RunSlot, StepRunner } from '../../messaging/step.ts'
+import { type RunSlot, Step, type StepRunner } from '../../messaging/step.ts'
 import { encodeValue } from '../values.ts'
 import {
   type CommitRecords,
@@ -349,7 +351,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   progress(value: unknown): void {
-    if (!this.isTurn) this.addPart(value)
+    if (!this.isTurn && !Step.isExpired) this.addPart(value)
   }
 
   /** The parts of a turn are its outcome, so only a turn fails for a part that cannot be kept. */
@@ -485,14 +487,16 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     this.done()
   }
 
-  refuse(reason: unknown, delay?: number, thrown = false): void {
+  refuse(reason: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
     // Without a report of its end, the run waits for another gateway.
     if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
       this.dropped ||= this.#host.isStopping && this.#host.keepsPortables
     if (this.phase === 'ended') return
-    if (this.steps?.defers(() => this.refuse(reason, delay, thrown), endOf(reason, thrown), reason)) return
+    const again = (): void => this.refuse(reason, delay, thrown, advice)
+    const end = endOf(reason, thrown)
+    if (this.steps?.defers(again, end, reason, advice?.transient)) return
     const error = this.withdrawn ? RETURNED : reason
-    if (this.#commits > 0) this.#deferred ??= () => this.refuse(reason, delay, thrown)
+    if (this.#commits > 0) this.#deferred ??= again
     else if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
     else if (this.commitsOnce && this.#hasCommitted) this.#succeed(unfinished(this.#result.result, error, thrown))
     else if (this.started || this.reported || this.dropped) {
@@ -501,9 +505,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
       const { step, child } = this.steps?.failedCall ?? {}
       // An HTTP worker only names the step, whose error has the status and the request id.
       const source = this.portable && step !== undefined ? this.steps!.errorOf(step)?.error : undefined
+      const steps = end === 'cut' ? 0 : this.steps?.reachedValues(this.#isResumed)
       this.#end({
         ok: false,
-        error: boundedError({ ...shape, thrown, child }),
+        error: withAdvice(boundedError({ ...shape, child }), thrown, steps ? { ...advice, steps } : advice),
         delay,
         trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,

@@ -2,8 +2,12 @@
 
 import { MeshError, propertyOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Part, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
+import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
+import { pause, stepDelay } from '../../agent/handlers/step-options.ts'
 import { ATTEMPT_OVER, INTERRUPTED } from '../../agent/work-item.ts'
+import type { Random } from '../../base/core/machine.ts'
+import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { type ChildCall, type RunSlot, Step, type StepContext, type StepRunner } from '../../messaging/step.ts'
@@ -57,6 +61,7 @@ export interface StepsRun extends RunAddress {
 export interface StepsHost<Run> {
   readonly clock: Clock
   readonly messageBytes: number
+  readonly random: Random
   /** The sum that `MAX_WAITING_BYTES` bounds. */
   waitingBytes: number
   /**
@@ -155,6 +160,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#loaded && this.#replay.unreached()
   }
 
+  /** See `StepReplay.reachedValues`. */
+  reachedValues(isResumed: boolean): number {
+    return this.#replay.reachedValues(isResumed)
+  }
+
   isFinal(error: unknown): boolean {
     return this.#replay.isFinal(error)
   }
@@ -227,6 +237,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const rival = isTimed && !this.#isFrozen(call) ? scope.oldest : undefined
     const racedMs = rival && call.beganAt - Math.max(scope.beganAt, rival.beganAt - TIMER_LEAD_MS)
     if (isTimed && step.overlaps) this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
+    const expire = step.expiry && ((): void => call.controller.abort(step.expiry!.reason))
+    if (expire !== undefined) step.expiry!.addEventListener('abort', expire)
     this.#opened(call)
     try {
       await this.load()
@@ -249,6 +261,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (signal.aborted) return await this.#fail(signal.reason)
       throw error
     } finally {
+      if (expire !== undefined) step.expiry!.removeEventListener('abort', expire)
       await this.#reclaim()
       this.#closed(call)
     }
@@ -281,37 +294,73 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   ): Promise<unknown> {
     const replay = this.#replay
     const { signal } = call.controller
-    await this.#reclaim()
-    if (this.#mustMove() && this.#mayMove(call)) await this.#awaitMove(call)
-    await replay.whenDecided()
-    signal.throwIfAborted()
-    if (replay.store.refusal !== undefined) throw replay.store.refusal
-    const startedAt = (call.ownSince = this.clock.monotonic())
-    const elapsed = (): number => Math.round(this.clock.monotonic() - startedAt)
-    let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
-    try {
-      value = await run()
-      this.#throwIfVoid(call)
-      known = replay.saveValue(call, key, elapsed(), value, digest)
-    } catch (error) {
+    // An interruption neither shortens the delay of the step's own retry, nor gives it more of them.
+    const earlier = call.step.retries > 0 ? replay.store.outcomeOf(key)?.details : undefined
+    let { failures, dueAt } = earlier?.dueAt ? earlier : NO_DETAILS
+    for (;;) {
+      if (dueAt > 0) await this.#awaitRetry(call, dueAt)
+      await this.#reclaim()
+      if (this.#mustMove() && this.#mayMove(call)) await this.#awaitMove(call)
+      await replay.whenDecided()
       signal.throwIfAborted()
-      if (call.isVoid || error === ATTEMPT_OVER || error === replay.store.refusal) throw error
-      // The call has used a part of this node that the stop has closed already.
-      if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) await this.#awaitMove(call)
-      if (this.#end?.isSuccess && call.outer === undefined)
-        this.#report([call], `failed after its handler had returned. Await each step. ${toRemoteShape(error).message}`)
-      // The outer step has already listed the errors to retry, and nothing can follow this one any more.
-      if (this.#end?.isSuccess === false && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined)
-        throw error
-      const failed = replay.saveError(call, key, elapsed(), error, digest, this.#lateMsOf(call))
-      if (failed === undefined) throw error
-      // An HTTP worker may go on at another gateway, so it is told only what the voters have.
-      await this.#awaitTurn(call, failed, false, this.#run.portable && replay.whenDecided())
-      return this.#settle(call, failed, () => Promise.reject(error))
+      if (replay.store.refusal !== undefined) throw replay.store.refusal
+      const startedAt = (call.ownSince = this.clock.monotonic())
+      const elapsed = (): number => Math.round(this.clock.monotonic() - startedAt)
+      let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
+      try {
+        value = await run()
+        this.#throwIfVoid(call)
+        known = replay.saveValue(call, key, elapsed(), value, digest)
+      } catch (error) {
+        const moved = this.#checkFailure(call, error)
+        if (moved !== undefined) await moved
+        if (call.step.retries > 0) failures++
+        dueAt = this.#retryTimeOf(call, failures, error)
+        const timing = { lateMs: this.#lateMsOf(call), failures, dueAt }
+        const failed = replay.saveError(call, key, elapsed(), error, digest, timing)
+        if (dueAt > 0) continue
+        if (failed === undefined) throw error
+        // An HTTP worker may go on at another gateway, so it is told only what the voters have.
+        await this.#awaitTurn(call, failed, false, this.#run.portable && replay.whenDecided())
+        return this.#settle(call, failed, () => Promise.reject(error))
+      }
+      if (known === undefined) return value
+      await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
+      return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
     }
-    if (known === undefined) return value
-    await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
-    return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
+  }
+
+  /** Throws, or returns the wait for the next worker, if the error is not the call's own outcome. */
+  #checkFailure(call: OpenCall, error: unknown): Promise<unknown> | undefined {
+    call.controller.signal.throwIfAborted()
+    if (call.isVoid || error === ATTEMPT_OVER || error === this.store.refusal) throw error
+    // The call has used a part of this node that the stop has closed already.
+    if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) return this.#awaitMove(call)
+    if (this.#end?.isSuccess && call.outer === undefined)
+      this.#report([call], `failed after its handler had returned. Await each step. ${toRemoteShape(error).message}`)
+    // The outer step has already listed the errors to retry, and nothing can follow this one any more.
+    if (this.#end?.isSuccess === false && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined)
+      throw error
+    return undefined
+  }
+
+  /** When the step's function is called again, in ms since 1970, or 0 if its caller gets the error. */
+  #retryTimeOf({ step }: OpenCall, failures: number, error: unknown): number {
+    if (step.retries === 0 || this.#replay.isFinal(error)) return 0
+    const now = Math.ceil(this.clock.now())
+    const delay = stepDelay(step, failures, error, now, this.#host.random)
+    return delay === undefined ? 0 : now + delay
+  }
+
+  /** Lets the nested calls of the failed one finish, so that the next finds their values, and waits until `dueAt`. */
+  async #awaitRetry(call: OpenCall, dueAt: number): Promise<void> {
+    call.step.restart()
+    if (call.nested > 0) await this.#wait(call, new Promise<void>((resolve) => (call.onNestedClosed = resolve)))
+    call.restart()
+    const ms = Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER)
+    call.keepsSlot = ms <= TRANSIENT_RETRY_MAX
+    if (ms > 0) await this.#wait(call, pause(this.clock, ms, call.controller.signal))
+    call.keepsSlot = false
   }
 
   #throwIfVoid({ controller, isVoid }: OpenCall): void {
@@ -423,7 +472,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const { step, scope, outer } = call
     this.#open.delete(step)
     scope.open.delete(call)
-    if (outer !== undefined && --outer.nested === 0) outer.ownSince = this.clock.monotonic()
+    if (outer !== undefined && --outer.nested === 0) {
+      outer.ownSince = this.clock.monotonic()
+      outer.onNestedClosed?.()
+    }
     this.#update(outer)
     this.#update(call)
   }
@@ -487,7 +539,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (this.#open.values().some((call) => this.#hasOwnWork(call))) return
       this.abort(HANDED_OVER)
       run.slot?.interrupt(HANDED_OVER)
-    } else if (this.#waiting !== undefined) return
+    } else if (this.#waiting !== undefined || this.#open.values().some(({ keepsSlot }) => keepsSlot)) return
     else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
       this.abort(POSTPONED)
       run.refuse(POSTPONED, POSTPONE_MS)
@@ -503,7 +555,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   // ---- the end of the attempt --------------------------------------------------------------------------------------
 
   /** The attempt ends. Returns true if `finish` is called later, because steps that are paid for already still run. */
-  defers(finish: () => void, end: AttemptEnd, error?: unknown): boolean {
+  defers(finish: () => void, end: AttemptEnd, error?: unknown, isTransient = false): boolean {
     if (this.#abort.signal.aborted) return false
     if (this.#end !== undefined) return true
     // The handler may have given up on a call only because the handover delays it.
@@ -517,7 +569,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (call.inner !== undefined) scopes.push(call.inner)
     }
     if (end === 'succeeded') this.#dropLosers()
-    else this.#noteFailure(scopes, end, error)
+    else this.#noteFailure(scopes, end, error, isTransient)
     if (this.#active.values().every((active) => !(active instanceof OpenCall)) && !this.#isReplaying(end)) {
       this.abort(ATTEMPT_OVER)
       return false
@@ -552,7 +604,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.#update(call)
   }
 
-  #noteFailure(scopes: StepScope[], end: AttemptEnd, error: unknown): void {
+  #noteFailure(scopes: StepScope[], end: AttemptEnd, error: unknown, isTransient: boolean): void {
     const { order, open } = this.#scope
     const step = this.#blamed
     const running = [...this.#open.values()].filter(({ isRunning }) => isRunning)
@@ -569,7 +621,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       .reduce((highest, { seen }) => Math.max(highest, seen), 0)
     this.#retry = {
       scopes,
-      cause: { error, step, isPostponed: end === 'postponed', hasTimedOut: end === 'timeout', givenUp }
+      cause: { error, step, isPostponed: end === 'postponed', isTransient, hasTimedOut: end === 'timeout', givenUp }
     }
   }
 

@@ -20,6 +20,7 @@ import { jobDeliveryName } from '../../agent/state/delivery-names.ts'
 import { RETURNED } from '../../agent/work-item.ts'
 import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
+import type { Random } from '../../base/core/machine.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
@@ -42,6 +43,7 @@ import { NO_ROOM } from './step-store.ts'
 
 export interface JobWorkerComponents {
   readonly clock: Clock
+  readonly random: Random
   readonly limits: Pick<Limits, 'messageBytes' | 'deliveryTimeout'>
   readonly client: LeaderClient<Call>
   readonly locator: CompanionLocator
@@ -67,6 +69,7 @@ const MAX_WARNED = 1_024
 export class JobWorker implements RunHost {
   readonly messageBytes: number
   readonly clock: Clock
+  readonly random: Random
   readonly records: CommitRecords
   waitingBytes = 0
   readonly #components: JobWorkerComponents
@@ -87,6 +90,7 @@ export class JobWorker implements RunHost {
     this.#components = components
     this.messageBytes = limits.messageBytes
     this.clock = clock
+    this.random = components.random
     this.records = new CommitRecords(store)
     this.#claims = new Claims(clock, (run) => this.#reporter.report(run))
     this.#reporter = new Reporter({

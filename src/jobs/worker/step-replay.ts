@@ -225,7 +225,7 @@ export class StepReplay {
     ms: number,
     error: unknown,
     digest: Uint8Array | undefined,
-    lateMs: number
+    timing: Pick<StepDetails, 'lateMs' | 'failures' | 'dueAt'>
   ): KnownStep | undefined {
     const { step, isChild, inner, seen } = call
     if (!this.store.keepsDetails) return undefined
@@ -235,7 +235,7 @@ export class StepReplay {
     const failure = { isFinal: this.#final.has(error), failedAt: (isChild && failedAtOf(error)) || 0, retried, wanted }
     const details = {
       kind: 'error',
-      lateMs,
+      ...timing,
       seen,
       parts: this.#partsOf(call, value),
       digest: digest ?? EMPTY,
@@ -298,7 +298,7 @@ export class StepReplay {
 
   /** `scopes` has the handler's, and then those of the outer steps that have asked for the retry. */
   saveRetry(scopes: readonly StepScope[], cause: RetryCause): void {
-    const { error, step, isPostponed, hasTimedOut } = cause
+    const { error, step, isPostponed, isTransient, hasTimedOut } = cause
     const { store } = this
     const plans = scopes.map((scope, i) =>
       scope.planRetry(store, scope.blame(error, step), i === 0 ? cause : { isPostponed })
@@ -309,10 +309,10 @@ export class StepReplay {
     const { hidden } = plans[0]!
     if (hidden !== undefined && !isPostponed && !hasTimedOut)
       this.#components.warn({ kind: 'job-step-ambiguous', step: hidden })
-    // A handler that polls fails in the same way for days, and would fill the job's steps.
-    const discarded = store.discard(
-      (last) => isPostponed && last.isRepeat && !last.isChild && (last.isRetried || all.has(last.position))
-    )
+    // A handler that polls, or waits for an outage, fails in the same way for days and would fill the job's steps.
+    const isRepetition = ({ isRepeat, isChild, isRetried, position, details }: KnownStep): boolean =>
+      isRepeat && !isChild && details.failures === 0 && (isRetried || all.has(position))
+    const discarded = store.discard((last) => (isPostponed || isTransient) && isRepetition(last))
     // The error of an outer step lists the nested calls to retry.
     const requests = [...plans, ...discarded.map(({ details }) => details)]
     const stored = (list: keyof Pick<RetryPlan, 'retried' | 'wanted'>): number[] =>
@@ -325,14 +325,28 @@ export class StepReplay {
 
   /** The positions of the stored values whose calls were not made. A stored outer step stands for its nested calls. */
   unreached(): number[] {
+    return this.#valuesOutside(({ isReached }) => isReached).slice(0, MAX_UNREACHED)
+  }
+
+  /** How far the attempt has got: the stored values that it has reached, or whose outer step it has replayed. */
+  reachedValues(isResumed: boolean): number {
+    const { store } = this
+    const values = store.outcomes().reduce((count, { details }) => count + Number(details.kind !== 'error'), 0)
+    // The calls that an HTTP worker has made at another gateway are unknown here.
+    if (isResumed) return values
+    return values - this.#valuesOutside(({ isReached, position }) => isReached && position < store.loaded).length
+  }
+
+  /** The positions of the values that were not reached, and are not nested in one of the `outer` steps. */
+  #valuesOutside(isOuter: (known: KnownStep) => boolean): number[] {
     const unreached = this.store
       .outcomes()
       .filter(({ isReached, details }) => !isReached && details.kind !== 'error')
       .toArray()
     if (unreached.length === 0) return []
-    const reached = new Set(this.store.outcomes().flatMap(({ isReached, name }) => (isReached ? [name] : [])))
+    const outer = new Set(this.store.outcomes().flatMap((known) => (isOuter(known) ? [known.name] : [])))
     const isNested = (name: string): boolean =>
-      reached.has(name) || name.matchAll(/\//g).some(({ index }) => reached.has(name.slice(0, index)))
-    return unreached.flatMap(({ name, position }) => (isNested(name) ? [] : position)).slice(0, MAX_UNREACHED)
+      outer.has(name) || name.matchAll(/\//g).some(({ index }) => outer.has(name.slice(0, index)))
+    return unreached.flatMap(({ name, position }) => (isNested(name) ? [] : position))
   }
 }

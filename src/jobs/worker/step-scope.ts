@@ -22,6 +22,7 @@ export interface RetryCause extends Pick<RetryRequest, 'givenUp' | 'hasTimedOut'
   /** The failed call that an HTTP worker has named. */
   readonly step: string | undefined
   readonly isPostponed: boolean
+  readonly isTransient: boolean
 }
 
 /** A call's place in its branch: the number of calls before it, and the name of the one whose outcome has led to it. */
@@ -64,8 +65,12 @@ export class OpenCall {
   outcome: KnownStep | undefined
   /** For an outer step that has failed: see `RetryPlan`. */
   conflict: RetryPlan['conflict']
-  /** It waits for a child, for its place in the order or for the handover. */
+  /** It waits for a child, for its place in the order, for its own retry or for the handover. */
   isWaiting = false
+  /** It waits for a retry that is due soon. A free slot would only start more calls of a provider that is down. */
+  keepsSlot = false
+  /** Called when its last nested call has closed. */
+  onNestedClosed: (() => void) | undefined
   /**
    * Its function has seen the end of the attempt, for example after `ctx.postpone()`, so its outcome does not count.
    */
@@ -85,6 +90,13 @@ export class OpenCall {
     this.isTimed = !step.forgetsErrors && !scope.order.called()
     this.stage = scope.nextStage(this.isTimed || step.forgetsErrors)
     this.beganAt = now
+  }
+
+  /** Forgets the failed call of its function. Its nested calls have closed. */
+  restart(): void {
+    this.inner = this.conflict = this.onNestedClosed = undefined
+    this.parts = []
+    this.partBytes = this.ownMs = 0
   }
 }
 

@@ -18,7 +18,7 @@ export interface KnownStep extends StoredStep {
   readonly position: number
   /** Its call had failed before. */
   readonly isRepeat: boolean
-  /** The error or race no longer counts, because a retry was asked for. */
+  /** The error or race no longer counts, because a retry was asked for, or the step runs again by itself. */
   isRetried: boolean
   /** This attempt has made its call. */
   isReached: boolean
@@ -36,6 +36,8 @@ export class StepStore {
   keepsDetails = false
   /** Set once no further step can be stored in this run. */
   refusal: MeshError | undefined
+  /** The number of steps that earlier attempts have stored. */
+  loaded = 0
   /** The position of the last `retry`. */
   retriedAt = -1
   /** By position. */
@@ -56,7 +58,7 @@ export class StepStore {
         if (bytes.length > 0) this.#index(decodeStep(bytes), position, false)
       }
       this.bytes = reply.bytes
-      this.reported = this.first
+      this.reported = this.loaded = this.first
       this.keepsDetails = (reply.version ?? 2) > 2
       if (reply.isFull) this.refusal ??= NO_ROOM
       if (this.first >= reply.count) return reply
@@ -116,10 +118,21 @@ export class StepStore {
     isReached: boolean
   ): KnownStep {
     const previous = this.#outcomes.get(key)
-    // The copy of a late error is the same failure.
-    const isCopy = previous !== undefined && previous.details.lateMs > 0 && !previous.isRetried
+    // The copy of a late error is the same failure, and so are the errors of one step's own retries.
+    const isCopy = previous !== undefined && (previous.isRetried ? previous.details.dueAt : previous.details.lateMs) > 0
     const isRepeat = isCopy ? previous.isRepeat : previous !== undefined
-    const known = { key, name, isChild, ms, value, details, position, isRepeat, isRetried: false, isReached }
+    const known = {
+      key,
+      name,
+      isChild,
+      ms,
+      value,
+      details,
+      position,
+      isRepeat,
+      isRetried: details.dueAt > 0,
+      isReached
+    }
     this.#steps[position] = known
     for (const retried of details.retried) if (this.#steps[retried]) this.#steps[retried].isRetried = true
     if (details.kind === 'retry') this.retriedAt = position

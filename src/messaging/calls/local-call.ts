@@ -3,7 +3,9 @@
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { fromAnswerShape, toAnswerShape } from '../../../protocols/error-details.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
 import type { LocalBus } from '../local-bus.ts'
 import { Draft, type MessageBuilder } from '../outgoing/message-builder.ts'
@@ -102,12 +104,12 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
   }
 
   /** A handler's error is reduced to its wire form, without a stack, as over a link. */
-  fail(error: unknown, thrown = false): void {
+  fail(error: unknown, thrown = false, advice?: RetryAdvice): void {
     if (this.finished) return
     this.finish()
     // The node's own errors keep their details.
     const own = !thrown && error instanceof MeshError
-    const reported = own ? error : fromAnswerShape({ ...toAnswerShape(error), thrown })
+    const reported = own ? error : fromAnswerShape(withAdvice(toAnswerShape(error), thrown, advice))
     this.#bus.post(() => this.#reject(reported))
   }
 

@@ -1,6 +1,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { RetryAdvice, RetryOptions } from '../../../protocols/errors.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Due } from '../../base/core/collections/deadline-heap.ts'
 import type { JobOutput } from '../point-to-point/inbound.ts'
@@ -48,7 +49,7 @@ export interface ServedCall {
   part(attributes: AttributeSet, data: unknown): void
   end(): void
   /** `thrown` marks a handler's error, which means that the request has run. */
-  fail(error: unknown, thrown?: boolean): void
+  fail(error: unknown, thrown?: boolean, advice?: RetryAdvice): void
   /** Fails the call while its handler runs, and aborts the handler's signal. */
   abort(reason: MeshError): void
   /** Ends the call with `answer` because the node stops, if the client understands that. `reason` aborts the signal. */
@@ -97,7 +98,7 @@ export abstract class AbortableCall implements Due {
     return (this.cause ??= new MeshError('ERR_ABORTED', 'The request has ended.'))
   }
 
-  abstract fail(error: unknown, thrown?: boolean): void
+  abstract fail(error: unknown, thrown?: boolean, advice?: RetryAdvice): void
 
   /** Sets `finished` and releases what the call holds. */
   protected abstract finish(): void
@@ -128,6 +129,8 @@ export interface JobControl {
   /** `delay` overrides the retry delay, in ms. */
   refuse(error: MeshError, delay: number | undefined): void
   working(): void
+  /** Set by the handler's queue, for the failures that the handler does not throw. */
+  retries: RetryOptions | undefined
   /** Set by the handler's queue, to restart `maxDuration`. */
   renew: (() => void) | undefined
 }

@@ -3,10 +3,12 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { supportsErrorDetails, toAnswerShape } from '../../../protocols/error-details.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { COUNTED } from '../../../protocols/framing/constants.ts'
 import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
+import { supportsRetryAdvice, withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { encodeFail } from '../../../protocols/request-response/codec.ts'
 import { Kind, MOVE_ABOVE_BYTES } from '../../../protocols/request-response/constants.ts'
@@ -152,9 +154,11 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
     this.finish()
   }
 
-  fail(error: unknown, thrown = false): void {
+  fail(error: unknown, thrown = false, advice?: RetryAdvice): void {
     if (this.finished) return
-    const shape = { ...(supportsErrorDetails(this.link.remote) ? toAnswerShape(error) : toRemoteShape(error)), thrown }
+    const { remote } = this.link
+    const plain = supportsErrorDetails(remote) ? toAnswerShape(error) : toRemoteShape(error)
+    const shape = withAdvice(plain, thrown, advice, supportsRetryAdvice(remote))
     this.#sendLast(Kind.fail, (call) => encodeFail(call, shape))
     this.finish()
   }

@@ -1,8 +1,8 @@
 import type { Delivery, DeliveryGuarantee, RetryStrategy } from '../../../protocols/envelope/message/message.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
-import type { RetryPolicy } from '../../base/core/retry.ts'
+import { DEFAULTED_OPTIONS, type RetryPolicy } from '../../base/core/retry.ts'
 import type { GuaranteeOptions, SendOptions } from '../types.ts'
-import { checkDelay, isCount, isDuration } from './options.ts'
+import { checkDelay, checkRetryFor, isCount, isDuration } from './options.ts'
 
 /** A message's delivery guarantee, resolved from its send options and validated. */
 export interface Guarantee {
@@ -34,12 +34,21 @@ const MEMBERS = new Set([
   'maxRetries',
   'retryDelay',
   'maxRetryDelay',
+  'retryFor',
   'acknowledgmentRequired',
   'duplicateDetection'
 ])
 
-/** Top-level options take precedence over those in `guarantee`. Throws `ERR_CONFIG`. */
-export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: GuaranteeDefaults): Guarantee {
+/**
+ * Top-level options take precedence over those in `guarantee`. `given` has the options before any defaults were added.
+ * Throws `ERR_CONFIG`.
+ */
+export function guaranteeOf(
+  options: SendOptions,
+  implied: Delivery,
+  defaults: GuaranteeDefaults,
+  given = options
+): Guarantee {
   const { guarantee = {}, delivery = implied, durable = false } = options
   checkMembers(guarantee)
   if (!DELIVERIES.includes(delivery)) throw invalidOption('delivery', `one of ${DELIVERIES.join(', ')}`)
@@ -59,9 +68,13 @@ export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: G
   })
   if (retryDelay !== undefined && maxRetryDelay !== undefined && maxRetryDelay < retryDelay)
     throw invalidOption(keyOf(options, 'maxRetryDelay'), `at least retryDelay, which is ${retryDelay}`)
+  const retryFor = memberOf(options, 'retryFor')
+  checkRetryFor(retryFor, keyOf(options, 'retryFor'))
   const policy = {
     strategy,
     maxRetries,
+    explicit: DEFAULTED_OPTIONS.filter((name) => memberOf(given, name) !== undefined),
+    ...(retryFor !== undefined && { retryFor }),
     ...((retryDelay ?? maxRetryDelay) !== undefined && { retryDelay, maxRetryDelay })
   }
   const acknowledged = flag(options, 'acknowledgmentRequired') ?? delivery !== 'at-most-once'
@@ -96,7 +109,9 @@ export function storedGuarantee(
       strategy: requested?.retryStrategy ?? 'exponential',
       maxRetries: requested?.maxRetries ?? maxRetries,
       retryDelay: requested?.retryDelay,
-      maxRetryDelay: requested?.maxRetryDelay
+      maxRetryDelay: requested?.maxRetryDelay,
+      retryFor: requested?.retryFor,
+      explicit: requested?.explicit
     },
     acknowledged,
     numbered: acknowledged && (delivery === 'exactly-once' || durable || requested?.duplicateDetection === true),

@@ -59,6 +59,7 @@ export function sameOptions(a: SendOptions, b: SendOptions): boolean {
     a.maxRetries === b.maxRetries &&
     a.retryStrategy === b.retryStrategy &&
     a.retryDelay === b.retryDelay &&
+    a.retryFor === b.retryFor &&
     a.maxRetryDelay === b.maxRetryDelay &&
     a.datacontenttype === b.datacontenttype &&
     a.dataschema === b.dataschema &&

@@ -1,6 +1,7 @@
 import { MAX_ID_BYTES } from '../../../protocols/envelope/header/header-layout.ts'
 import { isLastTime } from '../../../protocols/envelope/message/iso-time.ts'
 import { checkAttributes } from '../../../protocols/envelope/message/validate.ts'
+import type { RetryOptions } from '../../../protocols/errors.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption, optionError, unknownOption } from '../../base/core/option-errors.ts'
 import type { ProtectionOptions } from '../../base/core/protection.ts'
@@ -76,7 +77,7 @@ const SEND_OPTIONS = new Set([
   ...MESSAGE_OPTIONS,
   ...PROTECTION,
   ...['delivery', 'key', 'durable', 'rerun', 'to', 'delay', 'at'],
-  ...['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay'],
+  ...['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay', 'retryFor'],
   ...['acknowledgmentRequired', 'duplicateDetection', 'guarantee', 'signal', 'timeout']
 ])
 /** The members of `RequestOptions`, plus `delivery` so that callers can spread a type's characteristics. */
@@ -151,6 +152,22 @@ function isShort(value: unknown): boolean {
 
 export function isDuration(value: unknown): value is number {
   return typeof value === 'number' && value >= 0 && value <= MAX_DURATION_MS
+}
+
+export const RETRY_OPTIONS = ['maxRetries', 'retryDelay', 'retryFor'] as const
+
+/** The retry options that are set, or undefined if there are none. Throws `ERR_CONFIG`. */
+export function retryOptionsOf(options: RetryOptions): RetryOptions | undefined {
+  const { maxRetries, retryDelay, retryFor } = options
+  if (maxRetries !== undefined && !isCount(maxRetries)) throw invalidOption('maxRetries', 'a non-negative integer')
+  checkDelay(retryDelay, 'retryDelay')
+  checkRetryFor(retryFor)
+  const entries = RETRY_OPTIONS.flatMap((name) => (options[name] === undefined ? [] : [[name, options[name]]]))
+  return entries.length === 0 ? undefined : Object.fromEntries(entries)
+}
+
+export function checkRetryFor(ms: unknown, key = 'retryFor'): void {
+  if (ms !== undefined && !isDuration(ms)) throw invalidOption(key, `a number of ms from 0 to ${MAX_DURATION_MS}`)
 }
 
 export function isCount(value: unknown): value is number {

@@ -4,9 +4,9 @@ import type { Delivery } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Parent } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
+import { PROVIDER_RETRY_BASE } from '../../base/core/retry.ts'
 import type { SendOptions } from '../types.ts'
 
-const FIRST_RETRY_DELAY_MS = 1_000
 const MAX_RETRY_DELAY_MS = 300_000
 
 const SUBMITTER_ONLY = 'The control plane stores the job and sends it on, so it cannot be protected from end to end.'
@@ -30,7 +30,7 @@ export function replicatedOptions(options: SendOptions, implied: Delivery): Send
     throw unsupportedForJobs('acknowledgmentRequired', 'A job is kept until a worker has finished it.')
   const longest = options.maxRetryDelay ?? guarantee?.maxRetryDelay
   const first = options.retryDelay ?? guarantee?.retryDelay
-  const retryDelay = first ?? Math.min(FIRST_RETRY_DELAY_MS, Number(longest) >= 0 ? longest! : Infinity)
+  const retryDelay = first ?? Math.min(PROVIDER_RETRY_BASE, Number(longest) >= 0 ? longest! : Infinity)
   const maxRetryDelay = longest ?? Math.max(MAX_RETRY_DELAY_MS, retryDelay)
   return { ...options, durable: true, ordering: ordering ?? 'none', delivery, retryDelay, maxRetryDelay }
 }

@@ -139,7 +139,7 @@ export class Templates {
       )
     // Requests cannot be exactly-once, even if their type implies it. Callers retry them.
     const asked = this.#pattern !== 'point-to-point' && implied.delivery === 'exactly-once'
-    const requested = guaranteeOf(options, asked ? 'at-least-once' : implied.delivery, this.#defaults)
+    const requested = guaranteeOf(options, asked ? 'at-least-once' : implied.delivery, this.#defaults, requestedOptions)
     const order = this.#orderingOf({ ...options, delivery: requested.delivery }, implied)
     const { ordering, group } = order
     const guarantee = ordering === 'total' ? orderedGuarantee(requested, options) : requested
@@ -236,7 +236,7 @@ export function storedTemplate(
 
 function wireGuarantee(guarantee: Guarantee, { ordering, group }: Order): DeliveryGuarantee {
   const { delivery: mode, timeout, policy, acknowledged, numbered } = guarantee
-  const { strategy: retryStrategy, maxRetries, retryDelay, maxRetryDelay } = policy
+  const { strategy: retryStrategy, maxRetries, retryDelay, maxRetryDelay, retryFor, explicit } = policy
   const order = group === undefined ? { ordering } : { ordering, group }
   const all = { mode, ...order, timeout, retryStrategy, maxRetries, acknowledgmentRequired: acknowledged }
   const { lease, durable } = guarantee
@@ -244,6 +244,9 @@ function wireGuarantee(guarantee: Guarantee, { ordering, group }: Order): Delive
     ...all,
     ...(retryDelay !== undefined && { retryDelay }),
     ...(maxRetryDelay !== undefined && { maxRetryDelay }),
+    ...(retryFor !== undefined && { retryFor }),
+    // Only a stored message has its policy rebuilt from these attributes.
+    ...(durable && { explicit }),
     ...(numbered && { duplicateDetection: true }),
     ...(lease && { lease }),
     ...(durable && { durable })

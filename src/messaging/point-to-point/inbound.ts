@@ -1,6 +1,7 @@
 /** The interface of an incoming message, independent of its transport. */
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Portable } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../../base/core/change.ts'
@@ -132,7 +133,7 @@ export interface Inbound {
    */
   readonly commit?: ((changes: readonly Change[], retry?: CommitRetry) => Promise<void>) | undefined
   /** `delay` overrides the sender's retry delay, in ms. `thrown` marks an error thrown by the handler. */
-  refuse(error: unknown, delay?: number, thrown?: boolean): void
+  refuse(error: unknown, delay?: number, thrown?: boolean, advice?: RetryAdvice): void
   /** Asks the sender to pause this message's flow. */
   pause(paused: PausedSenders): void
 }

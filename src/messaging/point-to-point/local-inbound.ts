@@ -1,7 +1,9 @@
 /** An incoming message that was sent or redirected on this node. */
 
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
+import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import { flowOf, type ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import type { Inbound, Lease } from './inbound.ts'
@@ -105,12 +107,12 @@ export class LocalInbound implements Inbound, Lease {
     this.#tracked?.recognised()
   }
 
-  refuse(error: unknown, delay?: number, thrown = false): void {
+  refuse(error: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
     this.release()
     this.lost?.(error)
     // Convert thrown values to a `RemoteError`, as a link would.
-    const own = !thrown && error instanceof MeshError
-    this.#tracked?.failed(own ? error : new RemoteError({ ...toRemoteShape(error), thrown }), delay)
+    const own = !thrown && error instanceof MeshError && advice === undefined
+    this.#tracked?.failed(own ? error : new RemoteError(withAdvice(toRemoteShape(error), thrown, advice)), delay)
   }
 
   pause(paused: PausedSenders): void {

@@ -1,9 +1,11 @@
 /** An incoming message received over a link. Settling it returns credit and sends the acknowledgement. */
 
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
+import { supportsRetryAdvice, withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import {
   encodeFlow,
   encodeNak,
@@ -170,13 +172,13 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     this.#linkState.repeats.add(this.#sequence)
   }
 
-  refuse(error: unknown, delay?: number, thrown = false): void {
+  refuse(error: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
     this.release()
     if (this.#linkState === undefined || this.#settled) return
     this.#settled = true
     this.#linkState.open--
     if (this.#link.closed) return
-    const shape = { ...toRemoteShape(error), thrown }
+    const shape = withAdvice(toRemoteShape(error), thrown, advice, supportsRetryAdvice(this.#link.remote))
     // An older sender would charge a retry for this answer. It learns of the stop when the link closes.
     if (shape.code === 'ERR_INTERRUPTED' && !thrown && !this.interruptible) return
     this.#link.send(Kind.nak, encodeNak({ sequence: this.#sequence, error: shape, delay }), false)

@@ -1,4 +1,5 @@
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
+import type { RetryAdvice } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Inbound, Lease } from './inbound.ts'
 
@@ -62,7 +63,7 @@ export class RestoredInbound implements Inbound {
     this.#first?.again()
   }
 
-  refuse(error: unknown, delay?: number, thrown = false): void {
-    this.#first?.refuse(error, delay, thrown)
+  refuse(error: unknown, delay?: number, thrown = false, advice?: RetryAdvice): void {
+    this.#first?.refuse(error, delay, thrown, advice)
   }
 }

@@ -1,8 +1,9 @@
 /** The pipeline state machine: item order, stage concurrency, retries and backpressure. */
 
+import { adviceOf } from '../../../protocols/errors.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
-import { backoff } from '../../base/core/retry.ts'
-import { Charges } from '../../delivery/core/failure-policy.ts'
+import { failureDelay, type RetryPolicy } from '../../base/core/retry.ts'
+import { Charges, type Verdict } from '../../delivery/core/failure-policy.ts'
 import { createStageChain, type Item, type Stage, type StageChain, statusOf } from './stage.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan, StageStatus } from './types.ts'
 
@@ -217,20 +218,16 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
 
   #failed(item: Item | undefined, failure: PipelineInput & { kind: 'failed' }, now: number, effects: Effects): void {
     if (item === undefined) return
-    const { error, outcome = 'failed', worker } = failure
+    const { error } = failure
     const { plan, counters } = stageOf(item)
     const { sequence, attempts } = item
     counters.failed++
-    const { retries: maxRetries, maxCrashes, repeatable = true } = plan
-    item.charges ??= new Charges()
-    const verdict = item.charges.judge(outcome, worker, now, { maxRetries, maxCrashes, durable: false, repeatable })
-    const poison = verdict === 'poison'
-    if (verdict === 'wait' || verdict === 'retry') {
-      // Only the item's own failures lengthen its delay.
-      const longest = backoff(plan.retryDelay, verdict === 'retry' ? item.charges.retries - 1 : 0, plan.maxRetryDelay)
+    const delay = this.#charge((item.charges ??= new Charges()), plan, failure, now)
+    const poison = delay === 'poison'
+    if (typeof delay === 'number') {
       endCall(stageOf(item))
       item.state = 'pausing'
-      effects.push({ kind: 'set-timer', sequence, delay: longest * this.#random() })
+      effects.push({ kind: 'set-timer', sequence, delay })
       this.#startWaiting(item.line, item.stage, effects)
       return
     }
@@ -252,6 +249,28 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       this.#drop(items, effects, item)
       effects.push({ kind: 'stopped', loss, unfinished: items.map((each) => each.sequence) })
     }
+  }
+
+  /** Returns the delay before the next attempt, or why there is none. */
+  #charge(
+    charges: Charges,
+    plan: StagePlan,
+    failure: PipelineInput & { kind: 'failed' },
+    now: number
+  ): number | Verdict {
+    const { error, outcome = 'failed', ranMs = 0, isPoolFailing = false } = failure
+    const { retries: maxRetries, maxCrashes, repeatable = true } = plan
+    const policy: RetryPolicy = { ...plan, strategy: 'exponential', maxRetries, hasFullJitter: true }
+    if (outcome === 'failed')
+      return (
+        charges.fail({ ...failure, advice: adviceOf(error), ranMs, isPoolFailing }, policy, now, this.#random) ??
+        'exhausted'
+      )
+    const verdict = charges.judge(outcome, failure.worker, now, { maxRetries, maxCrashes, durable: false, repeatable })
+    // Only the item's own failures lengthen its delay.
+    return verdict === 'wait' || verdict === 'retry'
+      ? failureDelay(policy, verdict === 'retry' ? charges.retries : 1, this.#random)
+      : verdict
   }
 
   /** A poison item explains the crashes that the other items of its stage were charged with. */

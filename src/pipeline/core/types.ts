@@ -20,6 +20,10 @@ export interface StagePlan {
   retryDelay: number
   /** Cap on the backoff, in ms. */
   maxRetryDelay: number
+  /** How long transient errors cost no retry, in ms. */
+  retryFor?: number | undefined
+  /** See `RetryPolicy`. */
+  explicit?: readonly string[] | undefined
   /** An item is given up once this many workers were lost during its attempts, even if it has retries left. */
   maxCrashes: number
   /** Timeout per attempt in ms. The driver enforces it. */
@@ -60,6 +64,11 @@ export type PipelineInput =
       error: unknown
       outcome?: Outcome
       worker?: string | undefined
+      /** How long the call took, in ms. */
+      ranMs?: number
+      isPoolFailing?: boolean
+      /** See `Failure`. */
+      borrow?(): boolean
     }
   /** Crashes may have been taken back from an item whose call is in flight. */
   | { kind: 'acquitted'; sequence: number }

@@ -1,13 +1,15 @@
-/** The types of queue groups that appear in limits, events and statistics, and the timing that handlers share with them. */
+/** The types of queue groups that appear in limits, events and statistics, and the policy that handlers share with them. */
 
-/** How often the judge of a failing pool is asked for a probe. */
-export const FAILING_POLL_MS = 50
-/** A pool that fails for a shorter time has met a few bad publications in a row, and is not reported. */
-export const REPORT_FAILING_MS = 1_000
+import type { RetryPolicy } from '../../base/core/retry.ts'
 
 /** How long last retries wait in a pool that has never succeeded, in ms. A few publications that fail may well be bad. */
 export function lastRetryPatience(backlog: number): number {
   return backlog <= 5 ? 20_000 : Number.POSITIVE_INFINITY
+}
+
+/** A publisher sets no policy, so a handler may replace all of this one. */
+export function publicationPolicy(maxRetries: number, retryDelay: number, maxRetryDelay?: number): RetryPolicy {
+  return { strategy: 'exponential', maxRetries, retryDelay, maxRetryDelay, explicit: [] }
 }
 
 export interface QueueGroupLimits {

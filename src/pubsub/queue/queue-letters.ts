@@ -69,7 +69,7 @@ export function poisonedEvent(
 ): Extract<PubSubEvent, { kind: 'queue-poisoned' }> {
   const cause = {
     ERR_POISON: `${plural(crashes, 'member')} died with it (limits.maxCrashes)`,
-    ERR_MAX_RETRIES: `${plural(retries, 'attempt')} failed (limits.maxRetries)`,
+    ERR_MAX_RETRIES: `${plural(retries, 'attempt')} failed (maxRetries)`,
     ERR_NO_RESPONDERS: `${retries > 0 ? `${plural(retries, 'attempt')} failed` : 'a member left it unfinished'} and no member is left for a retry`
   }[code]
   const message = `Queue group "${queue}" gave up on a publication to "${topic}": ${cause}. Fix the members, then replay the dead letter.`

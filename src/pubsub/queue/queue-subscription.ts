@@ -89,9 +89,9 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     return this.#worker.unstarted
   }
 
-  assigned(peer: string, assignment: QueueAssignment, countsFailures: boolean): void {
+  assigned(peer: string, assignment: QueueAssignment, countsFailures: boolean, readsAdvice: boolean): void {
     this.counts.received += assignment.messages.length
-    this.#worker.assigned(peer, assignment, countsFailures, this.#c.clock.monotonic())
+    this.#worker.assigned(peer, assignment, countsFailures, this.#c.clock.monotonic(), readsAdvice)
     this.#serve()
   }
 
@@ -203,11 +203,11 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     } else if (failure.outcome === 'postponed' || failure.outcome === 'interrupted') {
       this.#running.delete(loop)
       this.#worker.defer(task, 'interrupted', this.#c.clock.monotonic() + (failure.delay ?? 0))
-    } else this.#settle(loop, 'failed', failure.delay)
+    } else this.#settle(loop, 'failed', failure)
     this.#schedule()
   }
 
-  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>, delay?: number): void {
+  #settle(loop: Loop, outcome: Exclude<QueueOutcome, 'held'>, failure?: Failure): void {
     const running = this.#running.get(loop)
     if (running === undefined) return
     this.#running.delete(loop)
@@ -215,7 +215,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     const now = this.#c.clock.monotonic()
     if (outcome !== 'failed' && outcome !== 'returned') this.#worker.settle(task, outcome)
     else if (interrupted) this.#worker.settle(task, 'interrupted')
-    else this.#worker.failed(task, message.id, outcome, now, delay)
+    else this.#worker.failed(task, message.id, outcome, now, { ...failure, ranMs: now - since })
     if (outcome === 'done') this.#worker.measured(now - since)
   }
 

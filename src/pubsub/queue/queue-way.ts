@@ -89,7 +89,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     // Handovers ignore credit, so they need a bound of their own.
     const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
     if (subscription !== undefined && hasCapacity) {
-      subscription.assigned(peer, assignment, this.supports(peer, 'failures'))
+      subscription.assigned(peer, assignment, this.supports(peer, 'failures'), this.supports(peer, 'advice'))
       return
     }
     const state = subscription === undefined ? 'closed' : 'draining'

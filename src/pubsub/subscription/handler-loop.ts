@@ -3,17 +3,12 @@
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cursor } from '../../../protocols/replicated-topics/messages.ts'
-import type { Outcome } from '../../delivery/core/failure-policy.ts'
+import type { Failure } from './core/retry-schedule.ts'
+
+export type { Failure }
 
 /** The key of an internal subscribe option. It is true if a handler reads the subscription. */
 export const HANDLED: unique symbol = Symbol('handled')
-
-/** How a run of a handler ended, if it did not succeed. `delay` is what the handler has asked for, in ms. */
-export interface Failure {
-  readonly outcome: Outcome
-  readonly error: unknown
-  readonly delay: number | undefined
-}
 
 /** An iterator whose reader reports each outcome. `attempts` is missing if no message is delivered again. */
 export interface HandlerLoop extends AsyncIterator<Message> {

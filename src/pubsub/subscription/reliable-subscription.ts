@@ -6,12 +6,13 @@ import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { plural } from '../../base/plural.ts'
 import type { Timer } from '../../base/ports.ts'
+import { PROBE_INTERVAL_MS } from '../../routing/core/failure-streak.ts'
 import { missing, missingFor } from '../common/gaps.ts'
 import { isOrdered } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress } from '../common/types.ts'
-import { REPORT_FAILING_MS, type Settled } from '../core/queue-types.ts'
+import type { Settled } from '../core/queue-types.ts'
 import { type BacklogIterator, STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { type Lease, LeaseQueue } from './core/lease-queue.ts'
@@ -339,11 +340,12 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     if (lease === undefined || this.isClosed) return
     const { bytes, offset, feed, settled } = lease.item as Item & QueuedPublication
     const now = this.#components.clock.monotonic()
-    if (this.#retries!.ended(lease, failure?.outcome ?? 'done', failure?.delay, now)) this.#release(loop)
+    if (this.#retries!.ended(lease, failure, now)) this.#release(loop)
     else {
       if (failure !== undefined) {
         const cursor = offset && feed === this.replicated ? { after: offset.sequence, run: offset.epoch } : undefined
-        if (!(await this.policy!.giveUp({ bytes, cursor }, this.#finalError(failure), lease.attempts))) return
+        if (!(await this.policy!.giveUp({ bytes, cursor }, this.#finalError(failure, lease.attempts), lease.attempts)))
+          return
       }
       settled?.(failure && 'dead-lettered')
       this.#acknowledge(loop)
@@ -353,17 +355,14 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
     this.#serve()
   }
 
-  #finalError({ outcome, error }: Failure): MeshError {
+  #finalError({ outcome, error }: Failure, attempts: number): MeshError {
     if (outcome !== 'failed') return error as MeshError
-    const problem = `The handler of "${this.pattern}" failed ${plural(this.policy!.maxRetries + 1, 'time')}`
-    return new MeshError(
-      'ERR_MAX_RETRIES',
-      `${problem} (limits.maxRetries). The last error was: ${describeThrown(error)}`
-    )
+    const problem = `The handler of "${this.pattern}" failed ${plural(attempts, 'time')}`
+    return new MeshError('ERR_MAX_RETRIES', `${problem} (maxRetries). The last error was: ${describeThrown(error)}`)
   }
 
   #reportFailing(now: number): void {
-    const isFailing = this.#retries!.failingFor(now) >= REPORT_FAILING_MS
+    const isFailing = this.#retries!.failingFor(now) >= PROBE_INTERVAL_MS
     if (isFailing === this.#isFailing) return
     this.#isFailing = isFailing
     const { owner, pattern } = this

@@ -64,7 +64,10 @@ export class Candidates {
     if (failedOn.length === 0) return this.#isHealthy
     const isFresh = (member: Member): boolean => this.#isHealthy(member) && isUntried(member, failedOn)
     const isProven = (member: Member): boolean => this.handles(member) && this.#flow.outliers.isProven(member.target)
-    return [isFresh, isProven].find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
+    // A failing pool ejects only to rotate its probes, which must not return an item to a broken worker.
+    const isFreshProbe = (member: Member): boolean =>
+      this.#flow.outliers.isFailing(this.#now) && this.handles(member) && isUntried(member, failedOn)
+    return [isFresh, isFreshProbe, isProven].find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
   }
 
   readonly #isHealthy = (member: Member): boolean => {

@@ -1,44 +1,38 @@
 /** The failures of a pool since its last success, and the probes that follow them. Part of `OutlierDetector`. */
 
-import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { backoff, DEFAULT_MAX_RETRIES } from '../../base/core/retry.ts'
 
-/** The time between probes doubles to this limit, so that a few bad items in a row cost a healthy pool little. */
-const FIRST_PROBE_MS = 50
-const PROBE_INTERVAL_MS = 1_000
-/** A probe that has run this long, and twice as long as the last failure took, no longer holds up the next one. */
-const PROBE_PATIENCE_MS = 3_000
+/** How often the owner of a failing pool asks for a probe. The time between probes doubles from this to the interval. */
+export const PROBE_POLL_MS = 50
+/** A pool that fails for a shorter time has met a few bad items in a row, and is not reported. */
+export const PROBE_INTERVAL_MS = 1_000
+/** How long a pool may take to show an outage or its end. A last retry and a slow probe each get this long. */
+export const EVIDENCE_MS = 3_000
 /** How long the last retries are kept for a healthy worker, if no worker of the pool has ever finished an item. */
 const NEW_POOL_GRACE_MS = 150_000
-/** More retries than the default give no precedence. Bad items with many retries would otherwise be the only probes. */
-const MAX_RANK = DEFAULT_MAX_RETRIES
-/** How long an item without retries is spared. A stream of bad items would otherwise keep it waiting for good. */
+/** How long a new item without retries is spared. A stream of bad items would otherwise keep it waiting for good. */
 const SPARE_MS = 60_000
 /** The pool stops failing if its probes have only been postponed or cancelled for this long. */
 const UNJUDGED_MS = 30_000
-/** The most probes that are not charged, which is about a quarter of an hour. */
-const MAX_FREE_PROBES = 900
-const MAX_ORIGINS = 4_096
-/** Its multiples spread evenly between 0 and 1. */
-const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
+/** The most retries that are lent, which is about a quarter of an hour of probes. */
+const MAX_LENT_RETRIES = 900
+/** Bounds the origins and the step names that a streak remembers. */
+const MAX_NAMES = 4_096
 
 /** What the choice of a probe needs to know about a waiting item. */
 export interface ProbeCandidate {
-  readonly retriesLeft: number
+  readonly runs: number
+  /** It has no retry left. */
+  readonly isLast: boolean
   /** The item must not overtake older ones. */
-  readonly isOrdered: boolean
-  /** The longest delay that the item accepts before a retry, in ms. It is 0 for an item that has not failed. */
-  readonly maxRetryDelay: number
-  /** The item has never run. */
-  readonly isNew?: boolean
-  /** Its runs that cost no retry. An item that keeps postponing itself says nothing about the pool. */
-  readonly freeRuns?: number
+  readonly isOrdered?: boolean
+  /** How long its last retry may wait for a healthy worker, in ms. */
+  readonly patience: number
   /** Items of different origins are served round robin, so that the bad items of one cannot hide the good items of another. */
   readonly origin?: string
   /** The items that wait behind its key. They cannot be probes, so they lend it their retries. */
   followers?(): number
-  /** Called if the item is picked, and a failure must not be charged. */
-  exempt?(): void
 }
 
 /** Times are monotonic ms. */
@@ -48,6 +42,8 @@ export class FailureStreak<Worker> {
   readonly workers = new Set<Worker>()
   /** The workers that have failed a probe since every worker last had one. */
   readonly probed = new Set<Worker>()
+  /** The names of the steps that have failed. */
+  readonly steps = new BoundedSet<string>(MAX_NAMES)
   /** None of `workers` has ever finished an item. */
   isUnproven = true
   /** When the pool began to count as failing. */
@@ -57,10 +53,11 @@ export class FailureStreak<Worker> {
   #probes = 0
   #probeBeganAt = Number.NEGATIVE_INFINITY
   #nextProbeAt = 0
-  #patience = PROBE_PATIENCE_MS
-  #freeProbes = 0
+  #patience = EVIDENCE_MS
+  #followers = 0
+  #lentRetries = 0
   /** The number of the last probe of each origin. */
-  readonly #lastProbes = new BoundedMap<string, number>(MAX_ORIGINS)
+  readonly #lastProbes = new BoundedMap<string, number>(MAX_NAMES)
   #failedAt = 0
   #slowestFailure = 0
   /** When the first of the probes began that have not ended. */
@@ -73,7 +70,7 @@ export class FailureStreak<Worker> {
 
   /** Whether a probe has run far longer than any failure took. Long items show a recovery in no other way. */
   isOutlived(now: number): boolean {
-    return now - this.#runningSince >= Math.max(PROBE_PATIENCE_MS, 2 * this.#slowestFailure)
+    return now - this.#runningSince >= Math.max(EVIDENCE_MS, 2 * this.#slowestFailure)
   }
 
   /** Records a failure while the pool is failing. */
@@ -81,7 +78,7 @@ export class FailureStreak<Worker> {
     if (began < this.#probeBeganAt) return
     this.probed.add(worker)
     if (pool.every((one) => this.probed.has(one))) this.probed.clear()
-    this.#patience = Math.max(PROBE_PATIENCE_MS, 2 * (now - began))
+    this.#patience = Math.max(EVIDENCE_MS, 2 * (now - began))
     this.probeEnded(began, now)
   }
 
@@ -90,7 +87,7 @@ export class FailureStreak<Worker> {
     if (this.failingSince === undefined || began < this.failingSince) return false
     this.#runningSince = Number.POSITIVE_INFINITY
     if (began >= this.#probeBeganAt)
-      this.#nextProbeAt = this.#probeBeganAt + backoff(FIRST_PROBE_MS, this.#probes - 1, PROBE_INTERVAL_MS)
+      this.#nextProbeAt = this.#probeBeganAt + backoff(PROBE_POLL_MS, this.#probes - 1, PROBE_INTERVAL_MS)
     return now - this.#failedAt >= UNJUDGED_MS + this.#slowestFailure
   }
 
@@ -100,7 +97,14 @@ export class FailureStreak<Worker> {
     this.#runningSince = Number.POSITIVE_INFINITY
   }
 
-  /** Picks the item with the most retries left. Among equals, origins are served round robin, and then the oldest, the newest and one between. */
+  /** Takes a retry of the items that wait behind keys. Returns false if they have none left. */
+  lendRetry(): boolean {
+    if (this.#lentRetries >= Math.min(DEFAULT_MAX_RETRIES * this.#followers, MAX_LENT_RETRIES)) return false
+    this.#lentRetries++
+    return true
+  }
+
+  /** Picks the item with the fewest runs. Among equals, origins take turns, and so do their oldest and newest item. */
   nextProbe<T>(
     now: number,
     items: () => Iterable<T>,
@@ -112,36 +116,25 @@ export class FailureStreak<Worker> {
     const failingFor = now - this.failingSince!
     const keepsLastRetries =
       this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one))
-    let best: { item: T; candidate: ProbeCandidate }[] = []
-    let [bestRank, bestProbe, lentRetries] = [Number.NEGATIVE_INFINITY, 0, 0]
+    const prefersNewest = this.#probes % 2 === 1
+    let best: { item: T; origin: string; rank: number; lastProbe: number } | undefined
+    this.#followers = 0
     for (const item of items()) {
       const candidate = describe(item)
-      const { retriesLeft, isOrdered, maxRetryDelay, origin = '' } = candidate
-      if (retriesLeft === 0 && keepsLastRetries && failingFor < maxRetryDelay) continue
-      if (retriesLeft === 0) lentRetries += MAX_RANK * (candidate.followers?.() ?? 0)
-      const rank = rankOf(candidate, failingFor)
-      if (rank < bestRank || (rank === bestRank && isOrdered)) continue
+      const { runs, isLast, isOrdered = false, patience, origin = '' } = candidate
+      if (isLast && keepsLastRetries && runs > 0 && failingFor < patience) continue
+      if (isLast) this.#followers += candidate.followers?.() ?? 0
+      // An item with few retries must not be the first to be given up.
+      const rank = isLast && (runs > 0 || failingFor < SPARE_MS) ? Math.max(runs, DEFAULT_MAX_RETRIES) : runs
       const lastProbe = this.#lastProbes.get(origin) ?? 0
-      if (rank > bestRank || lastProbe < bestProbe) [best, bestRank, bestProbe] = [[], rank, lastProbe]
-      if (lastProbe === bestProbe) best.push({ item, candidate })
+      const order = best === undefined ? -1 : rank - best.rank || (isOrdered ? 1 : lastProbe - best.lastProbe)
+      if (order < 0 || (order === 0 && prefersNewest)) best = { item, origin, rank, lastProbe }
     }
-    if (best.length === 0) return undefined
-    const position = [0, 1, (this.#probes * GOLDEN_RATIO) % 1][this.#probes % 3]!
-    const { item, candidate } = best[Math.round(position * (best.length - 1))]!
-    if (candidate.retriesLeft === 0 && this.#freeProbes < Math.min(lentRetries, MAX_FREE_PROBES)) {
-      this.#freeProbes++
-      candidate.exempt?.()
-    }
-    this.#lastProbes.touch(candidate.origin ?? '', ++this.#probes)
+    if (best === undefined) return undefined
+    this.#lastProbes.touch(best.origin, ++this.#probes)
     this.#runningSince = Math.min(this.#runningSince, now)
     this.#probeBeganAt = now
     this.#nextProbeAt = now + this.#patience
-    return item
+    return best.item
   }
-}
-
-function rankOf({ retriesLeft, isNew = false, freeRuns = 0 }: ProbeCandidate, failingFor: number): number {
-  if (isNew && (retriesLeft > 0 || failingFor >= SPARE_MS)) return MAX_RANK
-  const rank = Math.min(retriesLeft, MAX_RANK)
-  return rank - freeRuns
 }

@@ -1,7 +1,7 @@
 /** The judge of workers and pools: finds the workers that fail far more often than others, and pools that fail as a whole. */
 
 import { backoff } from '../../base/core/retry.ts'
-import { FailureStreak, type ProbeCandidate } from './failure-streak.ts'
+import { EVIDENCE_MS, FailureStreak, type ProbeCandidate } from './failure-streak.ts'
 import { OutcomeWindow } from './outcome-window.ts'
 
 /** The agent on `peer` fails items of this type far more often than its other instances. It gets none for `duration` ms. */
@@ -27,7 +27,6 @@ const MIN_STREAK = 5
 const MIN_UNPROVEN_STREAK = 3
 /** A streak is forgotten after this long without a failure or a waiting item. */
 const STREAK_MEMORY_MS = 300_000
-const LAST_RETRY_MS = 3_000
 
 class WorkerRecord {
   readonly outcomes = new OutcomeWindow(WINDOW)
@@ -75,7 +74,7 @@ export class OutlierDetector<Worker> {
    */
   get lastRetryDelay(): number {
     const streak = this.#streak
-    return streak !== undefined && streak.failingSince === undefined && streak.items.size > 1 ? LAST_RETRY_MS : 0
+    return streak !== undefined && streak.failingSince === undefined && streak.items.size > 1 ? EVIDENCE_MS : 0
   }
 
   /** For how many ms the pool has been failing, or 0. */
@@ -146,6 +145,21 @@ export class OutlierDetector<Worker> {
     streak.failingSince = now
     this.#records.clear()
     this.#failing.clear()
+  }
+
+  /** Names the step in which the last failure arose. */
+  stepFailed(name: string): void {
+    this.#streak?.steps.add(name)
+  }
+
+  /** A step that has failed is stored now. The pool works, although its long items may all fail again further on. */
+  stepSucceeded(name: string, began: number): void {
+    if (this.#streak?.steps.has(name) && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
+  }
+
+  /** Whether the items behind keys pay for the failure of a probe that has no retry left. */
+  lendRetry(now: number): boolean {
+    return this.isFailing(now) && this.#streak!.lendRetry()
   }
 
   /** A run has ended with neither a success nor a failure: it was postponed, cancelled or lost. */

@@ -20,11 +20,13 @@ const details: StepDetails = {
   retried: [3, 4],
   wanted: [3],
   ordinal: 6,
-  lateMs: 10
+  lateMs: 10,
+  failures: 11,
+  dueAt: 12
 }
 const STEP_BYTES = [1, 107, 1, 110, 1, 5, 1, 1, 7]
 /** Without the kind, which comes first. */
-const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6, 10]
+const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6, 10, 11, 12]
 const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, child: { agent: 'a', id: 'j/c' } }
 
 describe('the codecs of replicated jobs', () => {

@@ -76,13 +76,7 @@ describe('OutlierDetector', () => {
 })
 
 describe('OutlierDetector as the judge of a pool', () => {
-  const job = (id: string, retriesLeft = 3, more = {}) => ({
-    id,
-    retriesLeft,
-    isOrdered: false,
-    maxRetryDelay: 0,
-    ...more
-  })
+  const job = (id: string, runs = 0, more = {}) => ({ id, runs, isLast: false, patience: 0, ...more })
 
   /** The workers in `proven` have finished a job. */
   function poolOf(pool: string, proven = pool) {
@@ -134,11 +128,18 @@ describe('OutlierDetector as the judge of a pool', () => {
     assert.deepEqual([detector.isFailing(300_999), detector.isFailing(301_000)], [true, false])
   })
 
-  it('probes with the most retries left, oldest and newest in turn, and passes the probes between workers', () => {
+  it('probes with the fewest runs, oldest and newest in turn, and passes the probes between workers', () => {
     const { detector, fail, probe } = poolOf('ab')
     fail('a', '123')
     fail('b', '45')
-    const jobs = [job('tired', 1), job('oldest'), job('stubborn', 100), job('newest'), job('retried', 2)]
+    const jobs = [
+      job('tired', 2),
+      job('oldest'),
+      job('between'),
+      job('newest'),
+      job('retried', 1),
+      job('frail', 0, { isLast: true })
+    ]
     assert.equal(probe(10, jobs), 'oldest')
     fail('a', '6', 10)
     assert.deepEqual([detector.isEjected('a', 10), detector.isEjected('b', 10)], [true, false])
@@ -161,7 +162,7 @@ describe('OutlierDetector as the judge of a pool', () => {
   it('lets origins take turns, and passes over a job that keeps postponing itself', () => {
     const { detector, fail, probe } = poolOf('a')
     fail('a', '12345')
-    const jobs = [job('poller', 3, { freeRuns: 9 }), job('a1'), job('b', 3, { origin: 'b' }), job('a2')]
+    const jobs = [job('poller', 9), job('a1'), job('b', 0, { origin: 'b' }), job('a2')]
     const picks = [0, 1_000, 2_000].map((now) => {
       const id = probe(now, jobs)
       detector.itemEnded(now, now)
@@ -174,7 +175,7 @@ describe('OutlierDetector as the judge of a pool', () => {
   })
 
   it('keeps last retries for 150 s while no worker has finished a job, unless a new one joins', () => {
-    const last = [job('x', 0, { maxRetryDelay: 300_000 })]
+    const last = [job('x', 3, { isLast: true, patience: 300_000 })]
     for (const [now, workers] of [
       [150_000, 'a'],
       [1, 'ab']

@@ -2,7 +2,7 @@
 
 import { rootTrace } from '../../../../protocols/envelope/message/message-trace.ts'
 import { isSampled } from '../../../../protocols/envelope/message/trace.ts'
-import type { ErrorCode } from '../../../../protocols/errors.ts'
+import { adviceOf, type ErrorCode } from '../../../../protocols/errors.ts'
 import {
   backoff,
   DEFAULT_MAX_RETRIES,
@@ -53,7 +53,8 @@ export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListen
 }
 
 /** What the failure policy needs to know about an attempt. */
-type JudgedAttempt<S extends PendingSend> = Pick<Attempt<S>, 'member' | 'peer' | 'loss' | 'run'>
+type JudgedAttempt<S extends PendingSend> = Pick<Attempt<S>, 'member' | 'peer' | 'loss' | 'run'> &
+  Partial<Pick<Attempt<S>, 'began'>>
 
 /** Invariant: every message that was added is settled once, by `settle` or before `givenUp`. */
 export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S>, StallOwner<S> {
@@ -173,7 +174,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   hold(send: S): boolean {
     // A separate method, because its closures would make every call allocate a context.
-    return send.mayBeHeld && this.#components.stalls.held.applies(send.template) && this.#hold(send)
+    return send.mayBeHeld && this.#components.stalls.held.applies(send.template, send.isReleased) && this.#hold(send)
   }
 
   #hold(send: S): boolean {
@@ -190,23 +191,19 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       get gone(): boolean {
         return send.gone
       },
-      retriesLeft: maxRetries - retries,
-      isNew: send.attempts === 1,
-      freeRuns: Math.max(0, send.attempts - 1 - retries),
+      runs: send.attempts - 1,
+      isLast: setbacks?.charges.isLast(maxRetries) ?? maxRetries === 0,
       origin: [
         attributes.guarantee?.job?.source ?? attributes.source,
         attributes.routing?.priority,
         send.constraints?.key
       ].join('\0'),
-      // An item with fewer retries than the default has asked to fail early.
-      followers: () => (retries < DEFAULT_MAX_RETRIES ? 0 : (this.#owner.followers?.(send) ?? 0)),
-      exempt: () => {
-        send.isExempt = retries >= DEFAULT_MAX_RETRIES
-      },
+      followers: () => this.#owner.followers?.(send) ?? 0,
       isOrdered: template.ordering === 'causal',
-      maxRetryDelay: mayWaitLonger ? maxRetryDelay : 0,
+      patience: mayWaitLonger ? maxRetryDelay : 0,
       release: (isProbe) => {
         send.isProbe = isProbe
+        send.isReleased = true
         this.resume(send)
       }
     })
@@ -386,7 +383,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     delay: number | undefined,
     attempt: JudgedAttempt<S> | undefined
   ): void {
-    const { router, resolver, clock, limits } = this.#components
+    const { router, clock, limits, random } = this.#components
     const { history, template } = send
     const { charges } = history
     const now = clock.monotonic()
@@ -394,9 +391,10 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     history.member = attempt?.member ?? history.member
     if (outcome === 'refused' && this.#offersElsewhere(send, error, now)) return
     if (outcome === 'crashed') acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
-    if (outcome === 'failed' && send.isExempt) charges.retries--
-    send.isExempt = false
-    if (outcome === 'failed') void resolver.widen(template.name)
+    if (outcome === 'failed') {
+      this.#handlerFailed(send, error, delay, attempt)
+      return
+    }
     // A gateway that reports a lost worker is alive itself, so each report counts.
     const worker = outcome !== 'crashed' ? attempt?.peer : attempt?.loss && processOf(attempt.member)
     const verdict = charges.judge(outcome, worker, now, {
@@ -407,34 +405,49 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     })
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else if (verdict === 'fail') this.giveUp(send, error, outcome === 'invalid' ? undefined : codeOf(error))
-    else if (verdict === 'exhausted')
-      this.#fail(send, 'ERR_MAX_RETRIES', `${plural(send.attempts, 'attempt')} failed`, error)
+    else if (verdict === 'exhausted') this.#exhausted(send, error)
     // Silence may be this node's own outage, so `WorkerLoss` has to confirm that crash.
     else if (verdict === 'poison' && attempt?.loss !== 'silent') this.#poison(send)
-    else if (verdict === 'retry' || outcome === 'postponed') this.#retry(send, error, delay)
+    else if (verdict === 'retry' || outcome === 'postponed')
+      this.#retry(send, error, delay ?? failureDelay(template.policy, charges.retries, random))
     else this.#tryAgain(send, error, outcome !== 'not-started' || mayHaveArrived(attempt))
   }
 
-  #retry(send: S, error: unknown, requested: number | undefined): void {
-    const { clock, random } = this.#components
-    const { history, template } = send
-    history.misses = 0
-    const isValid = requested !== undefined && requested >= 0
-    const delay = isValid
-      ? Math.min(requested, MAX_RETRY_AFTER)
-      : Math.max(failureDelay(template.policy, history.charges.retries, random), this.#lastRetryDelay(send))
-    if (clock.monotonic() + delay >= send.expires)
+  #handlerFailed(send: S, error: unknown, delay: number | undefined, attempt: JudgedAttempt<S> | undefined): void {
+    const { router, resolver, clock, random } = this.#components
+    const { template, mayBeHeld, history } = send
+    const { charges } = history
+    const now = clock.monotonic()
+    const pool = mayBeHeld ? router.outliersOf(template) : undefined
+    const failure = {
+      advice: adviceOf(error),
+      worker: attempt?.peer ?? send.lastWorker,
+      delay,
+      ranMs: now - (attempt?.began ?? now),
+      leftMs: send.timeLeft(clock),
+      isDurable: template.durable,
+      isPoolFailing: pool?.isFailing(now) === true,
+      // An item with fewer retries than the default has asked to fail early.
+      borrow: () => charges.retries >= DEFAULT_MAX_RETRIES && pool?.lendRetry(now) === true
+    }
+    void resolver.widen(template.name)
+    const wait = charges.fail(failure, template.policy, clock.now(), random)
+    if (this.stopped) this.giveUp(send, stoppedError(), undefined)
+    else if (wait === undefined) this.#exhausted(send, error)
+    else
+      this.#retry(send, error, Math.max(wait, delay === undefined && isPatient(send) ? (pool?.lastRetryDelay ?? 0) : 0))
+  }
+
+  #retry(send: S, error: unknown, requested: number): void {
+    const delay = Math.min(requested, MAX_RETRY_AFTER)
+    send.history.misses = 0
+    if (this.#components.clock.monotonic() + delay >= send.expires)
       this.#fail(send, 'ERR_TTL', 'its ttl expires before its next attempt', error)
     else this.#suspend(send, true, delay)
   }
 
-  /** Applies only to the default delays. */
-  #lastRetryDelay({ template, history, mayBeHeld, draft }: S): number {
-    const { strategy, maxRetries, retryDelay, maxRetryDelay } = template.policy
-    const isDefault =
-      strategy === 'exponential' && (retryDelay ?? maxRetryDelay ?? draft?.extra?.deadline) === undefined
-    const isLast = history.charges.retries === maxRetries
-    return mayBeHeld && isDefault && isLast ? (this.#components.router.outliersOf(template)?.lastRetryDelay ?? 0) : 0
+  #exhausted(send: S, error: unknown): void {
+    this.#fail(send, 'ERR_MAX_RETRIES', `${plural(send.attempts, 'attempt')} failed`, error)
   }
 
   /** Follows a setback that was not the item's own. The attempt is `counted` if a handler may have seen it. */
@@ -472,6 +485,13 @@ const SHED_CODES: readonly ErrorCode[] = ['ERR_QUEUE_FULL', 'ERR_OVERLOADED', 'E
 
 function mayHaveArrived(attempt: JudgedAttempt<PendingSend> | undefined): boolean {
   return attempt?.loss !== undefined && attempt.run !== 'unsent'
+}
+
+/** Whether its next retry is its last, and may wait for the evidence of an outage because it has the default delays. */
+function isPatient({ template, history: { charges }, draft }: PendingSend): boolean {
+  const { strategy, maxRetries, retryDelay, maxRetryDelay } = template.policy
+  const isDefault = strategy === 'exponential' && (retryDelay ?? maxRetryDelay ?? draft?.extra?.deadline) === undefined
+  return isDefault && charges.isLast(maxRetries)
 }
 
 function isRepeatable({ durable, policy }: PendingSend['template']): boolean {

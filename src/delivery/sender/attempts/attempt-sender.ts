@@ -78,7 +78,7 @@ export class AttemptSender<S extends PendingSend> {
     const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
     if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)
-    if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = false
+    if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = send.isReleased = false
     if (judged && error === undefined) router.itemSucceeded(member, template, began)
     else if (judged && send.mayBeHeld) router.itemFailed(member, template, send.id, began, now)
     if (error === undefined || takenBack) return

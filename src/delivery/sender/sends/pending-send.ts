@@ -1,6 +1,7 @@
 /** The sender's state for an acknowledged message. */
 
 import type { IntrusiveSetMember } from '../../../base/core/collections/intrusive-set.ts'
+import type { Clock } from '../../../base/ports.ts'
 import type { Mark } from '../../../causality/core/destination.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import type { Draft } from '../../../messaging/outgoing/message-builder.ts'
@@ -52,8 +53,8 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   cancelled = false
   /** It may run although its pool is failing. */
   isProbe = false
-  /** The failure of this probe costs no retry. */
-  isExempt = false
+  /** Its pool has recovered, and it need not wait behind the items that are still held. */
+  isReleased = false
   /** The current or last transmission. */
   attempt: Attempt<this> | undefined
   setbacks: Setbacks | undefined
@@ -80,7 +81,23 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   get failedOn(): readonly string[] | undefined {
     if (this.setbacks === undefined) return undefined
     const { charges, refusals, rejectedBy: failedOn = charges.failedOn } = this.setbacks
-    return refusals === undefined ? failedOn : [...failedOn, ...refusals.peers]
+    const { lastOn } = charges
+    const failed = refusals === undefined ? failedOn : [...failedOn, ...refusals.peers]
+    return lastOn === undefined ? failed : [...failed, lastOn]
+  }
+
+  get lastOn(): string | undefined {
+    return this.setbacks?.charges.lastOn
+  }
+
+  /** The worker of the last attempt, which this node need not have made. */
+  get lastWorker(): string | undefined {
+    return undefined
+  }
+
+  /** The ms until it expires. */
+  timeLeft(clock: Clock): number {
+    return this.expires - clock.monotonic()
   }
 
   /** Increases in the order of submission. */

@@ -12,6 +12,8 @@ import { INTERRUPTED, RETURNED, type WorkItem } from '../../../agent/work-item.t
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
+import { transientOf } from '../../../delivery/transient-error.ts'
+import { checkDelay } from '../../../messaging/options/options.ts'
 import type { PortableRun } from '../../../messaging/point-to-point/inbound.ts'
 import { LeasedSteps } from './leased-steps.ts'
 
@@ -162,13 +164,19 @@ export class Assignment {
   }
 
   /** Throws `ERR_CONFIG` for an invalid delay, and the assignment then continues. */
-  fail({ message = 'The HTTP worker failed the job.', name = 'Error', code, retry, delay, step }: JobFailure): void {
-    if (step !== undefined) deliveryOf(this.context).job?.steps?.blame(step)
+  fail(failure: JobFailure): void {
+    const { message = 'The HTTP worker failed the job.', name = 'Error', code, retry, transient, delay, step } = failure
+    const steps = deliveryOf(this.context).job?.steps
+    if (transient) checkDelay(delay)
+    if (step !== undefined) steps?.blame(step)
     if (this.#kind === 'message') {
       if (retry === false) this.context.term(message)
-      else if (delay !== undefined) this.context.nak(delay)
+      else if (delay !== undefined && !transient) this.context.nak(delay)
     }
-    this.abandon(Object.assign(new Error(message), { name, code, stack: `${name}: ${message}` }))
+    const stored = step === undefined ? undefined : transientOf(steps?.errorOf(step)?.error, this.#host.clock.now())
+    const retryable = transient ?? (stored && true)
+    const facts = retryable === undefined ? {} : { retryable, retryAfter: delay ?? stored?.retryAfter }
+    this.abandon(Object.assign(new Error(message), { name, code, stack: `${name}: ${message}`, ...facts }))
   }
 
   /** Throws like `ctx.postpone()`, and the assignment then continues. */

@@ -96,6 +96,7 @@ export class LeasedSteps {
           key.resolve(idempotencyKey)
           return value.promise.finally(() => this.#running.delete(name))
         },
+        undefined,
         !errors
       )
     )

@@ -22,6 +22,8 @@ export interface WorkItem {
   /** When it was last assigned, and when a loop last threw on it. */
   assignedAt: number
   failedAt: number
+  /** It is not assigned before this time, except in a handover. */
+  dueAt: number
   /** It was lost with a member or on its way to one, so it is assigned by itself. */
   unbatched: boolean
   /** It was the only work item in its latest assignment, so it did not wait in a prefetched batch. */

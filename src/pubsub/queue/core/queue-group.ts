@@ -1,21 +1,21 @@
 /** Publisher-side state machine that assigns publications to the members of a queue group. */
 
+import type { RetryAdvice } from '../../../../protocols/errors.ts'
 import { MAX_BATCH_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
-import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
 import { covers, matches } from '../../../base/core/topic-pattern.ts'
 import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
-import type { ProbeCandidate } from '../../../routing/core/failure-streak.ts'
+import { PROBE_INTERVAL_MS, PROBE_POLL_MS, type ProbeCandidate } from '../../../routing/core/failure-streak.ts'
 import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
 import type { QueueInterest } from '../../core/interest.ts'
 import {
-  FAILING_POLL_MS,
   lastRetryPatience,
+  publicationPolicy,
   type QueueDropReason,
   type QueueGroupLimits,
   type QueueGroupStatus,
-  type QueueWaitReason,
-  REPORT_FAILING_MS
+  type QueueWaitReason
 } from '../../core/queue-types.ts'
 import { QueueBacklog, type WorkItem } from './queue-backlog.ts'
 import { WorkerIdentities } from './worker-identities.ts'
@@ -79,7 +79,7 @@ interface Vacancy {
 }
 
 /** How often a member is asked what it holds. This frame is unrelated to the probes of a failing pool. */
-const PROBE_INTERVAL_MS = 5_000
+const QUERY_INTERVAL_MS = 5_000
 const NEVER = Number.POSITIVE_INFINITY
 /** A member's last report can arrive after the news that it has left. */
 const LAST_REPORT_MS = 1_000
@@ -159,7 +159,7 @@ export class QueueGroup {
     const members = this.#present()
     const ejected = members.filter((member) => this.#isEjected(member, now)).length
     const stalledFor = this.waiting > 0 ? now - this.#progressAt : 0
-    const isFailing = members.some(({ judge }) => judge.failingFor(now) >= REPORT_FAILING_MS)
+    const isFailing = members.some(({ judge }) => judge.failingFor(now) >= PROBE_INTERVAL_MS)
     return { active: members.length - ejected, ejected, stalledFor, isFailing }
   }
 
@@ -242,6 +242,7 @@ export class QueueGroup {
       charges,
       assignedAt: 0,
       failedAt: 0,
+      dueAt: 0,
       unbatched: charges !== undefined && charges.crashes > 0,
       alone: false,
       ticket: undefined
@@ -270,7 +271,7 @@ export class QueueGroup {
       confirmedRound: 0,
       handedOver: false,
       state: 'active',
-      probeAt: inFlight.size > 0 ? now : now + PROBE_INTERVAL_MS,
+      probeAt: inFlight.size > 0 ? now : now + QUERY_INTERVAL_MS,
       removeAt: undefined,
       lostAt: undefined
     })
@@ -373,15 +374,15 @@ export class QueueGroup {
   #applyOutcomes(member: MemberState, { outcomes }: QueueReport, now: number): Set<number> {
     const held = new Set<number>()
     const returned: WorkItem[] = []
-    for (const [tag, outcome] of outcomes) {
+    for (const [tag, outcome, advice] of outcomes) {
       const item = member.inFlight.get(tag)
       if (outcome === 'held') held.add(tag)
       if (item === undefined || outcome === 'held') continue
       member.inFlight.delete(tag)
       if (outcome === 'declined') item.declined = [...(item.declined ?? []), member.key]
-      if (outcome === 'failed') this.#failed(member, item, now)
-      else if (outcome !== 'done') member.judge.itemReturned(item.assignedAt)
-      if ((outcome === 'failed' || outcome === 'interrupted') && !this.#judge(item, outcome, member, now)) continue
+      if (outcome === 'failed' && !this.#failed(member, item, advice, now)) continue
+      if (outcome !== 'failed' && outcome !== 'done') member.judge.itemReturned(item.assignedAt)
+      if (outcome === 'interrupted' && !this.#judge(item, outcome, member, now)) continue
       if (outcome !== 'done') returned.push(item)
       else this.#done(member, item, now)
     }
@@ -397,16 +398,23 @@ export class QueueGroup {
     item.settled?.()
   }
 
-  #failed(member: MemberState, item: WorkItem, now: number): void {
+  /** Charges a failure to the member, its pool and the work item. Returns whether the work item runs again. */
+  #failed(member: MemberState, item: WorkItem, advice: RetryAdvice | undefined, now: number): boolean {
     const { judge, worker, peer } = member
     const pool = (): Set<string> => this.#poolOf(member)
     const wasFailing = judge.isFailing(now)
     item.failedAt = now
     // A work item that has failed before says little about the member.
-    const duration = item.charges?.retries ? undefined : judge.failed(worker, now, pool)
+    const duration = item.charges?.retries || item.charges?.outage ? undefined : judge.failed(worker, now, pool)
     judge.itemFailed(worker, item.serial, item.assignedAt, now, pool)
     if (duration !== undefined || judge.isFailing(now) !== wasFailing) this.#reviewAt = now
     if (duration !== undefined && !judge.isFailing(now)) this.#ports.ejected(peer, duration)
+    const failure = { advice, worker, ranMs: now - item.assignedAt, isPoolFailing: judge.isFailing(now) }
+    // By default another member gets the work item at once.
+    const policy = publicationPolicy(this.#limits.maxRetries, 0)
+    const delay = (item.charges ??= new Charges()).fail(failure, policy, now, NO_JITTER)
+    item.dueAt = now + (delay ?? 0)
+    return this.#charged(item, delay === undefined ? 'ERR_MAX_RETRIES' : undefined, now)
   }
 
   /** The identities of the member and of the active members with its pattern. */
@@ -416,17 +424,23 @@ export class QueueGroup {
   }
 
   /** Charges an attempt that may have started. Returns whether the work item runs again. */
-  #judge(item: WorkItem, outcome: Outcome, { key, worker }: MemberState, now: number): boolean {
-    item.redeliveries++
+  #judge(item: WorkItem, outcome: Outcome, { key }: MemberState, now: number): boolean {
     const { maxRetries, maxCrashes } = this.#limits
     // The free losses bound an assignment that never arrives. Crashes have their own limit, and may be taken back.
     const limits = { maxRetries, maxCrashes, durable: outcome === 'crashed', repeatable: true }
-    const verdict = (item.charges ??= new Charges()).judge(outcome, outcome === 'failed' ? worker : key, now, limits)
-    this.#ports.charged?.(item)
+    const verdict = (item.charges ??= new Charges()).judge(outcome, key, now, limits)
     // A work item in a batch may only have been prefetched, so that crash cannot be the deciding one.
-    if (verdict !== 'exhausted' && (verdict !== 'poison' || !item.alone)) return true
+    const isPoison = verdict === 'poison' && item.alone
+    return this.#charged(item, isPoison ? 'ERR_POISON' : verdict === 'exhausted' ? 'ERR_MAX_RETRIES' : undefined, now)
+  }
+
+  /** Gives the work item up if there is a `code`. Returns whether it runs again. */
+  #charged(item: WorkItem, code: QueueFailure | undefined, now: number): boolean {
+    item.redeliveries++
+    this.#ports.charged?.(item)
+    if (code === undefined) return true
     this.#progressAt = now
-    this.#ports.gaveUp(item, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')
+    this.#ports.gaveUp(item, code)
     return false
   }
 
@@ -451,10 +465,10 @@ export class QueueGroup {
   /** A probe comes from its member's own lanes, so it follows the rules for retries. */
   #probePools(members: MemberState[], now: number): void {
     const patience = lastRetryPatience(this.#backlog.length)
-    const describe = ({ charges }: WorkItem): ProbeCandidate => ({
-      retriesLeft: Math.max(0, this.#limits.maxRetries - (charges?.retries ?? 0)),
-      isOrdered: false,
-      maxRetryDelay: charges?.retries ? patience : 0
+    const describe = ({ charges, redeliveries: runs }: WorkItem): ProbeCandidate => ({
+      runs,
+      isLast: charges?.isLast(this.#limits.maxRetries) ?? this.#limits.maxRetries === 0,
+      patience
     })
     const idle = members.filter((one) => one.judge.isFailing(now) && one.credit > 0 && this.#mayTake(one))
     const wasProbed = ({ judge, worker }: MemberState): number => Number(judge.isEjected(worker, now))
@@ -466,7 +480,7 @@ export class QueueGroup {
       this.#send(member, 'work', [this.#assign(member, item, now)], now)
       item.alone = true
     }
-    this.#ports.dispatchAfter(FAILING_POLL_MS)
+    this.#ports.dispatchAfter(PROBE_POLL_MS)
   }
 
   /**
@@ -580,7 +594,7 @@ export class QueueGroup {
         this.#backlog.take(member.key) ??
         (isEjected ? undefined : this.#backlog.take(member.pattern))
       if (item === undefined) break
-      const isLast = item.charges?.retries === this.#limits.maxRetries
+      const isLast = item.charges?.isLast(this.#limits.maxRetries) === true
       const wait = isLast ? item.failedAt + member.judge.lastRetryDelay - now : 0
       if (wait > 0) {
         this.#enqueue(item, 'front', now)
@@ -615,7 +629,7 @@ export class QueueGroup {
       member.round = this.#ports.serial()
       member.credit = 0
     }
-    if (mode === 'probe') member.probeAt = now + PROBE_INTERVAL_MS
+    if (mode === 'probe') member.probeAt = now + QUERY_INTERVAL_MS
     if (messages.length > 0) {
       this.#members.delete(member.key)
       this.#members.set(member.key, member)
@@ -664,7 +678,7 @@ export class QueueGroup {
   #enqueue(item: WorkItem, end: 'front' | 'back', now: number, takers?: MemberState[]): void {
     const { topic, declined, charges, redeliveries, settled } = item
     const isMatch = (pattern: string): boolean => matches(pattern, topic)
-    const hasFailed = charges !== undefined && charges.failedOn.length > 0
+    const hasFailed = charges !== undefined && (charges.failedOn.length > 0 || charges.lastOn !== undefined)
     const lanes =
       declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#retryLanes(item, now, takers)
     if (lanes.length > 0) this.#backlog.add(item, lanes, end)
@@ -696,21 +710,24 @@ export class QueueGroup {
 
   /** The lanes of a work item that some member has failed or declined. Empty if no member could ever take it. */
   #retryLanes(
-    { topic, declined, charges, failedAt }: WorkItem,
+    { topic, declined, charges, failedAt, dueAt }: WorkItem,
     now: number,
     takers: MemberState[] | undefined
   ): string[] {
     const matching = this.#present().filter(({ key, pattern }) => matches(pattern, topic) && !declined?.includes(key))
     if (matching.length === 0) return []
     const able = preferring(matching, (one) => takers?.includes(one) ?? one.state === 'active')
-    const failedOn = charges?.failedOn ?? []
+    const { failedOn = [], lastOn } = charges ?? {}
     const { members, until } =
-      failedOn.length > 0
-        ? this.#chooseForRetry(able, failedOn, failedAt, now)
-        : { members: preferring(able, (one) => !this.#isEjected(one, now)), until: NEVER }
+      now < dueAt
+        ? { members: [], until: dueAt }
+        : failedOn.length > 0
+          ? this.#chooseForRetry(able, failedOn, failedAt, now)
+          : { members: preferring(able, (one) => !this.#isEjected(one, now)), until: NEVER }
+    const others = preferring(members, ({ worker }) => worker !== lastOn)
     this.#reviewAt = Math.min(this.#reviewAt, until)
     // A handover cannot wait for the retry delay.
-    return [REVIEW_LANE, ...(takers !== undefined && members.length === 0 ? able : members).map(({ key }) => key)]
+    return [REVIEW_LANE, ...(takers !== undefined && members.length === 0 ? able : others).map(({ key }) => key)]
   }
 
   /**

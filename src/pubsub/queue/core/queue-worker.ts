@@ -1,16 +1,18 @@
 /** Subscriber-side state machine that pulls work for one queue group member. */
 
+import type { RetryAdvice } from '../../../../protocols/errors.ts'
 import type {
   AssignedMessage,
   QueueAssignment,
   QueueOutcome,
-  QueueReport
+  QueueReport,
+  TaggedOutcome
 } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Cursor } from '../../../../protocols/replicated-topics/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
-import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
-import { Charges, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
-import type { QueueGroupLimits, Settled } from '../../core/queue-types.ts'
+import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import { Charges, type Failure, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
+import { publicationPolicy, type QueueGroupLimits, type Settled } from '../../core/queue-types.ts'
 
 /** ms after which a prefetched message that no loop has started goes back to its publisher. */
 const HOLD_MS = 50
@@ -33,7 +35,7 @@ interface Source {
   readonly held: Set<number>
   round: number
   /** Outcomes that the publisher may not have received. The first `reported` were sent, and a probe repeats them. */
-  readonly outcomes: [number, QueueOutcome][]
+  readonly outcomes: TaggedOutcome[]
   reported: number
   /** How many outcomes preceded the latest request. An answer to that request confirms them. */
   requested: number
@@ -41,6 +43,7 @@ interface Source {
   unreturned: Task[]
   /** The publisher counts the failures of its messages, which older releases do not. */
   countsFailures: boolean
+  readsAdvice: boolean
   /** Set after a failure if the publisher does not count failures: until when this member asks it for nothing. */
   pausedUntil: number | undefined
   /** Set when the publisher is declared dead: until when it may return and adopt the runs. */
@@ -65,6 +68,8 @@ export interface Task extends AssignedMessage {
   /** Set if the task stays in a replicated log, so that it can always be given up. Called when it leaves this member. */
   readonly ended?: (outcome: QueueOutcome) => void
 }
+
+type FailedRun = Partial<Pick<Failure, 'delay' | 'advice'>> & Pick<Failure, 'ranMs'>
 
 export interface QueueWorkerPorts {
   /** Whether the group has another member for the topic. */
@@ -91,7 +96,8 @@ export class QueueWorker {
   /** By publisher and message id. */
   readonly #charges = new BoundedMap<string, Charges>(MAX_CHARGED)
   /** Tasks during a delay that a handler has asked for, and failed ones that cannot go back to a publisher. */
-  #delayed: { task: Task; outcome: Exclude<QueueOutcome, 'held'>; until: number }[] = []
+  #delayed: { task: Task; outcome: Exclude<QueueOutcome, 'held'>; until: number; advice: RetryAdvice | undefined }[] =
+    []
   #hasSucceeded = false
   /** Pauses since the last success. */
   #pauses = 0
@@ -133,13 +139,15 @@ export class QueueWorker {
     peer: string,
     { session, round, mode, messages }: QueueAssignment,
     countsFailures: boolean,
-    now: number
+    now: number,
+    readsAdvice = false
   ): void {
     const source = this.#source(peer, session)
     if (round < source.round) return
     source.round = round
     source.connected = true
     source.countsFailures ||= countsFailures
+    source.readsAdvice ||= readsAdvice
     source.keepUntil = Number.POSITIVE_INFINITY
     source.unreturned = []
     if (mode === 'work' || mode === 'empty') {
@@ -191,7 +199,7 @@ export class QueueWorker {
     this.settle(task, outcome)
   }
 
-  settle(task: Task, outcome: Exclude<QueueOutcome, 'held'>): void {
+  settle(task: Task, outcome: Exclude<QueueOutcome, 'held'>, advice?: RetryAdvice): void {
     const { source, tag } = task
     const isUnfinished = outcome !== 'done' && outcome !== 'declined'
     task.ended?.(outcome)
@@ -201,20 +209,24 @@ export class QueueWorker {
     } else if (source === undefined) task.settled?.(outcome === 'done' ? undefined : 'dropped')
     else {
       source.held.delete(tag)
-      source.outcomes.push([tag, outcome])
+      source.outcomes.push(advice && source.readsAdvice ? [tag, outcome, advice] : [tag, outcome])
       if (isUnfinished && !source.connected) source.unreturned.push(task)
       this.#unreported.add(source)
     }
   }
 
   /** Keeps the task until then without a loop, and then settles it. */
-  defer(task: Task, outcome: Exclude<QueueOutcome, 'held'>, until: number): void {
-    this.#delayed.push({ task, outcome, until })
+  defer(task: Task, outcome: Exclude<QueueOutcome, 'held'>, until: number, advice?: RetryAdvice): void {
+    this.#delayed.push({ task, outcome, until, advice })
   }
 
-  /** A loop threw on the task, or could not open it (`returned`). `id` is the message's, and `delay` the handler's. */
-  failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number, delay?: number): void {
-    const giveBack = (): void => (delay ? this.defer(task, outcome, now + delay) : this.settle(task, outcome))
+  /** A loop threw on the task, or could not open it (`returned`). `id` is the message's. */
+  failed(task: Task, id: string, outcome: 'failed' | 'returned', now: number, run: FailedRun = { ranMs: 0 }): void {
+    const { delay, advice, ranMs } = run
+    // The delay of a `nak()` passes here, and replaces the handler's `retryDelay`.
+    const passed = delay === undefined ? advice : advice && { ...advice, retryDelay: undefined }
+    const giveBack = (): void =>
+      delay ? this.defer(task, outcome, now + delay, passed) : this.settle(task, outcome, passed)
     const hasPublisher = this.#hasPublisher(task)
     if (task.ended !== undefined || (hasPublisher && (task.source!.countsFailures || outcome === 'returned'))) {
       giveBack()
@@ -229,13 +241,16 @@ export class QueueWorker {
     // A member that has never succeeded may be the one at fault, so it gives the others more time to take the task.
     const isUnproven = hasRivals && !this.#hasSucceeded
     const maxRetries = this.#limits.maxRetries + (isUnproven ? UNPROVEN_RETRIES : 0)
-    const limits = { ...this.#limits, maxRetries, durable: false, repeatable: true }
-    if (charges.judge('failed', undefined, now, limits) === 'exhausted') {
+    const policy = publicationPolicy(maxRetries, RETRY_BASE, STALL_LIMIT_MS)
+    // An older publisher would assign the task again at once, so its transient errors cost retries.
+    const failure = { advice, delay, ranMs, isDurable: !hasPublisher, isPoolFailing: false }
+    const wait = charges.fail(failure, policy, now, NO_JITTER)
+    if (wait === undefined) {
       this.#charges.delete(key)
       this.#ports.gaveUp(task, charges)
       if (task.source !== undefined) this.settle(task, 'done')
     } else if (hasPublisher) giveBack()
-    else this.defer(task, 'failed', now + (delay ?? backoff(RETRY_BASE, charges.retries - 1, STALL_LIMIT_MS)))
+    else this.defer(task, 'failed', now + wait)
   }
 
   /** Ends the retry delays, pauses and waits for dead publishers that are over by `now`. */
@@ -249,7 +264,7 @@ export class QueueWorker {
 
   #release(now: number): void {
     if (this.#delayed.length === 0) return
-    for (const { task, outcome, until } of this.#delayed) if (now >= until) this.settle(task, outcome)
+    for (const { task, outcome, until, advice } of this.#delayed) if (now >= until) this.settle(task, outcome, advice)
     this.#delayed = this.#delayed.filter(({ until }) => now < until)
   }
 
@@ -370,6 +385,7 @@ export class QueueWorker {
       requested: 0,
       unreturned: [],
       countsFailures: false,
+      readsAdvice: false,
       pausedUntil: undefined,
       keepUntil: Number.POSITIVE_INFINITY,
       want: 0,

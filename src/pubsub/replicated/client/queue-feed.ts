@@ -92,7 +92,8 @@ export class QueueFeed {
     const start = { after: this.#start?.after, run: this.#start?.run, since: this.#start?.since }
     const known = { session: this.#session, serial: this.#serial, ...start }
     const call = { op: 'pull', ...caller, durable, acknowledges: subscription.acknowledges, ...known } as const
-    const { session, serial, after, run, assignments, gap, start: created } = await this.#call<PullReply>(call, POLL_MS)
+    const reply = await this.#call<PullReply>(call, POLL_MS)
+    const { session, serial, after, run, assignments, gap, start: created, readsAdvice } = reply
     if (subscription.signal.aborted) return
     if (created !== undefined) this.#c.client.countSkipped(caller, created, subscription.signal)
     this.#hasCalled = true
@@ -128,7 +129,7 @@ export class QueueFeed {
         }
       })
       const assignment = { session, member: caller.member, round, mode: mode as QueueAssignment['mode'], messages }
-      subscription.assigned(REPLICATED_LOG, assignment, true)
+      subscription.assigned(REPLICATED_LOG, assignment, true, readsAdvice === true)
     }
   }
 

@@ -159,7 +159,7 @@ export class SharedQueue {
     if (messages > 0) outbox.gap = { serial, messages }
     this.#told += messages
     const gap = messages > 0 ? { reason: this.#window.gapReason, messages } : undefined
-    return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap })
+    return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap, readsAdvice: true })
   }
 
   #hasGapFor({ acknowledges, gap }: Outbox): boolean {
@@ -304,7 +304,10 @@ export class SharedQueue {
     const { clock, limits } = this.#term
     const publication = this.#items.get(bytes)
     if (publication === undefined || charges === undefined) return
-    const most = Math.max(0, limits.queue.maxRetries - Number(this.#group.isProbing(clock.monotonic())))
+    const most = Math.max(
+      0,
+      (charges.maxRetries ?? limits.queue.maxRetries) - Number(this.#group.isProbing(clock.monotonic()))
+    )
     this.#charges.set(publication.sequence, Math.min(charges.retries, most), charges.crashes)
   }
 

@@ -1,12 +1,21 @@
 /** Decides when a subscription's handler gets each message, and when a message is given up. */
 
-import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import type { RetryAdvice } from '../../../../protocols/errors.ts'
+import { NO_JITTER, RETRY_BASE, type RetryPolicy } from '../../../base/core/retry.ts'
 import { Charges, type Outcome } from '../../../delivery/core/failure-policy.ts'
 import { KeyedSerialQueue } from '../../../delivery/core/keyed-serial-queue.ts'
-import type { ProbeCandidate } from '../../../routing/core/failure-streak.ts'
+import { PROBE_POLL_MS, type ProbeCandidate } from '../../../routing/core/failure-streak.ts'
 import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
-import { FAILING_POLL_MS, lastRetryPatience } from '../../core/queue-types.ts'
+import { lastRetryPatience, publicationPolicy } from '../../core/queue-types.ts'
 import type { Lease, LeaseQueue } from './lease-queue.ts'
+
+/** How a run of a handler ended, if it did not succeed. `delay` is what the handler has asked for, in ms. */
+export interface Failure {
+  readonly outcome: Outcome
+  readonly error: unknown
+  readonly delay: number | undefined
+  readonly advice?: RetryAdvice | undefined
+}
 
 /** A message that has left the queue and is not finished. Times are monotonic ms. */
 interface Entry<T> {
@@ -17,8 +26,6 @@ interface Entry<T> {
   failedAt: number
   /** When its current run began. Undefined once that run is judged. */
   began: number | undefined
-  /** Its current run is a probe whose failure costs no retry. */
-  isExempt: boolean
 }
 
 /** The handler is the only worker of its pool. */
@@ -34,7 +41,7 @@ const pool = (): string[] => [HANDLER]
 export class RetrySchedule<T> {
   readonly #queue: LeaseQueue<T>
   readonly #keyOf: (item: T) => string | undefined
-  readonly #maxRetries: number
+  readonly #policy: RetryPolicy
   readonly #judge = new OutlierDetector<string>()
   readonly #entries = new Map<Lease<T>, Entry<T>>()
   readonly #byKey = new KeyedSerialQueue<Entry<T>>()
@@ -44,7 +51,7 @@ export class RetrySchedule<T> {
   constructor(queue: LeaseQueue<T>, keyOf: (item: T) => string | undefined, maxRetries: number) {
     this.#queue = queue
     this.#keyOf = keyOf
-    this.#maxRetries = maxRetries
+    this.#policy = publicationPolicy(maxRetries, RETRY_BASE)
   }
 
   /** For how many ms the handler has been getting only probes, or 0. */
@@ -66,7 +73,7 @@ export class RetrySchedule<T> {
   /** When to call `lease` again after it has returned nothing. */
   due(now: number): number {
     const due = this.#waiting.reduce((min, entry) => Math.min(min, this.#dueOf(entry)), Infinity)
-    return this.#judge.isFailing(now) ? Math.max(due, now + FAILING_POLL_MS) : due
+    return this.#judge.isFailing(now) ? Math.max(due, now + PROBE_POLL_MS) : due
   }
 
   /** Returns the message that may run now, if any. */
@@ -90,11 +97,10 @@ export class RetrySchedule<T> {
   #nextProbe(now: number): Entry<T> | undefined {
     for (let entry = this.#read(); entry !== undefined; entry = this.#read()) this.#wait(entry)
     const describe = (entry: Entry<T>): ProbeCandidate => ({
-      retriesLeft: this.#maxRetries - entry.charges.retries,
-      isOrdered: false,
-      maxRetryDelay: entry.charges.retries > 0 ? lastRetryPatience(this.#entries.size) : 0,
-      followers: () => (entry.key === undefined ? 0 : this.#byKey.waiting),
-      exempt: () => (entry.isExempt = true)
+      runs: entry.lease.attempts,
+      isLast: entry.charges.isLast(this.#policy.maxRetries),
+      patience: lastRetryPatience(this.#entries.size),
+      followers: () => (entry.key === undefined ? 0 : this.#byKey.waiting)
     })
     return this.#judge.nextProbe(now, () => this.#waiting.filter(({ dueAt }) => dueAt <= now), describe, pool)
   }
@@ -107,15 +113,15 @@ export class RetrySchedule<T> {
       const known = this.#entries.get(lease)
       if (known !== undefined) return known
       const key = this.#keyOf(lease.item)
-      const entry = { lease, key, charges: new Charges(), dueAt: 0, failedAt: 0, began: undefined, isExempt: false }
+      const entry = { lease, key, charges: new Charges(), dueAt: 0, failedAt: 0, began: undefined }
       this.#entries.set(lease, entry)
       if (key === undefined || this.#byKey.enter(key, entry)) return entry
     }
     return undefined
   }
 
-  #dueOf({ dueAt, failedAt, charges: { retries } }: Entry<T>): number {
-    const isLast = retries > 0 && retries === this.#maxRetries
+  #dueOf({ dueAt, failedAt, charges }: Entry<T>): number {
+    const isLast = charges.retries > 0 && charges.isLast(this.#policy.maxRetries)
     return isLast ? Math.max(dueAt, failedAt + this.#judge.lastRetryDelay) : dueAt
   }
 
@@ -123,27 +129,36 @@ export class RetrySchedule<T> {
     this.#waiting.splice(this.#waiting.findLastIndex(({ lease }) => lease.serial < entry.lease.serial) + 1, 0, entry)
   }
 
-  /** Judges a run, and returns whether the message runs again. `delay` is what the handler has asked for, in ms. */
-  ended(lease: Lease<T>, outcome: Outcome | 'done', delay: number | undefined, now: number): boolean {
+  /** Judges a run, and returns whether the message runs again. `failure` is undefined for a success. */
+  ended(lease: Lease<T>, failure: Failure | undefined, now: number): boolean {
     const entry = this.#entries.get(lease)!
-    const { began = now, charges, isExempt } = entry
+    const { began = now } = entry
     entry.began = undefined
-    entry.isExempt = false
-    if (outcome === 'done') {
+    if (failure === undefined) {
       this.#judge.itemSucceeded(HANDLER, began)
       return false
     }
-    if (outcome === 'failed') {
-      entry.failedAt = now
-      this.#judge.itemFailed(HANDLER, lease.serial, began, now, pool)
-    } else this.#judge.itemEnded(began, now)
-    const limits = { maxRetries: this.#maxRetries, maxCrashes: Infinity, durable: true, repeatable: true }
-    const verdict = outcome === 'failed' && isExempt ? 'wait' : charges.judge(outcome, undefined, now, limits)
-    if (verdict !== 'wait' && verdict !== 'retry') return false
+    const delay = this.#charge(entry, failure, began, now)
+    if (delay === undefined) return false
     // Without any delay, a handler that keeps postponing would block the event loop.
-    entry.dueAt = now + Math.max(1, delay ?? backoff(RETRY_BASE, Math.max(0, charges.retries - 1), RETRY_MAX))
+    entry.dueAt = now + Math.max(1, delay)
     this.#wait(entry)
     return true
+  }
+
+  /** Returns the delay before the next run, or undefined if there is none. */
+  #charge(entry: Entry<T>, { outcome, delay, advice }: Failure, began: number, now: number): number | undefined {
+    const judge = this.#judge
+    if (outcome !== 'failed') {
+      judge.itemEnded(began, now)
+      const limits = { ...this.#policy, maxCrashes: Infinity, durable: true, repeatable: true }
+      return entry.charges.judge(outcome, undefined, now, limits) === 'wait' ? (delay ?? RETRY_BASE) : undefined
+    }
+    entry.failedAt = now
+    judge.itemFailed(HANDLER, entry.lease.serial, began, now, pool)
+    const borrow = (): boolean => judge.lendRetry(now)
+    const failure = { advice, delay, ranMs: now - began, isPoolFailing: judge.isFailing(now), borrow }
+    return entry.charges.fail(failure, this.#policy, now, NO_JITTER)
   }
 
   /** The message is acknowledged, so its key passes to the next one. */

@@ -1,0 +1,4 @@
+/** Limits of the jobs extension. */
+
+/** The longest delay before a retry, in ms. */
+export const MAX_RETRY_AFTER = 86_400_000

@@ -1,0 +1,77 @@
+/** The options `timeout` and `retries` of `ctx.step()`. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Random } from '../../base/core/machine.ts'
+import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
+import { MAX_RETRY_AFTER, transientDelay } from '../../base/core/retry.ts'
+import type { Clock } from '../../base/ports.ts'
+import { transientOf } from '../../delivery/transient-error.ts'
+import { isCount, isDuration } from '../../messaging/options/options.ts'
+import type { Step, StepContext, StepOptions } from '../../messaging/step.ts'
+
+/** Throws `ERR_CONFIG`. */
+export function checkStepOptions(options: StepOptions): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidOption('options', 'an object, such as { retries: 2 }')
+  const { timeout, retries, ...unknown } = options
+  const [key] = Object.keys(unknown)
+  if (key !== undefined) throw unknownOption('ctx.step()', key)
+  if (retries !== undefined && !isCount(retries)) throw invalidOption('retries', 'a non-negative integer')
+  if (timeout !== undefined && !(isDuration(timeout) && timeout > 0 && timeout <= MAX_RETRY_AFTER))
+    throw invalidOption('timeout', `a number of ms above 0 and at most ${MAX_RETRY_AFTER} (one day)`)
+}
+
+/** Calls the step's function once. After `ms` it aborts the call and rejects, even if the function ignores its signal. */
+export async function callWithin(
+  step: Step,
+  work: (context: StepContext) => unknown,
+  { signal, idempotencyKey }: StepContext,
+  ms: number,
+  clock: Clock
+): Promise<unknown> {
+  const expiry = new AbortController()
+  const late = Promise.withResolvers<never>()
+  const timer = clock.after(ms, () => {
+    const error = new MeshError('ERR_TIMEOUT', `Step "${step.name}" took longer than its timeout of ${ms} ms.`)
+    late.reject(error)
+    expiry.abort(error)
+  })
+  const cancel = (): void => timer.cancel()
+  signal.addEventListener('abort', cancel)
+  try {
+    const context = { signal: AbortSignal.any([signal, expiry.signal]), idempotencyKey }
+    return await Promise.race([late.promise, step.run(() => work(context), expiry.signal)])
+  } finally {
+    signal.removeEventListener('abort', cancel)
+    cancel()
+  }
+}
+
+/** The ms until the step's function is called again, after it has thrown `failures` times. Undefined if it is not. */
+export function stepDelay(
+  step: Step,
+  failures: number,
+  error: unknown,
+  now: number,
+  random: Random
+): number | undefined {
+  if (failures > step.retries) return undefined
+  const least = transientOf(error, now)?.retryAfter ?? 0
+  return Math.ceil(Math.max(least, transientDelay({ strategy: 'exponential' }, failures, random)))
+}
+
+/** Waits for `ms`. Rejects with the reason of `signal`, and then leaves no timer behind. */
+export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted()
+    const abort = (): void => {
+      timer.cancel()
+      reject(signal.reason)
+    }
+    const timer = clock.after(ms, () => {
+      signal.removeEventListener('abort', abort)
+      resolve()
+    })
+    signal.addEventListener('abort', abort, { once: true })
+  })
+}
