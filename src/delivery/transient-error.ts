@@ -10,21 +10,37 @@ import { propertyOf, type RetryAdvice, type RetryOptions } from '../../protocols
 const MAX_ERRORS = 4_096
 const MAX_DEPTH = 16
 
+/** Where clients put the error from the body of a response, or from an event of a stream. */
+const BODY_PATHS = ['error', 'error.error', 'data', 'data.error', 'data.response.error', 'response.data.error']
+
 /** Where clients put a provider's or the system's name for an error. Some classes differ in nothing but their name. */
 const LABEL_PATHS = ['code', 'type', 'name', 'constructor.name'].concat(
-  ...['error', 'error.error', 'data.error', 'response.data.error'].map((at) => [`${at}.code`, `${at}.type`])
+  ...BODY_PATHS.map((at) => [`${at}.code`, `${at}.type`, `${at}.details.error_code`])
 )
 
-/** An exhausted quota has the status 429, and the user's abort may have a network failure or a timeout as its cause. */
-const PERMANENT_LABELS: ReadonlySet<unknown> = new Set(['insufficient_quota', 'APIUserAbortError', 'ERR_CANCELED'])
+const PERMANENT_LABELS: ReadonlySet<unknown> = new Set([
+  // An exhausted quota has the status 429.
+  ...['insufficient_quota', 'enforced_spend_limit_reached', 'contract_spend_limit_reached'],
+  // The user's abort may have a network failure or a timeout as its cause.
+  ...['APIUserAbortError', 'ERR_CANCELED']
+])
 
+/** AWS throttles with the status 400. */
+const THROTTLING_LABELS: ReadonlySet<unknown> = new Set([
+  'Throttling',
+  'ThrottlingException',
+  'ProvisionedThroughputExceededException'
+])
+
+/** These decide only if there is no error status, because some servers give a 400 the type `api_error`. */
 const TRANSIENT_LABELS: ReadonlySet<unknown> = new Set([
   ...['ECONNRESET', 'ECONNREFUSED', 'ECONNABORTED', 'EPIPE', 'ETIMEDOUT', 'ENOTFOUND', 'EAI_AGAIN'],
-  ...['EHOSTUNREACH', 'ENETUNREACH', 'ERR_NETWORK'],
+  ...['EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH', 'ENETDOWN', 'EADDRNOTAVAIL', 'ERR_NETWORK'],
   ...['UND_ERR_SOCKET', 'UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT'],
-  ...['TimeoutError', 'APIConnectionError', 'APIConnectionTimeoutError'],
+  ...['UND_ERR_RES_CONTENT_LENGTH_MISMATCH', 'APIConnectionError', 'APIConnectionTimeoutError'],
   // An error in the middle of a stream has no status, or that of the response's start.
-  ...['overloaded_error', 'api_error', 'rate_limit_error', 'server_error', 'rate_limit_exceeded']
+  ...['overloaded_error', 'api_error', 'rate_limit_error', 'timeout_error'],
+  ...['server_error', 'server_is_overloaded', 'rate_limit_exceeded']
 ])
 
 export interface Transient {
@@ -36,20 +52,16 @@ export interface Transient {
 export function transientOf(error: unknown, now: number): Transient | undefined {
   let left = MAX_ERRORS
   const judge = (one: unknown, depth: number): Transient | undefined => {
-    if (typeof one !== 'object' || one === null || left-- <= 0 || depth > MAX_DEPTH) return undefined
+    if (left-- <= 0 || depth > MAX_DEPTH || typeof one !== 'object' || one === null) return undefined
     const verdict = verdictOf(one)
     if (verdict === false) return undefined
-    const causes = causesOf(one).map((cause) => judge(cause, depth + 1))
+    const causes = causesOf(one, left + 1).map((cause) => judge(cause, depth + 1))
     // One error that waiting cannot fix would fail the work in the end.
     if (verdict === undefined && (causes.length === 0 || causes.includes(undefined))) return undefined
     const longest = causes.reduce((ms, cause) => Math.max(ms, cause?.retryAfter ?? 0), 0)
     return { retryAfter: retryAfterOf(one, now) ?? (longest || undefined) }
   }
-  try {
-    return judge(error, 0)
-  } catch {
-    return undefined
-  }
+  return judge(error, 0)
 }
 
 /** What a worker tells the sender about the error that a handler with these options has thrown. */
@@ -65,20 +77,50 @@ function verdictOf(error: object): boolean | undefined {
   if (propertyOf(error, 'code') === 'ERR_MAX_RETRIES' && propertyOf(error, 'cause') !== undefined) return undefined
   const retryable = propertyOf(error, 'retryable')
   if (typeof retryable === 'boolean') return retryable
-  if (typeof propertyOf(error, 'retryAfter') === 'number') return true
+  const retryAfter = propertyOf(error, 'retryAfter')
+  if (typeof retryAfter === 'number' && retryAfter >= 0) return true
   const labels = LABEL_PATHS.map((path) => fieldAt(error, path))
   if (labels.some((label) => PERMANENT_LABELS.has(label))) return false
   const shouldRetry = headerOf(error, 'x-should-retry')
   if (shouldRetry === 'true' || shouldRetry === 'false') return shouldRetry === 'true'
-  if (propertyOf(error, '$retryable') !== undefined || labels.includes('ThrottlingException')) return true
-  const status = statusOf(error) ?? 0
-  if (status >= 400 && status < 600) return status === 408 || status === 429 || (status >= 500 && status !== 501)
+  if (propertyOf(error, '$retryable') || labels.some((label) => THROTTLING_LABELS.has(label))) return true
+  const status = errorStatusOf(error)
+  if (status !== undefined) return status === 408 || status === 429 || (status >= 500 && status !== 501)
+  // Clients wrap any failure of `fetch` in this class, including an untrusted certificate and a wrong URL.
+  if (labels.includes('APIConnectionError') && fieldAt(error, 'cause.name') === 'TypeError') return undefined
+  if (propertyOf(error, '$fault') === 'server' || isRequestTimeout(error)) return true
   return labels.some((label) => TRANSIENT_LABELS.has(label)) ? true : undefined
 }
 
+/** The 4xx or 5xx status of the response, or else the one that an event of a stream has as its code. */
+function errorStatusOf(error: object): number | undefined {
+  const status = statusOf(error)
+  const type = fieldAt(error, 'responseHeaders.content-type')
+  const isEvent =
+    propertyOf(error, 'name') === 'AI_StreamProviderError' ||
+    (typeof type === 'string' && type.startsWith('text/event-stream'))
+  // The AI SDK makes up a 500 for any event whose code it does not know, such as a refusal by a content policy.
+  const given = isEvent && status === 500 ? undefined : status
+  return [given, ...BODY_PATHS.map((at) => fieldAt(error, `${at}.code`))].find(
+    (code): code is number => typeof code === 'number' && code >= 400 && code < 600
+  )
+}
+
+/** That of `AbortSignal.timeout()` or of the AWS SDK. Other libraries use the name for a wait that may never succeed. */
+function isRequestTimeout(error: object): boolean {
+  if (propertyOf(error, 'name') !== 'TimeoutError') return false
+  return propertyOf(error, 'code') === DOMException.TIMEOUT_ERR || propertyOf(error, '$metadata') !== undefined
+}
+
 /** `lastError` is that of a client which has retried by itself. Its `errors` then has the earlier ones too. */
-function causesOf(error: object): unknown[] {
+function causesOf(error: object, limit: number): unknown[] {
   const cause = propertyOf(error, 'lastError') ?? propertyOf(error, 'cause')
+  if (cause !== undefined && cause !== null) return [cause]
   const errors = propertyOf(error, 'errors')
-  return cause !== undefined ? [cause] : Array.isArray(errors) ? errors.slice(0, MAX_ERRORS) : []
+  try {
+    return Array.isArray(errors) ? Array.from({ length: Math.min(errors.length, limit) }, (_, at) => errors[at]) : []
+  } catch {
+    // A proxy or a getter threw.
+    return []
+  }
 }
