@@ -89,6 +89,7 @@ const packet = {
   batch: messages
 }
 const error = { name: 'RoutingError', code: 'ERR_NO_HANDLER', message: 'nobody', retryable: false, thrown: false }
+const advice = { transient: true, retryAfter: 1_500, steps: 2, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
 const key = new Uint8Array(32).fill(7)
 
 export const delivery: readonly Target[] = [
@@ -140,7 +141,10 @@ export const delivery: readonly Target[] = [
     name: 'point-to-point refusal',
     read: pointToPoint.decodeNak,
     write: pointToPoint.encodeNak,
-    values: [{ sequence: 4, error, delay: 100 }]
+    values: [
+      { sequence: 4, error, delay: 100 },
+      { sequence: 5, error: { ...error, advice }, delay: undefined }
+    ]
   }),
   target({
     name: 'point-to-point place',
@@ -166,7 +170,9 @@ export const delivery: readonly Target[] = [
     write: ({ call, error }) => requestResponse.encodeFail(call, error),
     values: [
       { call: 4, error },
-      { call: 5, error: { ...error, detailsJson: '{"data":1}' } }
+      { call: 5, error: { ...error, detailsJson: '{"data":1}' } },
+      { call: 6, error: { ...error, advice } },
+      { call: 7, error: { ...error, detailsJson: '{"data":1}', advice } }
     ]
   }),
   target({
@@ -462,7 +468,22 @@ export const delivery: readonly Target[] = [
     name: 'publish-subscribe report',
     read: queue.decodeReport,
     write: queue.encodeReport,
-    values: [{ session: 1, member: 2, round: 4, state: 'active', want: 1, complete: true, outcomes: [[3, 'done']] }]
+    values: [
+      { session: 1, member: 2, round: 4, state: 'active', want: 1, complete: true, outcomes: [[3, 'done']] },
+      {
+        session: 1,
+        member: 2,
+        round: 4,
+        state: 'active',
+        want: 1,
+        complete: false,
+        outcomes: [
+          [3, 'failed', advice],
+          [4, 'failed'],
+          [5, 'failed', {}]
+        ]
+      }
+    ]
   }),
   target({
     name: 'publish-subscribe record',

@@ -94,7 +94,7 @@ const family = encodeCommand(1, { ...limits, progressBytes: 9 }, [
 ])
 const details: Partial<StepDetails>[] = [
   { kind: 'value', seen: 1, byteTypes: 'UB', parts: [{ step: 'plan/ask', value }] },
-  { kind: 'error', digest: new Uint8Array(16), isFinal: true, failedAt: 9 },
+  { kind: 'error', digest: new Uint8Array(16), isFinal: true, failedAt: 9, failures: 2, dueAt: 99 },
   { kind: 'reference' },
   { kind: 'race', seen: 2, ordinal: 3 },
   { kind: 'retry', retried: [1, 3], wanted: [1] }
@@ -106,8 +106,14 @@ const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 },
   { kind: 'step', ...address, setbacks: undefined, code: 1, data: detailed[1]! },
   { kind: 'progress', ...address, setbacks: { step: 'plan', repeated: 1 }, ...value },
   { kind: 'failed', ...address, setbacks: { error: childError, unreached: [0] }, ...value },
-  { kind: 'requeued', ...address, setbacks: { dueAt: 99 }, ...value }
+  {
+    kind: 'requeued',
+    ...address,
+    setbacks: { dueAt: 99, maxRetries: 5, steps: 2, outage: [3, 9, 99], lastOn: 'w' },
+    ...value
+  }
 ])
+const advice = { transient: true, retryAfter: 1_500, steps: 2, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
 export const jobs: readonly Target[] = [
@@ -143,7 +149,8 @@ export const jobs: readonly Target[] = [
           outcome: { ok: false, error: childError, trace, delay: undefined },
           steps: { first: 1, unsaved: detailed, isWaiting: true, labelsParts: true }
         }
-      ])
+      ]),
+      encodeRuns([{ ...run, phase: 'ended', outcome: { ok: false, error: { ...error, advice }, delay: undefined } }])
     ]
   }),
   target({ name: 'job step', read: decodeStep, write: encodeStep, inputs: [step, ...detailed] }),
