@@ -12,13 +12,18 @@ import type {
 } from '../jobs/types.ts'
 import { escapeControls } from '../telemetry/escape.ts'
 import { formatJson, table } from './output.ts'
+import { waitReasonOf } from './wait-reason.ts'
 
 /** A job may have a thousand steps, so their values are cut. */
 const MAX_STEP_CHARS = 1_000
 
 export function jobTable(jobs: readonly JobRecord[]): string {
-  return tableOf(jobs, 'jobs', ['AGENT', 'ID', 'TYPE', 'STATE', 'ATTEMPTS', 'SUBMITTED', 'ERROR'], (job) => {
-    return [job.agent, job.id, job.type, stateOf(job), job.attempts, formatTime(job.submittedAt), job.error?.code]
+  const hasDue = jobs.some(({ dueAt }) => dueAt !== undefined)
+  const head = ['AGENT', 'ID', 'TYPE', 'STATE', 'ATTEMPTS', 'SUBMITTED', 'ERROR', ...(hasDue ? ['NEXT ATTEMPT'] : [])]
+  return tableOf(jobs, 'jobs', head, (job) => {
+    const { agent, id, type, attempts, submittedAt, error, dueAt } = job
+    const row = [agent, id, type, stateOf(job), attempts, formatTime(submittedAt), error?.code]
+    return hasDue ? [...row, formatTime(dueAt)] : row
   })
 }
 
@@ -51,12 +56,14 @@ export function formatSchedule({ nextAt, lastAt, lastJob, data, ...definition }:
 
 /** Each field takes exactly one line, and the lines of a stack are indented, so a user's text cannot pass for another field. */
 export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): string {
-  const { error } = job
+  const { error, dueAt } = job
+  const reason = waitReasonOf(job)
   const fields = {
     agent: job.agent,
     id: job.id,
     type: job.type,
     state: stateOf(job),
+    reason: reason && dueAt !== undefined ? `${reason} The next attempt is due at ${formatTime(dueAt)}.` : reason,
     parent: job.parent && `${job.parent.agent} ${job.parent.id}`,
     attempts: job.submittedAt === 0 ? undefined : job.attempts,
     priority: job.priority,
@@ -64,7 +71,7 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
     owner: job.owner,
     source: job.source || undefined,
     submitted: formatTime(job.submittedAt || undefined),
-    due: formatTime(job.dueAt),
+    due: formatTime(dueAt),
     finished: formatTime(job.finishedAt),
     worker: job.worker,
     trace: job.traceId,
@@ -76,7 +83,7 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
   }
   return [
     ...fieldLines(fields),
-    ...(job.history ?? []).flatMap(attemptLines),
+    ...(job.history ?? []).flatMap((each, i, all) => [...gapLines(all[i - 1], each), ...attemptLines(each)]),
     ...(job.steps ?? []).flatMap(stepLines),
     ...(job.unreachedSteps ?? []).flatMap((unreached) => fieldLines({ unreached })),
     ...children.flatMap((child) => fieldLines({ child: `${child.agent} ${child.id} ${stateOf(child)}` }))
@@ -89,14 +96,23 @@ function fieldLines(fields: object): string[] {
     .map(([name, value]) => `${name.padEnd(11)}${escapeControls(String(value))}`)
 }
 
-function stateOf({ state, paused }: JobRecord): string {
-  return paused ? `${state} (paused)` : state
+function stateOf({ state, paused, poolFailing }: JobRecord): string {
+  if (paused) return `${state} (paused)`
+  return poolFailing ? `${state} (pool failing)` : state
 }
 
-function attemptLines({ attempt, outcome, worker, startedAt, endedAt, error, step }: JobAttempt): string[] {
+/** A history has a limit, and leaves out repeated waits first. */
+function gapLines(previous: JobAttempt | undefined, next: JobAttempt): string[] {
+  const [first, last] = [(previous?.attempt ?? 0) + 1, next.attempt - 1]
+  if (first > last) return []
+  return fieldLines({ omitted: first === last ? `attempt ${first}` : `attempts ${first} to ${last}` })
+}
+
+function attemptLines({ attempt, outcome, transient, worker, startedAt, endedAt, error, step }: JobAttempt): string[] {
+  const kind = transient ? ' (transient)' : ''
   const from = startedAt === undefined ? '' : ` from ${formatTime(startedAt)}`
   const where = step === undefined ? '' : `, in step ${step}`
-  const summary = `${attempt} ${outcome} on ${worker}${from} until ${formatTime(endedAt)}${where}`
+  const summary = `${attempt} ${outcome}${kind} on ${worker}${from} until ${formatTime(endedAt)}${where}`
   return [...fieldLines({ attempt: summary }), ...errorLines(error)]
 }
 

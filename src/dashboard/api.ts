@@ -95,6 +95,8 @@ export interface JobSummary extends Omit<JobRecord, 'data' | 'progress' | 'resul
 
 export interface JobDetails extends JobSummary {
   result: Preview | undefined
+  /** Says why the job waits, if an attempt or a failing pool is the cause. */
+  waitReason?: string | undefined
 }
 
 export interface JobPage {

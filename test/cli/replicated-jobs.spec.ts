@@ -5,6 +5,7 @@ import { lower } from '../../protocols/envelope/values/tags.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { serveControl } from '../../src/system/control/server.ts'
 import { temporaryFolder } from '../kit/folder.ts'
+import { until } from '../kit/until.ts'
 import { Phoenix, within } from './phoenix.ts'
 
 const HOSTILE = 'a\x1b[2J\nstate\u202e'
@@ -261,6 +262,54 @@ describe('phoenix jobs', function () {
     assert.deepEqual(lines((await run('jobs', 'cancel', 'starter', 'b', '--json')).stdout), [
       { agent: 'starter', id: 'b', cancelled: false, state: 'succeeded', descendantsCancelled: true }
     ])
+  })
+
+  it('says why a job waits, and which attempts its history omits', async () => {
+    await node.agent('asker', {
+      receive: (_, { attempt }) => {
+        const headers = attempt === 12 ? { 'retry-after': '600' } : {}
+        throw new Error(HOSTILE, { cause: new Response(null, { status: attempt === 2 ? 400 : 429, headers }) })
+      }
+    })
+    const delays = ['--retry-delay', '1', '--max-retry-delay', '1', '--max-retries', '1', '--retry-for', '1h']
+    await run('jobs', 'schedules', 'declare', 'ask', 'asker', '--cron', '0 2 1 1 *', ...delays)
+    const { id } = JSON.parse((await run('jobs', 'schedules', 'run', 'ask', '--json')).stdout)
+    await until('the long wait', async () => (await node.jobs.get('asker', id))!.dueAt! > Date.now() + 60_000, 60_000)
+    const due = new Date((await node.jobs.get('asker', id))!.dueAt!).toISOString()
+    const { stdout } = await run('jobs', 'show', 'asker', id)
+    const reason = `Attempt 12 failed with a transient error (HTTP status 429). The next attempt is due at ${due}.`
+    assert.equal(/^reason +(.*)/m.exec(stdout)?.[1], reason)
+    assert.match(stdout, /^error +ERR_HANDLER: a\\u001b/m)
+    assert.match(stdout, /^attempt +2 failed on .*^omitted +attempts 3 to \d+\nattempt +\d+ failed \(transient\) on /ms)
+    assert.doesNotMatch(stdout, /[^\P{Cc}\n]|\u202e|^state\\/mu)
+    const listed = (await run('jobs', 'list', '--agent', 'asker')).stdout
+    assert.match(listed, new RegExp(`NEXT ATTEMPT\n.* scheduled +12 .* ERR_HANDLER +${due}\n`))
+
+    await run('jobs', 'cancel', 'asker', id)
+    await run('jobs', 'pause', 'asker')
+    await run('jobs', 'retry', 'asker', id)
+    assert.doesNotMatch((await run('jobs', 'show', 'asker', id)).stdout, /^reason/m)
+  })
+
+  it('tells a postponement and a failing pool from a retry', async () => {
+    await node.agent('poller', { receive: (_, ctx) => ctx.postpone(600_000) })
+    await submit('poller', 'p')
+    await until('the postponement', async () => (await node.jobs.get('poller', 'p'))!.state === 'scheduled', 60_000)
+    assert.match(
+      (await run('jobs', 'show', 'poller', 'p')).stdout,
+      /^reason +The handler postponed attempt 1\. The next/m
+    )
+
+    await using down = await node.agent('down', { receive: () => Promise.reject({ message: 'down', status: 503 }) })
+    await Promise.all(Array.from({ length: 60 }, (_, i) => down.send('down', i, { id: `${i}`, durable: 'replicated' })))
+    // A job is scheduled for a while after each of its attempts.
+    const prints = (pattern: RegExp, ...args: string[]) => {
+      const check = () => run('jobs', ...args).then(({ stdout, stderr }) => pattern.test(stdout + stderr))
+      return until(String(pattern), check, 60_000)
+    }
+    await prints(/waiting \(pool failing\).*runs only probes/s, 'list', '--agent', 'down')
+    await prints(/^reason +.*The pool is failing every job\./m, 'show', 'down', '59')
+    await node.jobs.cancelAll({ agent: 'down' })
   })
 
   it('declares, shows, runs and deletes a schedule', async () => {

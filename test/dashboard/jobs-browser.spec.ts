@@ -340,6 +340,39 @@ needs('chromium').describe('the Jobs view in a browser [slow]', () => {
     assert.equal(await stateOf('starter', 'start'), 'succeeded')
   })
 
+  it('says why a job waits, and which attempts its history omits', async () => {
+    const asker = await node.agent('asker')
+    asker.handle('render', (_, { attempt }) => {
+      const headers = attempt === 12 ? { 'retry-after': '600' } : {}
+      throw Object.assign(new Error(MARKUP), { status: 429, headers })
+    })
+    await submit('asker', 'ask', { maxRetryDelay: 1 })
+    await open('jobs?agent=asker&job=ask')
+    const reason =
+      /Attempt 12 failed with a transient error \(HTTP status 429\)\. The next attempt is due at .*, in \d+ min/
+    await page.getByRole('status').getByText(reason).waitFor()
+    await page.getByRole('status').getByText(`The last attempt failed: ${MARKUP}`).waitFor()
+    await card('Attempt 1: failed (transient)').waitFor()
+    const history = (await node.jobs.get('asker', 'ask', WAIT))!.history!
+    await page.getByText(`The history omits attempts 2 to ${history[1]!.attempt - 1}.`).waitFor()
+    assert.equal(await row('failed (transient)', 'Timeline').count(), history.length)
+    await open('jobs?agent=asker')
+    await row(MARKUP)
+      .getByText(/^next attempt in \d+ min/)
+      .waitFor()
+  })
+
+  it('marks the jobs that a failing pool holds back', async () => {
+    await using down = await node.agent('down')
+    down.receive('render', () => Promise.reject(Object.assign(new Error(MARKUP), { status: 503 })))
+    await Promise.all(Array.from({ length: 60 }, (_, i) => submit('down', `held-${i}`)))
+    await open('jobs?agent=down')
+    await row('held-59').getByText('Waiting, pool failing').waitFor()
+    await row('held-59').getByRole('link', { name: 'held-59' }).click()
+    await page.getByRole('status').getByText('The pool is failing every job.').waitFor()
+    await node.jobs.cancelAll({ agent: 'down', ...WAIT })
+  })
+
   it('keeps the last jobs and explains a lost quorum', async () => {
     await open('jobs?filter=flaky')
     await page.mouse.move(0, 0)

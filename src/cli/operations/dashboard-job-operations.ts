@@ -11,6 +11,7 @@ import type { JobFilter, JobRecord, JobStep, Jobs, ListJobsOptions } from '../..
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { MeshObserver } from '../../monitoring/types.ts'
 import type { Operations } from '../../system/control/types.ts'
+import { waitReasonOf } from '../wait-reason.ts'
 import { cancelJob } from './cancel-job.ts'
 import { parseParameters } from './parameters.ts'
 import { previewOf } from './preview.ts'
@@ -69,7 +70,7 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
       const job = await jobs.get(agent, id, reading(signal))
       if (job === undefined) return null
       const result = job.result === undefined ? undefined : previewOf(job.result, 2, MAX_VALUE_CHARS)
-      return { ...summaryOf(job, 2, MAX_VALUE_CHARS), result, history: job.history }
+      return { ...summaryOf(job, 2, MAX_VALUE_CHARS), result, history: job.history, waitReason: waitReasonOf(job) }
     },
     dashboardJobData: async (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)

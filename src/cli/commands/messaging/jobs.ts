@@ -54,6 +54,7 @@ Submit a job with phoenix send --replicated. Under access rules, a command can u
 owns, unless the node is an admin. With --bootstrap and no role, that node owns none, so use --data.`
 
 const PAUSE_NOTE = 'A paused job starts only after phoenix jobs resume. See phoenix jobs pauses.'
+const POOL_NOTE = 'A failing pool runs only probes until one succeeds. phoenix jobs show has the errors of a job.'
 const RESULT_EXIT_CODES = `
 Exit codes: 0 the job succeeded, ${EXIT_NO_RESULT} it ended without a result, ${EXIT_UNFINISHED} it did not finish within --timeout,
 1 it is unknown or the control plane did not answer within 10 s, 2 bad usage.`
@@ -74,6 +75,7 @@ async function list(cli: Cli, flags: ListFlags): Promise<void> {
   if (!output.json) output.value(rows, jobTable(rows))
   if (hasMore) output.note(`These are the newest ${plural(limit, 'job')}. Pass --limit 0 to list all.`)
   if (rows.some((job) => job.paused)) output.note(PAUSE_NOTE)
+  if (rows.some((job) => job.poolFailing && !job.paused)) output.note(POOL_NOTE)
 }
 
 async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {

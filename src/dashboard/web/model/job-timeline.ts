@@ -2,6 +2,7 @@
 
 import type { JobDetails, JobSummary, JobTimeline, ShownStep } from '../../api.ts'
 import { bytes } from './format.ts'
+import { outcomeOf } from './jobs.ts'
 
 export interface TimelineRow {
   kind: 'Attempt' | 'Step' | 'Child'
@@ -19,7 +20,7 @@ export function timelineRows(job: JobDetails, { steps, children }: JobTimeline, 
   const running = { attempt: job.attempts, outcome: 'running', startedAt: undefined, endedAt: now }
   const attempts = [...(job.history ?? []), ...(job.state === 'running' ? [running] : [])].map((each): TimelineRow => {
     const start = each.startedAt ?? steps.find(({ attempt }) => attempt === each.attempt)?.startedAt
-    return { kind: 'Attempt', name: String(each.attempt), outcome: each.outcome, start, end: each.endedAt }
+    return { kind: 'Attempt', name: String(each.attempt), outcome: outcomeOf(each), start, end: each.endedAt }
   })
   const parts = [
     ...steps.map((step): TimelineRow => {

@@ -1,6 +1,6 @@
 /** What the Jobs view derives from job records. */
 
-import type { AttemptError, JobCounts, JobPause, JobState } from '../../../jobs/types.ts'
+import type { AttemptError, JobAttempt, JobCounts, JobPause, JobState } from '../../../jobs/types.ts'
 import type { JobQuery, JobSummary, Preview, Queue } from '../../api.ts'
 import { age } from './format.ts'
 import type { Tone } from './mesh.ts'
@@ -52,6 +52,17 @@ export const STATE_NAMES = Object.keys(JOB_STATES) as JobState[]
 export function actionOn({ state }: Pick<JobSummary, 'state'>): JobAction | undefined {
   if (state === 'succeeded') return undefined
   return state === 'failed' || state === 'cancelled' ? 'retry' : 'cancel'
+}
+
+export function outcomeOf({ outcome, transient }: { outcome: string; transient?: true | undefined }): string {
+  return transient ? `${outcome} (transient)` : outcome
+}
+
+/** Names the attempts between two entries of a history, which has a limit and leaves out repeated waits first. */
+export function gapText(previous: JobAttempt | undefined, next: JobAttempt): string | undefined {
+  const [first, last] = [(previous?.attempt ?? 0) + 1, next.attempt - 1]
+  if (first > last) return undefined
+  return `The history omits ${first === last ? `attempt ${first}` : `attempts ${first} to ${last}`}.`
 }
 
 /** An error with its stack and its causes. */

@@ -112,7 +112,10 @@ function replicatedColumns(mesh: Mesh, actions: JobActions): Column<Row>[] {
         return (
           <>
             <StateBadge {...job} />
-            <small>{at !== undefined && <Time mesh={mesh} at={at} />}</small>
+            <small>
+              {job.state === 'scheduled' && job.attempts > 0 && 'next attempt '}
+              {at !== undefined && <Time mesh={mesh} at={at} />}
+            </small>
           </>
         )
       }

@@ -12,8 +12,9 @@ export const JOB_POLL_MS = 2_000
 /** For the calls that ask every node, or that may read many jobs. */
 export const SLOW_POLL_MS = 5_000
 
-export function StateBadge({ state, paused }: Pick<JobSummary, 'state' | 'paused'>) {
+export function StateBadge({ state, paused, poolFailing }: Pick<JobSummary, 'state' | 'paused' | 'poolFailing'>) {
   if (paused) return <Badge tone="warn">{JOB_STATES[state].label}, paused</Badge>
+  if (poolFailing) return <Badge tone="warn">{JOB_STATES[state].label}, pool failing</Badge>
   return <Badge tone={JOB_STATES[state].tone}>{JOB_STATES[state].label}</Badge>
 }
 

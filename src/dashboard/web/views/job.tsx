@@ -1,6 +1,6 @@
 /** The page of one replicated job. */
 
-import type { ComponentChildren } from 'preact'
+import { type ComponentChildren, Fragment } from 'preact'
 import { useState } from 'preact/hooks'
 import type { JobAttempt } from '../../../jobs/types.ts'
 import type { JobDetails } from '../../api.ts'
@@ -8,7 +8,7 @@ import { Card, Empty, Facts, Header, Loaded, Meter, Notice } from '../components
 import { AgentLink, NodeLink, TraceLink } from '../components/links.tsx'
 import { useCall } from '../hooks.ts'
 import { count, duration, percent } from '../model/format.ts'
-import { actionOn, relative, shareOf, traceText } from '../model/jobs.ts'
+import { actionOn, gapText, outcomeOf, relative, shareOf, traceText } from '../model/jobs.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href } from '../route.ts'
 import { useJobActions } from './job-actions.tsx'
@@ -57,18 +57,24 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
 }
 
 function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; children: ComponentChildren }) {
-  const { agent, id, state, error, progress, result, finishedAt } = job
+  const { agent, id, state, error, progress, result, finishedAt, dueAt, waitReason, history = [] } = job
   // The submission of an evicted job is unknown.
   const submittedAt = job.submittedAt || undefined
   const [showsData, setShowsData] = useState(false)
   const time = (at: number | undefined) =>
     at === undefined ? undefined : `${new Date(at).toLocaleString()}, ${relative(at, mesh.snapshot.at)}`
   const share = progress && shareOf(progress)
+  const failedAttempt = history.at(-1)?.outcome === 'postponed' ? 'An earlier attempt' : 'The last attempt'
   return (
     <>
+      {waitReason && (
+        <Notice tone={error || job.poolFailing ? 'warn' : 'neutral'} title="Why the job waits">
+          {waitReason} {dueAt !== undefined && `The next attempt is due at ${time(dueAt)}.`}
+        </Notice>
+      )}
       {error && (
         <Notice tone={state === 'failed' ? 'bad' : 'warn'} title={error.code}>
-          {state !== 'failed' && state !== 'succeeded' && 'The last attempt failed: '}
+          {state !== 'failed' && state !== 'succeeded' && `${failedAttempt} failed: `}
           {error.message}
           {error.child && (
             <div>
@@ -95,7 +101,7 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
                 Attempts: submittedAt && count(job.attempts),
                 Worker: job.worker && <NodeLink mesh={mesh} peer={job.worker} />,
                 Submitted: time(submittedAt),
-                Due: state === 'scheduled' ? time(job.dueAt) : undefined,
+                Due: state === 'scheduled' ? time(dueAt) : undefined,
                 Finished: time(finishedAt),
                 'Total time': finishedAt && submittedAt && duration(finishedAt - submittedAt),
                 Priority: job.priority,
@@ -140,17 +146,29 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
         </div>
       </div>
       {children}
-      {job.history?.toReversed().map((attempt) => (
-        <Attempt key={`${attempt.attempt} ${attempt.worker}`} mesh={mesh} of={attempt} />
-      ))}
+      <History mesh={mesh} attempts={history} />
     </>
   )
 }
 
+/** The newest attempt comes first. */
+function History({ mesh, attempts }: { mesh: Mesh; attempts: readonly JobAttempt[] }) {
+  const entries = attempts.map((attempt, i) => {
+    const gap = gapText(attempts[i - 1], attempt)
+    return (
+      <Fragment key={`${attempt.attempt} ${attempt.worker}`}>
+        <Attempt mesh={mesh} of={attempt} />
+        {gap && <p class="muted">{gap}</p>}
+      </Fragment>
+    )
+  })
+  return <>{entries.reverse()}</>
+}
+
 function Attempt({ mesh, of }: { mesh: Mesh; of: JobAttempt }) {
-  const { attempt, outcome, worker, startedAt, endedAt, error, step } = of
+  const { attempt, worker, startedAt, endedAt, error, step } = of
   return (
-    <Card title={`Attempt ${attempt}: ${outcome}`}>
+    <Card title={`Attempt ${attempt}: ${outcomeOf(of)}`}>
       <div class="padded">
         <Facts
           facts={{

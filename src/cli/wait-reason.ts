@@ -1,0 +1,26 @@
+/** Explains why a replicated job is not running, for `phoenix jobs show` and the dashboard. */
+
+import type { AttemptError, JobRecord } from '../jobs/types.ts'
+
+const POOL_FAILING = 'The pool is failing every job. This job runs as a probe, or once a probe has succeeded.'
+
+/** Undefined unless an attempt or a failing pool has made the job wait. The text has no user's text and no time. */
+export function waitReasonOf(job: JobRecord): string | undefined {
+  if (job.state !== 'scheduled' && job.state !== 'waiting') return undefined
+  return [lastSetbackOf(job), job.poolFailing && POOL_FAILING].filter(Boolean).join(' ') || undefined
+}
+
+function lastSetbackOf({ state, error, history }: JobRecord): string | undefined {
+  const last = history?.at(-1)
+  if (last?.outcome === 'postponed' && state === 'scheduled') return `The handler postponed attempt ${last.attempt}.`
+  // `retry()` clears the error, and keeps the history.
+  if (last?.outcome !== 'failed' || error === undefined) return undefined
+  const status = statusOf(last.error)
+  const kind = last.transient ? ' with a transient error' : ''
+  return `Attempt ${last.attempt} failed${kind}${status === undefined ? '' : ` (HTTP status ${status})`}.`
+}
+
+/** A handler may have wrapped its client's error, or passed a response as the cause. */
+function statusOf(error: AttemptError | undefined): number | undefined {
+  return error && (error.status ?? statusOf(error.cause))
+}
