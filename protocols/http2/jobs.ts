@@ -81,9 +81,9 @@ export interface JobFailure {
   code?: string
   /** False gives a message up at once. */
   retry?: boolean
-  /** Whether waiting can fix the failure. By default its `code` decides, and the stored error of its `step`. */
+  /** Whether waiting can fix the failure. Without it and `delay`, its `name`, `code` and `step` decide. */
   transient?: boolean
-  /** Time in ms before a message is retried. After a transient failure it is the least delay. */
+  /** Time in ms before a message is retried. With `transient: true` it is the least delay. */
   delay?: number
   /** The step or child whose error ends the attempt. A retry runs it again. */
   step?: string

@@ -2,6 +2,7 @@
 
 import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message/message.ts'
 import type { Headers } from '../../../protocols/http2/events.ts'
+import { DEFAULTED_OPTIONS } from '../../base/core/retry.ts'
 import type { RequestOptions, SendOptions, Target } from '../../messaging/types.ts'
 
 /** The parsed `Prefer` header (RFC 7240). */
@@ -52,9 +53,14 @@ export function sendOptionsOf(event: Message, { async, wait }: Preferences, now:
   const { mode, ordering, group, ...rest } = guarantee ? requestedGuarantee(guarantee) : { mode: undefined }
   const options: SendOptions = { ...messageOptionsOf(event, now), delivery: mode, ordering, timeout: wait }
   if (group !== undefined) options.group = { name: group }
-  if (guarantee !== undefined) options.guarantee = rest
+  if (guarantee !== undefined) options.guarantee = { ...rest, ...unsetDefaultsOf(guarantee) }
   if (async) options.durable = true
   return options
+}
+
+/** An event that a client forwards has its first sender's defaults. As an option, `maxRetries` would be a hard limit. */
+function unsetDefaultsOf({ explicit = DEFAULTED_OPTIONS }: DeliveryGuarantee): object {
+  return Object.fromEntries(DEFAULTED_OPTIONS.flatMap((name) => (explicit.includes(name) ? [] : [[name, undefined]])))
 }
 
 export function requestOptionsOf(event: Message, { wait }: Preferences, now: number): RequestOptions {

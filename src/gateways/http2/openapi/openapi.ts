@@ -56,9 +56,29 @@ const SCHEMAS = {
     deadline: { type: ['number', 'null'] },
     sender: record({ peer: STRING, agent: STRING }),
     event: ref('CloudEvent'),
-    stepErrors: { type: 'boolean', description: 'The gateway stores the errors of steps' }
+    stepErrors: {
+      type: 'boolean',
+      description: 'The gateway stores the errors of steps, and takes transient in a failure'
+    }
   }),
-  Failure: record({}, members(FAILURE_MEMBERS))
+  Failure: record(
+    {},
+    {
+      ...members(FAILURE_MEMBERS),
+      retry: { ...BOOLEAN, description: 'false gives a message up at once' },
+      transient: {
+        ...BOOLEAN,
+        description:
+          'Waiting can fix the failure, so it costs durable work no retry until retryFor has passed. ' +
+          'Without it and without delay, name, code and the stored error of step decide'
+      },
+      delay: {
+        type: 'number',
+        description: 'The ms until the retry of a message, up to one day. With transient: true, the least delay'
+      },
+      step: { ...STRING, description: 'The step or child whose error ends the attempt' }
+    }
+  )
 }
 
 const PREFER = header('prefer', 'wait=<seconds> bounds the wait. respond-async answers once a message is stored')

@@ -46,17 +46,18 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
     },
     {
       key: STRING,
-      dueAt: TIME,
+      dueAt: { ...TIME, description: 'When a scheduled job, or its next attempt, is due, in ms since 1970' },
       finishedAt: TIME,
       worker: STRING,
       progress: {},
       result: {},
       error: record({ name: STRING, code: STRING, message: STRING }, { child: record({ agent: STRING, id: STRING }) }),
-      history: listOf('JobAttempt'),
+      history: { ...listOf('JobAttempt'), description: 'Up to 10 attempts. Repeated waits are left out first' },
       steps: listOf('JobStep'),
       unreachedSteps: { type: 'array', items: STRING },
       parent: record({ agent: STRING, id: STRING }),
       paused: BOOLEAN,
+      poolFailing: { ...BOOLEAN, description: 'The job waits because its pool is failing every job' },
       traceId: STRING,
       data: {},
       truncated: BOOLEAN,
@@ -65,7 +66,12 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   ),
   JobAttempt: record(
     { attempt: INTEGER, worker: STRING, endedAt: TIME, outcome: STRING },
-    { startedAt: TIME, error: ref('AttemptError'), step: STRING }
+    {
+      startedAt: TIME,
+      error: ref('AttemptError'),
+      transient: { ...BOOLEAN, description: 'The attempt has failed with a transient error' },
+      step: STRING
+    }
   ),
   AttemptError: record(
     { name: STRING, code: STRING, message: STRING },

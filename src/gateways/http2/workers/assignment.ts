@@ -15,6 +15,7 @@ import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { transientOf } from '../../../delivery/transient-error.ts'
 import { checkDelay } from '../../../messaging/options/options.ts'
 import type { PortableRun } from '../../../messaging/point-to-point/inbound.ts'
+import { isJsonObject } from '../../json-values.ts'
 import { LeasedSteps } from './leased-steps.ts'
 
 /** How long a request waits for the voters. */
@@ -167,15 +168,17 @@ export class Assignment {
   fail(failure: JobFailure): void {
     const { message = 'The HTTP worker failed the job.', name = 'Error', code, retry, transient, delay, step } = failure
     const steps = deliveryOf(this.context).job?.steps
-    if (transient) checkDelay(delay)
+    const isMessage = this.#kind === 'message'
+    // A worker that chooses its own delay and does not say `transient` pays a retry, as with `ctx.nak()`.
+    const isNak = isMessage && retry !== false && delay !== undefined && !transient
+    if (transient || isNak) checkDelay(delay)
     if (step !== undefined) steps?.blame(step)
-    if (this.#kind === 'message') {
-      if (retry === false) this.context.term(message)
-      else if (delay !== undefined && !transient) this.context.nak(delay)
-    }
-    const stored = step === undefined ? undefined : transientOf(steps?.errorOf(step)?.error, this.#host.clock.now())
-    const retryable = transient ?? (stored && true)
-    const facts = retryable === undefined ? {} : { retryable, retryAfter: delay ?? stored?.retryAfter }
+    if (isMessage && retry === false) this.context.term(message)
+    else if (isNak) this.context.nak(delay)
+    const cause = step === undefined ? undefined : withLowerCaseHeaders(steps?.errorOf(step)?.error)
+    const recognised = transientOf({ name, code, cause }, this.#host.clock.now())
+    const retryable = transient ?? recognised !== undefined
+    const facts = { retryable, ...(retryable && { retryAfter: delay ?? recognised?.retryAfter }) }
     this.abandon(Object.assign(new Error(message), { name, code, stack: `${name}: ${message}`, ...facts }))
   }
 
@@ -230,6 +233,20 @@ export class Assignment {
     this.#interrupted.abort(ENDED)
     return true
   }
+}
+
+/** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */
+function withLowerCaseHeaders(error: unknown): unknown {
+  if (!isPlainObject(error)) return error
+  const { headers, response, cause } = error
+  const lowered = isPlainObject(headers)
+    ? Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]))
+    : headers
+  return { ...error, headers: lowered, response: withLowerCaseHeaders(response), cause: withLowerCaseHeaders(cause) }
+}
+
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  return isJsonObject(value) && Object.getPrototypeOf(value) === Object.prototype
 }
 
 /** Without a reason, `abort()` would create an exception for each assignment. */
