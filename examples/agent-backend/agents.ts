@@ -20,7 +20,8 @@ export default async function start(node: Node): Promise<void> {
   async function ask(prompts: string[], ctx: Context): Promise<string> {
     await node.rateLimits.acquire('model', 1, { wait: true, signal: ctx.signal })
     const response = await fetch(MODEL_URL, { method: 'POST', body: JSON.stringify(prompts), signal: ctx.signal })
-    if (!response.ok) throw new Error(`The model answered with status ${response.status}.`)
+    // With the response as the cause, a 429 or a 503 counts as transient, and `Retry-After` applies.
+    if (!response.ok) throw new Error(`The model answered with status ${response.status}.`, { cause: response })
     let reply = ''
     for await (const part of response.body!.pipeThrough(new TextDecoderStream())) {
       ctx.progress(part)

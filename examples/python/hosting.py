@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import email.utils
 import functools
 import inspect
 import itertools
@@ -23,6 +24,14 @@ FINAL = (409, 413)
 PATIENCE_SECONDS = 1800
 # The gateway keeps 32 KiB of an error.
 MAX_FIELD_SIZE = 8192
+MAX_DELAY_MS = 86_400_000
+# The network errors of the standard library, requests, httpx, openai and anthropic.
+NETWORK_CLASSES = {
+    "ConnectionError", "TimeoutError", "gaierror", "IncompleteRead", "Timeout", "ChunkedEncodingError",
+    "NetworkError", "TimeoutException", "RemoteProtocolError", "APIConnectionError",
+}
+# An error in the middle of a stream has one of these types, and no error status.
+OVERLOAD_TYPES = ("overloaded_error", "api_error", "rate_limit_error", "server_error")
 
 
 class Postpone(Exception):
@@ -43,7 +52,7 @@ def describe_error(error):
         "name": type(error).__name__,
         "message": message,
         "code": plain_attribute(error, "code"),
-        "status": plain_attribute(error, "status_code") or plain_attribute(error, "status") or response_status,
+        "status": status_of(error),
         "requestId": plain_attribute(error, "request_id"),
         "python": {
             "classes": [[kind.__module__, *kind.__qualname__.split(".")] for kind in type(error).__mro__],
@@ -52,6 +61,62 @@ def describe_error(error):
             "responseStatus": response_status,
         },
     }
+
+
+def status_of(error):
+    own = plain_attribute(error, "status_code") or plain_attribute(error, "status")
+    return own or plain_attribute(error, "response", "status_code")
+
+
+def classify(error):
+    """The members of a failure that say whether waiting can fix it. The text of an error decides nothing."""
+    for _ in range(16):
+        transient = is_transient(error)
+        if transient is not None:
+            return {"transient": transient, **(retry_delay(error) if transient else {})}
+        # urllib keeps a network error in `reason`.
+        error = error.__cause__ or vars(error).get("reason")
+        if not isinstance(error, BaseException):
+            break
+    return {"transient": False}
+
+
+def is_transient(error):
+    """Returns None if only the error's cause can tell."""
+    own = error.problem.get("retryable") if isinstance(error, mesh.MeshError) else plain_attribute(error, "retryable")
+    if isinstance(own, bool):
+        return own
+    labels = [plain_attribute(error, "code"), plain_attribute(error, "type")]
+    with contextlib.suppress(Exception):
+        labels.append(error.body["error"]["type"])
+    if "insufficient_quota" in labels:
+        return False
+    if header_of(error, "x-should-retry") in ("true", "false"):
+        return header_of(error, "x-should-retry") == "true"
+    status = status_of(error)
+    if status in range(400, 600):
+        return status in (408, 429) or (status >= 500 and status != 501)
+    is_network = any(kind.__name__ in NETWORK_CLASSES for kind in type(error).__mro__)
+    return is_network or any(label in OVERLOAD_TYPES for label in labels) or None
+
+
+def retry_delay(error):
+    """The member `delay`, if the response asks for one."""
+    after = header_of(error, "retry-after")
+    for to_ms in (
+        lambda: float(header_of(error, "retry-after-ms")),
+        lambda: float(after) * 1000,
+        lambda: (email.utils.parsedate_to_datetime(after).timestamp() - time.time()) * 1000,
+    ):
+        with contextlib.suppress(Exception):
+            return {"delay": min(max(0, round(to_ms())), MAX_DELAY_MS)}
+    return {}
+
+
+def header_of(error, name):
+    with contextlib.suppress(Exception):
+        headers = getattr(error, "headers", None) or error.response.headers
+        return next(value for key, value in headers.items() if key.lower() == name)
 
 
 def plain_attribute(owner, *path):
@@ -247,7 +312,8 @@ def run(job, handler):
         traceback.print_exc()
         is_final = isinstance(error, mesh.MeshError) and error.status in FINAL
         failure = {"name": type(error).__name__, "message": str(error)[:MAX_FIELD_SIZE], "retry": not is_final}
-        job.call("fail", {**failure, **job.blame(error)})
+        # A gateway of 0.3.0 stores no errors of steps, and refuses the member `transient`.
+        job.call("fail", {**failure, **job.blame(error), **(classify(error) if job._stores_errors else {})})
         return False
     finally:
         job.cancelled.set()

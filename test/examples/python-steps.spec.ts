@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { RELEASE_0_3 } from '../../scripts/release.ts'
@@ -90,10 +93,55 @@ def order(_data, job):
 hosting.host("shop", {"order": order})
 `
 
+/** Each attempt calls the URL in the job's data, outside any step. */
+const CALLER = `
+import hosting, mesh
+hosting.host("shop", {"order": lambda url, _: mesh._opener.open(url).read().decode()}, concurrency=8)
+`
+
+/** The classes have the names and fields of those in openai, anthropic, httpx and requests. */
+const CLASSIFIED = `
+import json, types, urllib.error
+import hosting, mesh
+
+def error(name, base=Exception, status=None, headers={}, **fields):
+    made = type(name, (base,), {})("rate limit: try again")
+    vars(made).update(fields, response=status and types.SimpleNamespace(status_code=status, headers=headers))
+    return made
+
+def wrapped(cause):
+    made = RuntimeError()
+    made.__cause__ = cause or made
+    return made
+
+print(json.dumps({name: hosting.classify(each) for name, each in {
+    "seconds": error("RateLimitError", status=429, headers={"Retry-After": "90"}),
+    "ms": error("RateLimitError", status=429, headers={"retry-after": "90", "Retry-After-Ms": "1500.4"}),
+    "date": error("HTTPError", OSError, 503, {"RETRY-AFTER": "Fri, 01 Jan 2100 00:00:00 GMT"}),
+    "nonsense": error("HTTPStatusError", status=500, headers={"retry-after": "nan"}),
+    "stream": error("APIStatusError", status=200, body={"error": {"type": "overloaded_error"}}),
+    "timeout": error("APITimeoutError", type("APIConnectionError", (Exception,), {})),
+    "refused": urllib.error.URLError(ConnectionRefusedError()),
+    "wrapped": wrapped(error("Busy", status_code=529)),
+    "own": error("Custom", retryable=True),
+    "quota": error("RateLimitError", status=429, headers={"retry-after": "1"}, code="insufficient_quota"),
+    "credit": error("BadRequestError", status=400),
+    "unimplemented": error("HTTPError", status=501),
+    "forbidden": error("InternalServerError", status=500, headers={"X-Should-Retry": "false"}),
+    "handler": mesh.MeshError(500, "ERR_HANDLER", "bug", {"retryable": False}),
+    "text": error("ValueError", status_code=[429], code={}),
+    "cycle": wrapped(None),
+}.items()}))
+`
+
 needs('python3').describe('the steps of the Python worker [slow]', function () {
   this.timeout(120_000)
 
-  async function shop(stack: AsyncDisposableStack, faults: Record<string, 'fail' | 'hang'>) {
+  async function shop(
+    stack: AsyncDisposableStack,
+    faults: Record<string, 'fail' | 'hang'> | string,
+    retryFor?: number
+  ) {
     const dataDir = stack.use(await temporaryFolder()).path
     const { node, url } = stack.use(await plainNode({}, { dataDir, controlPlane: { expect: 1 } }))
     const front = await node.agent('front')
@@ -103,6 +151,7 @@ needs('python3').describe('the steps of the Python worker [slow]', function () {
       durable: 'replicated',
       retryDelay: 1,
       maxRetries: 1,
+      retryFor,
       ...WAIT
     })
     const effects: string[] = []
@@ -152,6 +201,34 @@ needs('python3').describe('the steps of the Python worker [slow]', function () {
     const [raised, replayed] = (await result()) as unknown[][][]
     assert.deepEqual(replayed, raised)
     assert.equal(raised!.at(-1)![0], 'ValueError')
+  })
+
+  it('outlast the outage of a provider, and wait for its Retry-After', async () => {
+    await using stack = new AsyncDisposableStack()
+    const times: number[] = []
+    const provider = createServer((request, response) => {
+      const call = times.push(performance.now())
+      if (call === 2) request.destroy()
+      else response.writeHead(call > 5 ? 200 : 503, call === 1 ? { 'Retry-After': '1' } : {}).end('text')
+    })
+    await once(stack.use(provider).listen(0, '127.0.0.1'), 'listening')
+    const { start, result } = await shop(stack, `http://127.0.0.1:${(provider.address() as AddressInfo).port}`, 60_000)
+    start(CALLER)
+    assert.equal(await result(), 'text')
+    assert.ok(times[1]! - times[0]! >= 990)
+  })
+
+  it('classify exceptions by their fields and classes', () => {
+    const failures = JSON.parse(execFileSync('python3', ['-B', '-c', CLASSIFIED], { cwd: PYTHON, encoding: 'utf8' }))
+    const all = (names: string, transient: boolean) =>
+      Object.fromEntries(names.split(' ').map((name) => [name, { transient }]))
+    assert.deepEqual(failures, {
+      seconds: { transient: true, delay: 90_000 },
+      ms: { transient: true, delay: 1_500 },
+      date: { transient: true, delay: 86_400_000 },
+      ...all('nonsense stream timeout refused wrapped own', true),
+      ...all('quota credit unimplemented forbidden handler text cycle', false)
+    })
   })
 
   needs('git').it('recover from an error with the hosting.py of 0.3.0', async () => {
