@@ -39,8 +39,13 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
 function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
   const { ok, error, trace } = outcome
   const flags = ok ? {} : { ...(outcome.isHome && { isHome: true }), ...(outcome.isFinal && { isFinal: true }) }
-  const advice = error?.advice && { advice: RETRY_ADVICE.encode(error.advice) }
-  const members = { ...error, ...advice, ...(trace && { trace }), ...flags }
+  const { advice, ...shape } = error ?? {}
+  const members = {
+    ...shape,
+    ...(advice && { advice: RETRY_ADVICE.encode(advice) }),
+    ...(trace && { trace }),
+    ...flags
+  }
   out.number(Number(ok)).bytes(error === undefined ? EMPTY : pack(members))
   if (outcome.ok) writeValue(out, outcome.result)
   else out.number(outcome.delay === undefined ? 0 : Math.ceil(outcome.delay) + 1)

@@ -60,6 +60,7 @@ export interface Context {
    *
    * Rejects with what `fn` throws. That error is stored too, and is thrown again after an interruption, with its fields
    * but not its class. So branch on `name`, `code` or `status`. A retry of the job runs the failed step again.
+   * With `options.retries`, the step runs again before it rejects.
    *
    * @example
    * const plan = await ctx.step('plan', ({ signal, idempotencyKey }) => model(topic, { signal, idempotencyKey }))

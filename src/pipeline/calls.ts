@@ -10,7 +10,6 @@ import { acquitSurvivors, wasAlreadyGone } from '../delivery/core/worker-loss.ts
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
 import type { HeldItems } from '../delivery/sender/pools/held-items.ts'
-import { avoidedBy } from '../delivery/sender/pools/waiting-item.ts'
 import { type Protect, Templates } from '../messaging/options/templates.ts'
 import { sourceOf } from '../messaging/source.ts'
 import type { Router } from '../routing/core/router.ts'
@@ -20,7 +19,7 @@ export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
-  router: Pick<Router, 'has' | 'group' | 'itemSucceeded' | 'itemFailed' | 'hasUntried' | 'outliersOf'>
+  router: Pick<Router, 'has' | 'group' | 'itemSucceeded' | 'itemFailed' | 'outliersOf'>
   stalls: { readonly held: HeldItems }
   clock: Clock
   agents: Pick<AgentManager, 'register'>
@@ -47,19 +46,15 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
   }
   let tickets = 0
   return {
-    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, stage, lastOn }) => {
+    request: (agent, data, { type, routing, trace, attempt = 1, timeout, signal, stage }) => {
       const { pipeline = '', correlation } = routing
-      const template = templatesOf(pipeline).for(agent, { type })
-      const failedOn = stage && lastOn && [...stage.failedOn, lastOn]
-      const avoided =
-        failedOn && avoidedBy(router, { template, wanted: undefined, failedOn, lastOn }, clock.monotonic())
-      return caller.request(template, data, {
+      return caller.request(templatesOf(pipeline).for(agent, { type }), data, {
         overrides: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
         constraints: undefined,
         timeout,
         signal,
         idempotent: false,
-        stage: avoided ? { ...stage, failedOn: avoided } : stage
+        stage
       })
     },
     hold: (pipeline, { agent, name: type }, probe, signal) => {

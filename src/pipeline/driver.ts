@@ -245,8 +245,7 @@ export class PipelineDriver {
         attempt,
         signal: cancellation,
         timeout: stage.timeout,
-        stage: { failedOn: charges?.failedOn ?? [], established, sentTo },
-        lastOn: charges?.lastOn
+        stage: { failedOn: charges?.failedOn ?? [], lastOn: charges?.lastOn, established, sentTo }
       })
       if (member !== undefined) this.#port.judge?.(this.id, stage, member, sentAt)
       input = { kind: 'succeeded', sequence, attempt, value: data }

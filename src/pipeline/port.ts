@@ -23,8 +23,6 @@ export interface StageCall {
   /** In ms. */
   timeout?: number | undefined
   stage?: StageCallOptions | undefined
-  /** See `Charges.lastOn`. */
-  lastOn?: string | undefined
 }
 
 interface StageRoute {

@@ -241,7 +241,9 @@ export class Charges {
     if (worker !== undefined && !hasAdvanced) this.avoid(worker)
     if ((this.retries < maxRetries || !failure.borrow?.()) && ++this.retries > maxRetries) return undefined
     if (delay !== undefined && delay >= 0) return Math.min(delay, MAX_RETRY_AFTER)
-    return Math.max(least, failureDelay(policy, Math.max(1, this.retries), random))
+    // During an outage, a broken worker must not use up the retries in the seconds in which a healthy one restarts.
+    const paced = this.outage && !isTransient ? Math.min(transientDelay(policy, this.outage[0], random), leftMs / 2) : 0
+    return Math.max(least, paced, failureDelay(policy, Math.max(1, this.retries), random))
   }
 
   /**

@@ -42,6 +42,8 @@ export interface CallOptions {
 export interface StageCallOptions {
   /** The nodes whose handler has failed the item. */
   readonly failedOn: readonly string[]
+  /** See `Charges`. */
+  readonly lastOn?: string | undefined
   /** The stage has answered before, so a missing handler is not a mistake in the pipeline. */
   readonly established: boolean
   /** Reports the worker of each attempt. */

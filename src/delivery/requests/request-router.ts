@@ -75,7 +75,14 @@ export class RequestRouter {
     const { router, links } = this.#components
     const { template, options, refusals } = request
     const call = router.timeouts.all.size === 0 ? undefined : timedCallOf(request)
-    const route = router.narrow(template, links.iteration.monotonic, options.constraints, failedOnOf(request), call)
+    const route = router.narrow(
+      template,
+      links.iteration.monotonic,
+      options.constraints,
+      failedOnOf(request),
+      call,
+      options.stage?.lastOn
+    )
     const open = avoid === undefined ? route : { ...route, avoid }
     return refusals === undefined ? open : refusals.narrow(open)
   }
@@ -112,7 +119,16 @@ export class RequestRouter {
   ): Promise<T> {
     const { template, ticket, attempt: attempts, options } = request
     const wanted = options.constraints
-    const item = { template, ticket, since, attempts, wanted, failedOn: failedOnOf(request), gone: false }
+    const item = {
+      template,
+      ticket,
+      since,
+      attempts,
+      wanted,
+      failedOn: failedOnOf(request),
+      lastOn: request.options.stage?.lastOn,
+      gone: false
+    }
     const outcome = Promise.withResolvers<T>()
     enter(item, outcome)
     try {

@@ -4,7 +4,6 @@ import type { WireMessage } from '../../../protocols/envelope/header/wire-messag
 import { toAnswerShape } from '../../../protocols/error-details.ts'
 import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { isQuestion, MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
-import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
@@ -508,7 +507,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
       const steps = end === 'cut' ? 0 : this.steps?.reachedValues(this.#isResumed)
       this.#end({
         ok: false,
-        error: withAdvice(boundedError({ ...shape, child }), thrown, steps ? { ...advice, steps } : advice),
+        // The error does not become `retryable`, because clients get it once the job has failed for good.
+        error: { ...boundedError({ ...shape, thrown, child }), advice: steps ? { ...advice, steps } : advice },
         delay,
         trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,

@@ -37,6 +37,10 @@ const LONG_ERROR_DELAY_MS = 10_000
 
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
+const RESTARTED = new MeshError(
+  'ERR_POSTPONED',
+  'A step has failed after reporting progress, so its retry gets a new attempt.'
+)
 
 export interface StepsRun extends RunAddress {
   readonly bytes: number
@@ -316,9 +320,13 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         if (moved !== undefined) await moved
         if (call.step.retries > 0) failures++
         dueAt = this.#retryTimeOf(call, failures, error)
+        if (dueAt > 0) await this.#endCall(call)
         const timing = { lateMs: this.#lateMsOf(call), failures, dueAt }
         const failed = replay.saveError(call, key, elapsed(), error, digest, timing)
-        if (dueAt > 0) continue
+        if (dueAt > 0) {
+          call.restart(failed !== undefined && this.#mayMove(call))
+          continue
+        }
         if (failed === undefined) throw error
         // An HTTP worker may go on at another gateway, so it is told only what the voters have.
         await this.#awaitTurn(call, failed, false, this.#run.portable && replay.whenDecided())
@@ -352,15 +360,17 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return delay === undefined ? 0 : now + delay
   }
 
-  /** Lets the nested calls of the failed one finish, so that the next finds their values, and waits until `dueAt`. */
-  async #awaitRetry(call: OpenCall, dueAt: number): Promise<void> {
+  /** Lets the nested calls of a failed call finish, so that the next one finds their values and runs their errors again. */
+  async #endCall(call: OpenCall): Promise<void> {
     call.step.restart()
     if (call.nested > 0) await this.#wait(call, new Promise<void>((resolve) => (call.onNestedClosed = resolve)))
-    call.restart()
+  }
+
+  async #awaitRetry(call: OpenCall, dueAt: number): Promise<void> {
     const ms = Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER)
     call.keepsSlot = ms <= TRANSIENT_RETRY_MAX
     if (ms > 0) await this.#wait(call, pause(this.clock, ms, call.controller.signal))
-    call.keepsSlot = false
+    call.keepsSlot = call.wantsNewAttempt = false
   }
 
   #throwIfVoid({ controller, isVoid }: OpenCall): void {
@@ -442,6 +452,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const goesOn =
       reason.code === 'ERR_STOPPED' ||
       reason === POSTPONED ||
+      reason === RESTARTED ||
       this.#run.hasMoved ||
       (this.#isMoving && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
@@ -539,17 +550,28 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (this.#open.values().some((call) => this.#hasOwnWork(call))) return
       this.abort(HANDED_OVER)
       run.slot?.interrupt(HANDED_OVER)
-    } else if (this.#waiting !== undefined || this.#open.values().some(({ keepsSlot }) => keepsSlot)) return
-    else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
-      this.abort(POSTPONED)
-      run.refuse(POSTPONED, POSTPONE_MS)
-      run.slot?.interrupt(POSTPONED)
-    } else {
+    } else if (this.#wantsNewAttempt()) this.#postpone(RESTARTED, 0)
+    else if (this.#waiting !== undefined || this.#open.values().some(({ keepsSlot }) => keepsSlot)) return
+    else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) this.#postpone(POSTPONED, POSTPONE_MS)
+    else {
       this.#waiting = { bytes, since: this.clock.monotonic() }
       host.waitingBytes += bytes
       run.onWaiting?.()
       run.slot?.release()
     }
+  }
+
+  #wantsNewAttempt(): boolean {
+    const calls = [...this.#open.values()]
+    const isFree = (): boolean => this.#run.mayRestart && !calls.some((call) => this.#hasOwnWork(call))
+    return calls.some(({ wantsNewAttempt }) => wantsNewAttempt) && isFree()
+  }
+
+  /** Ends the attempt as an interruption does. */
+  #postpone(reason: MeshError, ms: number): void {
+    this.abort(reason)
+    this.#run.refuse(reason, ms)
+    this.#run.slot?.interrupt(reason)
   }
 
   // ---- the end of the attempt --------------------------------------------------------------------------------------

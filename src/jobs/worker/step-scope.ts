@@ -69,6 +69,8 @@ export class OpenCall {
   isWaiting = false
   /** It waits for a retry that is due soon. A free slot would only start more calls of a provider that is down. */
   keepsSlot = false
+  /** It waits for a retry after it has reported progress, which a client discards only when the attempt changes. */
+  wantsNewAttempt = false
   /** Called when its last nested call has closed. */
   onNestedClosed: (() => void) | undefined
   /**
@@ -92,8 +94,9 @@ export class OpenCall {
     this.beganAt = now
   }
 
-  /** Forgets the failed call of its function. Its nested calls have closed. */
-  restart(): void {
+  /** Forgets the failed call of its function. Its nested calls have closed. `mayMove` if another attempt can go on. */
+  restart(mayMove: boolean): void {
+    this.wantsNewAttempt = mayMove && this.partBytes > 0
     this.inner = this.conflict = this.onNestedClosed = undefined
     this.parts = []
     this.partBytes = this.ownMs = 0

@@ -59,15 +59,19 @@ export class Candidates {
   /** Applies the first preference only. */
   readonly handles = (member: Member): boolean => supportOf(member, this.#operation, this.#now) >= this.#support
 
-  /** Applies all preferences. `failedOn` lists a node once for each of its instances that has failed the item. */
-  allowing(failedOn: readonly string[] = []): (member: Member) => boolean {
-    if (failedOn.length === 0) return this.#isHealthy
-    const isFresh = (member: Member): boolean => this.#isHealthy(member) && isUntried(member, failedOn)
-    const isProven = (member: Member): boolean => this.handles(member) && this.#flow.outliers.isProven(member.target)
+  /**
+   * Applies all preferences. `failedOn` lists a node once for each of its instances that has failed the item, and `lastOn`
+   * is that of `Charges`.
+   */
+  allowing(failedOn: readonly string[] = [], lastOn?: string): (member: Member) => boolean {
+    if (failedOn.length === 0 && lastOn === undefined) return this.#isHealthy
     // A failing pool ejects only to rotate its probes, which must not return an item to a broken worker.
-    const isFreshProbe = (member: Member): boolean =>
-      this.#flow.outliers.isFailing(this.#now) && this.handles(member) && isUntried(member, failedOn)
-    return [isFresh, isFreshProbe, isProven].find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
+    const usable = this.#flow.outliers.isFailing(this.#now) ? [this.#isHealthy, this.handles] : [this.#isHealthy]
+    const fresh = (lastOn === undefined ? [failedOn] : [[...failedOn, lastOn], failedOn]).flatMap((tried) =>
+      usable.map((isUsable) => (member: Member) => isUsable(member) && isUntried(member, tried))
+    )
+    const isProven = (member: Member): boolean => this.handles(member) && this.#flow.outliers.isProven(member.target)
+    return [...fresh, isProven].find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
   }
 
   readonly #isHealthy = (member: Member): boolean => {

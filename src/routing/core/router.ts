@@ -188,16 +188,18 @@ export class Router {
     now: number,
     constraints: RouteConstraints | undefined,
     failedOn?: readonly string[],
-    call?: TimedCall
+    call?: TimedCall,
+    lastOn?: string
   ): RouteConstraints | undefined {
     const group = this.#lookUp(name)
     if (group === undefined) return constraints
     const timed = call !== undefined && group.timeoutCircuits > 0
-    const equal = group.size === 1 || (group.uniform && now >= group.exceptionsUntil && !failedOn?.length)
+    const isNew = !failedOn?.length && lastOn === undefined
+    const equal = group.size === 1 || (group.uniform && now >= group.exceptionsUntil && isNew)
     // A separate method, because its closures would make every call allocate a context.
     return equal && !timed
       ? constraints
-      : this.#narrow(group, operation, now, constraints, failedOn, timed ? call : undefined)
+      : this.#narrow(group, operation, now, constraints, failedOn, timed ? call : undefined, lastOn)
   }
 
   #narrow(
@@ -206,13 +208,14 @@ export class Router {
     now: number,
     constraints: RouteConstraints | undefined,
     failedOn: readonly string[] | undefined,
-    call: TimedCall | undefined
+    call: TimedCall | undefined,
+    lastOn: string | undefined
   ): RouteConstraints {
     const timed = call !== undefined
     const inTime = ({ target }: Member): boolean => !timed || this.timeouts.of(target, call)?.admits(now) !== false
     const candidates = new Candidates(group, operation, now, constraints)
     if (!isPinned(constraints)) {
-      const allowed = candidates.allowing(failedOn)
+      const allowed = candidates.allowing(failedOn, lastOn)
       const preferred = (member: Member): boolean => allowed(member) && inTime(member)
       const fallback = (member: Member): boolean => candidates.handles(member) && inTime(member)
       return { ...constraints, eligible: !timed || group.members().some(preferred) ? preferred : fallback }

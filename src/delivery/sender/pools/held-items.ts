@@ -8,10 +8,10 @@ import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
 
 /**
- * After an outage, each review releases this many times the items of the last: about 60 in the first half second, and
- * 1,000 in little more than one. A provider that is not back yet then fails the pool again after a few calls.
+ * After an outage, each review releases this many times the items of the last: about 50 in the first half second, and
+ * 1,000 within two seconds. A provider that is not back yet then fails the pool again after a few calls.
  */
-const RELEASE_GROWTH = 1.25
+const RELEASE_GROWTH = 1.1
 
 export interface HeldItem extends BacklogEntry, ProbeCandidate {
   release(isProbe: boolean): void

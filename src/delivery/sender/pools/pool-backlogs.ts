@@ -17,7 +17,7 @@ import { admits, flowAt, type Member, type Target } from '../../../routing/core/
 import type { Resolver } from '../../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
-import { flowKeyOf, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
+import { flowKeyOf, hasFailed, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
@@ -264,7 +264,7 @@ class PoolBacklog {
 
   #memberFor(target: Target, item: WaitingItem): Member | undefined {
     const { router, clock } = this.#components
-    const isCommon = item.wanted === undefined && !item.failedOn?.length
+    const isCommon = item.wanted === undefined && !hasFailed(item)
     return memberFor(target, isCommon ? this.#commonRoute : routeOf(router, item, clock.monotonic()))
   }
 
@@ -356,7 +356,7 @@ class PoolBacklog {
     const mayTake = (entry: Entry): boolean => this.#mayTake(target, entry)
     // Only different items show whether the pool is failing, so retries wait until new items have decided that.
     const first = this.#components.router.outliersOf(this.#template)?.hasStreak
-      ? this.#backlog.take(limit, (entry) => !entry.item.failedOn?.length && mayTake(entry))
+      ? this.#backlog.take(limit, (entry) => !hasFailed(entry.item) && mayTake(entry))
       : []
     for (const { item, owner } of first.concat(this.#backlog.take(limit - first.length, mayTake))) {
       if (!isPinned(item.wanted)) movable++

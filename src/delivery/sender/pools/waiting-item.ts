@@ -14,7 +14,7 @@ export interface WaitingItem extends BacklogEntry {
   readonly wanted: RouteConstraints | undefined
   /** The nodes whose handler has failed it. */
   readonly failedOn: readonly string[] | undefined
-  /** The last of `failedOn` is only `Charges.lastOn`. */
+  /** See `Charges`. */
   readonly lastOn?: string | undefined
   /** Counts from 1. An attempt that certainly did not start is not counted. */
   readonly attempts: number
@@ -26,19 +26,12 @@ export interface WaitingItem extends BacklogEntry {
 
 /** The item's constraints, narrowed to the workers that should get it. A total order stays with one instance. */
 export function routeOf(router: Router, item: WaitingItem, now: number): RouteConstraints | undefined {
-  const { template, wanted } = item
-  return template.group === undefined ? router.narrow(template, now, wanted, avoidedBy(router, item, now)) : wanted
+  const { template, wanted, failedOn, lastOn } = item
+  return template.group === undefined ? router.narrow(template, now, wanted, failedOn, undefined, lastOn) : wanted
 }
 
-/** The nodes that an item should not go to. `lastOn` is among them only while that leaves an instance. */
-export function avoidedBy(
-  router: Pick<Router, 'hasUntried'>,
-  item: Pick<WaitingItem, 'template' | 'wanted' | 'failedOn' | 'lastOn'>,
-  now: number
-): readonly string[] | undefined {
-  const { failedOn } = item
-  if (item.lastOn === undefined || router.hasUntried(item.template, now, item.wanted, failedOn!)) return failedOn
-  return failedOn!.slice(0, -1)
+export function hasFailed({ failedOn, lastOn }: WaitingItem): boolean {
+  return lastOn !== undefined || Boolean(failedOn?.length)
 }
 
 /** Whether an instance that may take the item handles its type, as far as this node knows. */

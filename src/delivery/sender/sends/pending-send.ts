@@ -81,9 +81,7 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   get failedOn(): readonly string[] | undefined {
     if (this.setbacks === undefined) return undefined
     const { charges, refusals, rejectedBy: failedOn = charges.failedOn } = this.setbacks
-    const { lastOn } = charges
-    const failed = refusals === undefined ? failedOn : [...failedOn, ...refusals.peers]
-    return lastOn === undefined ? failed : [...failed, lastOn]
+    return refusals === undefined ? failedOn : [...failedOn, ...refusals.peers]
   }
 
   get lastOn(): string | undefined {
