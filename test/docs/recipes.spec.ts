@@ -174,7 +174,9 @@ describe('the recipes under failures [slow]', () => {
       await worker.agent('assistant', { receive: { ask: [ask, { concurrency: 2 }] } })
     }
     const ids = Array.from({ length: 60 }, (_, i) => `ask-${i}`)
-    await Promise.all(ids.map((id) => front.send('assistant', id, { ...REPLICATED, type: 'ask', id, maxRetries: 0 })))
+    await Promise.all(
+      ids.map((id) => front.send('assistant', id, { ...REPLICATED, type: 'ask', id, maxRetries: 0, retryFor: 600_000 }))
+    )
     for (const i of [4, 5]) await start(i)
     await until(() => calls.length >= 5)
     for (const i of [4, 5]) {
