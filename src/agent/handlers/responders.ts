@@ -296,7 +296,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     return this.#host.clock.after(limit, () => {
       if (call.finished || isExempt()) return
       this.#stats.failed++
-      call.abort(exceededMaxDuration(this.#host.name, limit))
+      call.abort(exceededMaxDuration(this.#host.name, limit), this.retries)
     })
   }
 

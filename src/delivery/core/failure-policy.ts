@@ -193,9 +193,7 @@ export class Charges {
   judge(outcome: Outcome, worker: string | undefined, now: number, limits: FailureLimits): Verdict {
     switch (outcome) {
       case 'not-started':
-        return 'wait'
       case 'postponed':
-        this.outage = undefined
         return 'wait'
       case 'refused':
       case 'invalid':
@@ -259,6 +257,11 @@ export class Charges {
     const wait = Math.max(least, Math.min(transientDelay(policy, errors + 1, random), rest, leftMs / 2))
     this.outage = [errors + 1, Math.ceil(spentMs + wait), Math.ceil(now + wait)]
     return wait
+  }
+
+  /** A handler that asks for a delay is polling, not failing. A worker that merely restarts an attempt asks for none. */
+  postponed(delay: number | undefined): void {
+    if (delay) this.outage = undefined
   }
 
   /** Sends later attempts to another worker, if there is one. */

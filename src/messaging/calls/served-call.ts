@@ -51,7 +51,7 @@ export interface ServedCall {
   /** `thrown` marks a handler's error, which means that the request has run. */
   fail(error: unknown, thrown?: boolean, advice?: RetryAdvice): void
   /** Fails the call while its handler runs, and aborts the handler's signal. */
-  abort(reason: MeshError): void
+  abort(reason: MeshError, advice?: RetryAdvice): void
   /** Ends the call with `answer` because the node stops, if the client understands that. `reason` aborts the signal. */
   interrupt?(answer: MeshError, reason: MeshError): void
 }
@@ -103,9 +103,9 @@ export abstract class AbortableCall implements Due {
   /** Sets `finished` and releases what the call holds. */
   protected abstract finish(): void
 
-  abort(reason: MeshError): void {
+  abort(reason: MeshError, advice?: RetryAdvice): void {
     this.cause = reason
-    this.fail(reason, true)
+    this.fail(reason, true, advice)
     this.#abort?.abort(reason)
     this.onCancel?.()
   }

@@ -71,6 +71,15 @@ describe('a message that is not durable', () => {
   })
 })
 
+describe('a pipeline item whose handler reaches its time limit', () => {
+  it("follows that handler's maxRetries", async () => {
+    await using kit = await modelMesh()
+    await KINDS['a pipeline item'](kit, { maxDuration: 10, maxRetries: 1 })
+    await kit.mesh.advance(10_000)
+    assert.equal(kit.model.calls.length, 2)
+  })
+})
+
 describe('a queue group with a broken member', () => {
   for (const count of [1, 12]) {
     it(`loses none of ${count} publications in an outage`, async () => {

@@ -121,6 +121,15 @@ describe('the retries of a step in a job', () => {
     assert.deepEqual(progressOf(updates.filter(({ attempt }) => attempt === 3)), ['title', 'token of call 2'])
   })
 
+  it('do not prolong retryFor with those attempts', async () => {
+    await using kit = await modelMesh()
+    kit.model.error = httpError(529)
+    await kit.serve((_, ctx) => ctx.step('ask', () => ctx.progress('token') ?? kit.ask(), { retries: 1 }))
+    await kit.submit({ retryFor: 10_000, maxRetries: 0 })
+    await kit.mesh.advance(30_000)
+    assert.equal((await kit.record()).state, 'failed')
+  })
+
   it('do not pay again for a value that cannot be stored', async () => {
     await using kit = await replayMesh()
     await kit.start((ctx) => ctx.step('ask', () => kit.pay('ask').then(() => () => {}), { retries: 2 }))

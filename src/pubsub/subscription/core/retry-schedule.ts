@@ -151,6 +151,7 @@ export class RetrySchedule<T> {
     const judge = this.#judge
     if (outcome !== 'failed') {
       judge.itemEnded(began, now)
+      entry.charges.postponed(delay)
       const limits = { ...this.#policy, maxCrashes: Infinity, durable: true, repeatable: true }
       return entry.charges.judge(outcome, undefined, now, limits) === 'wait' ? (delay ?? RETRY_BASE) : undefined
     }
