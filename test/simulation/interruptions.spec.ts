@@ -6,6 +6,8 @@ import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 /** The notes that show that the seeds have reached each way to interrupt or repeat a job. */
 const REACHED = [/with postpone$/, /with nak$/, /with term$/, /# retry /, /# deploy /, /# kill /, /# change the leader/]
+/** The same for the retries and timeouts of steps, which HTTP workers do not have. */
+const REACHED_BY_NODES = [/ fails try 2 of /, / fails the outer step /, / took longer than its timeout /]
 const MIN_COMPARED_SHARE = 0.6
 
 /** Resolves with the scenario's notes. */
@@ -31,7 +33,8 @@ for (const scenario of [interruptions, httpInterruptions]) {
     it('meet every kind of interruption, and mostly have a prediction [slow]', async () => {
       const notes = await play(scenario, 6, 40)
       const count = (pattern: RegExp): number => notes.filter((note) => pattern.test(note)).length
-      for (const pattern of REACHED) assert.ok(count(pattern) > 0, `no note matches ${pattern}`)
+      const patterns = scenario === interruptions ? [...REACHED, ...REACHED_BY_NODES] : REACHED
+      for (const pattern of patterns) assert.ok(count(pattern) > 0, `no note matches ${pattern}`)
       const share = count(/ is compared$/) / count(/# job-\d+ is /)
       assert.ok(share >= MIN_COMPARED_SHARE, `only ${share} of the jobs have a prediction`)
     })

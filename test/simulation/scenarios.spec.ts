@@ -6,7 +6,7 @@ import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 /** The fast tier runs the first seed of each scenario, except for these. */
 const COSTLY =
-  /^(consensus|control-plane|rolling-update|job-(outcomes|steps)|total-order|topic-views|protected-(topics|backlogs)|at-least-once-in)/
+  /^(consensus|control-plane|rolling-update|job-(outcomes|steps)|outages|total-order|topic-views|protected-(topics|backlogs)|at-least-once-in)/
 /** The two seeds together must exceed this many messages, and this many faults. */
 const LITTLE = 2
 

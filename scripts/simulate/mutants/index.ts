@@ -17,6 +17,7 @@ import { keyOrder } from './key-order.ts'
 import { keys } from './keys.ts'
 import { lostPayloads } from './lost-payloads.ts'
 import { messageLoss } from './message-loss.ts'
+import { outages } from './outages.ts'
 import { overlay } from './overlay.ts'
 import { protection } from './protection.ts'
 import { queueGroups } from './queue-groups.ts'
@@ -52,6 +53,7 @@ export const mutants: readonly Mutant[] = [
   ...replicatedJobs,
   ...jobSteps,
   ...interruptions,
+  ...outages,
   ...httpWorkers,
   ...replicatedTopics,
   ...fullDisks,

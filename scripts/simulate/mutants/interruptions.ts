@@ -11,7 +11,7 @@ export const interruptions: readonly Mutant[] = [
     name: 'the error of a step is not stored',
     soon: true,
     file: 'src/jobs/worker/job-steps.ts',
-    find: 'replay.saveError(call, key, elapsed(), error, digest, this.#lateMsOf(call))',
+    find: 'replay.saveError(call, key, elapsed(), error, digest, timing)',
     replace: 'undefined'
   },
   {
@@ -76,6 +76,41 @@ export const interruptions: readonly Mutant[] = [
     file: 'src/jobs/leader/wanted-children.ts',
     find: 'if (replaced.size === 0) return true',
     replace: 'return true'
+  },
+  {
+    ...NODE,
+    name: 'an interruption gives a step its own retries again',
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'earlier?.dueAt ? earlier : NO_DETAILS',
+    replace: 'earlier?.dueAt ? { ...earlier, failures: 0 } : NO_DETAILS'
+  },
+  {
+    ...NODE,
+    name: "an interruption ends the delay of a step's own retry",
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'earlier?.dueAt ? earlier : NO_DETAILS',
+    replace: 'earlier?.dueAt ? { ...earlier, dueAt: 0 } : NO_DETAILS'
+  },
+  {
+    ...NODE,
+    name: 'a replay throws the error of a step that has retries left',
+    file: 'src/jobs/worker/step-store.ts',
+    find: 'isRetried: details.dueAt > 0',
+    replace: 'isRetried: false'
+  },
+  {
+    ...NODE,
+    name: "a step's own retry gives its nested steps new numbers",
+    file: 'src/messaging/step.ts',
+    find: 'this.#calls = undefined',
+    replace: ''
+  },
+  {
+    ...NODE,
+    name: 'a call that has timed out goes on streaming',
+    file: 'src/messaging/step.ts',
+    find: 'current.getStore()?.expiry?.aborted === true',
+    replace: 'false'
   },
   {
     ...HTTP,

@@ -78,7 +78,7 @@ const lostBacklogs: readonly Mutant[] = [
     ...OUTCOMES,
     name: 'a probe that succeeds does not release the other jobs',
     file: 'src/delivery/sender/pools/held-items.ts',
-    find: 'if (!router.isFailing(template, now))',
+    find: 'if (!outliers?.isFailing(now))',
     replace: 'if (false)'
   },
   {

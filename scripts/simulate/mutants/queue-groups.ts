@@ -37,15 +37,15 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file,
-    find: "verdict !== 'exhausted' && ",
-    replace: ''
+    find: "delay === undefined ? 'ERR_MAX_RETRIES' : undefined",
+    replace: 'undefined'
   },
   {
     name: 'a poison publication is dropped silently',
     guarantee,
     scenario,
     file,
-    find: "this.#ports.gaveUp(item, verdict === 'poison' ? 'ERR_POISON' : 'ERR_MAX_RETRIES')",
+    find: 'this.#ports.gaveUp(item, code)',
     replace: 'void item'
   },
   {

@@ -24,6 +24,7 @@ export type Invariant =
   | 'replicated jobs survive faults'
   | 'a step is paid for once'
   | 'an interruption changes nothing'
+  | 'jobs outlast an outage'
   | 'the job of an HTTP worker outlives its gateway'
   | 'replicated topics survive faults'
   | 'a lost payload affects nothing else'

@@ -30,6 +30,7 @@ import { keyOrder } from './key-order.ts'
 import { lostPayloads } from './lost-payloads/lost-payloads.ts'
 import { membership } from './membership.ts'
 import { monitoring } from './monitoring.ts'
+import { outages } from './outages/outages.ts'
 import { overlays } from './overlays.ts'
 import { pipeline } from './pipeline.ts'
 import { protectedBacklogs } from './protected-backlogs.ts'
@@ -94,6 +95,7 @@ const claims: readonly Scenario[] = [
   crowdedJobs,
   jobSteps,
   interruptions,
+  outages,
   httpWorkers,
   httpInterruptions,
   replicatedTopics

@@ -13,7 +13,10 @@ export const WORKERS = [5, 6] as const
 
 export abstract class Cluster<Applications = object> extends SimulatedHosts<Applications> {
   abstract readonly dialect: Dialect
-  readonly ledger = new Ledger((text) => this.note(text))
+  readonly ledger = new Ledger(
+    (text) => this.note(text),
+    () => this.world.time.now
+  )
   readonly voters: number[]
   client!: { readonly node: Node; readonly front: Agent }
 

@@ -6,27 +6,47 @@ import { BUSY, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES } 
 const MAX_DEPTH = 3
 const ENOUGH_RETRIES = 50
 const SHARED_NAME = 'call'
+/** A call that succeeds ends this long before its timeout. */
+const SPARE_MS = 20
+const UNREACHED_TIMEOUT_MS = 3_600_000
 
-/** The worker protocol has no nested steps, and does not replay concurrent outcomes in their first order. */
+/** The worker protocol has no nested steps and no options of steps, and does not replay concurrent outcomes in their first order. */
 export type Dialect = 'node' | 'http'
+
+const COMMON_KINDS = ['catch', 'catch', 'catch', 'loop', 'sequence', 'child'] as const
+const SEQUENTIAL_KINDS = [...COMMON_KINDS, 'outer', 'outer'] as const
+const KINDS = {
+  http: [...COMMON_KINDS, 'all', 'allSettled'],
+  node: [...COMMON_KINDS, 'all', 'allSettled', 'outer', 'outer', 'race', 'race']
+} as const
 
 interface Context {
   readonly depth: number
   readonly sharesName: boolean
+  /** Steps may have `retries` and a `timeout`. */
+  readonly hasOptions: boolean
+  /** No calls overlap, so a step that fails after streaming always gets a new attempt for its retry. */
+  readonly isSequential: boolean
   /** The probability that a step fails. With 0, nothing in the expression fails. */
   readonly risk: number
   readonly isParallel: boolean
   readonly isRepeated: boolean
+  /** An enclosing step has retries. */
+  readonly isRetried: boolean
 }
 
 export function generate(chance: SeededRandom, dialect: Dialect): Program {
   const sharesName = dialect === 'node' && chance.happens(0.5)
+  const hasOptions = dialect === 'node' && chance.happens(0.4)
   return new Generator(chance, dialect).program({
     depth: 0,
     sharesName,
+    hasOptions,
+    isSequential: hasOptions && chance.happens(0.3),
     risk: 0.1,
     isParallel: false,
-    isRepeated: false
+    isRepeated: false,
+    isRetried: false
   })
 }
 
@@ -60,8 +80,7 @@ class Generator {
     if (chance.happens(0.15 + outer.depth / MAX_DEPTH - 0.1 * outer.depth) || outer.depth >= MAX_DEPTH)
       return this.#step(outer)
     const context = { ...outer, depth: outer.depth + 1 }
-    const kinds = ['catch', 'catch', 'catch', 'loop', 'sequence', 'child', 'all', 'allSettled'] as const
-    const kind = chance.pick(this.#dialect === 'node' ? [...kinds, 'outer', 'outer', 'race', 'race'] : kinds)
+    const kind = chance.pick(context.isSequential ? SEQUENTIAL_KINDS : KINDS[this.#dialect])
     switch (kind) {
       case 'catch':
         return this.#catch(context)
@@ -72,11 +91,7 @@ class Generator {
       case 'child':
         return this.#child(context)
       case 'outer':
-        return {
-          kind: 'outer',
-          name: this.#name(context),
-          body: { kind: 'sequence', items: this.#several(context, 2) }
-        }
+        return this.#outer(context)
       case 'all':
         this.#hasBackground = true
         return { kind, items: this.#branches(context, true) }
@@ -98,7 +113,30 @@ class Generator {
     const chance = this.#chance
     const failures = chance.happens(context.risk) ? (!context.isParallel && chance.happens(0.15) ? 2 : 1) : 0
     const [ms, tokens] = [chance.below(chance.pick([1, 20, 120])), chance.pick([0, 0, 1, 3])]
-    return { kind: 'step', name: this.#name(context), ms, tokens, failures, status: chance.pick([BUSY, 500]) }
+    const status = chance.pick([BUSY, 500])
+    const step = { kind: 'step', name: this.#name(context), ms, tokens, failures, status } as const
+    if (!context.hasOptions || chance.happens(0.5))
+      return { ...step, failsSilently: context.isRetried && !context.isSequential }
+    const retries = chance.pick([0, 1, 1, 2])
+    const timeout = retries === 0 || chance.happens(0.3) ? ms + SPARE_MS : undefined
+    // The handler sees as many errors as it would from the step without retries.
+    const failedCalls = failures * (retries + 1) + chance.below(retries + 1)
+    return {
+      ...step,
+      retries,
+      timeout,
+      failures: failedCalls,
+      failsSilently: timeout !== undefined || !context.isSequential
+    }
+  }
+
+  #outer(context: Context): Expression {
+    const chance = this.#chance
+    const retries = context.hasOptions ? chance.pick([0, 1, 1, 2]) : 0
+    const timeout = context.hasOptions && chance.happens(0.3) ? UNREACHED_TIMEOUT_MS : undefined
+    const name = this.#name(context)
+    const items = this.#several(retries > 0 ? riskier({ ...context, isRetried: true }) : context, 2)
+    return { kind: 'outer', name, retries, timeout, body: { kind: 'sequence', items } }
   }
 
   #child(context: Context): Expression {

@@ -3,10 +3,14 @@
 import {
   BUSY,
   type Expression,
+  isWithin,
   iteration,
   type JobData,
   type PaidStep,
   type Place,
+  retryAfterOf,
+  type StepOptions,
+  TIMED_OUT,
   tokensOf,
   type Verdict,
   within
@@ -21,7 +25,7 @@ export type Ending = 'return' | 'throw' | Verdict
 
 /** What a handler gets from its `ctx`, or an HTTP worker from the worker protocol. */
 export interface Runtime {
-  step(call: Call, work: (idempotencyKey: string) => Promise<unknown>): Promise<unknown>
+  step(call: Call, work: (idempotencyKey: string) => Promise<unknown>, options: StepOptions): Promise<unknown>
   child(call: Call, data: JobData): Promise<unknown>
   progress(call: Call, token: string): void
   end(verdict: Verdict): void
@@ -34,8 +38,11 @@ export interface Observer {
   pay(step: PaidStep, place: Place, idempotencyKey: string): boolean | Promise<boolean>
   isFirstVisit(path: string): boolean
   called?(call: Call): void
-  /** The function of an outer step throws. */
-  threw?(call: Call, error: unknown): void
+  /** A paid call throws, or is about to time out. */
+  failed?(call: Call): void
+  /** The function of an outer step begins, and throws. */
+  entered?(call: Call): void
+  threw?(call: Call, error: unknown, hasRetries: boolean): void
   settled?(call: Call, outcome: PromiseSettledResult<unknown>): void
   /** A branch has won a race, or was the first to reject. `isFinal` means that not even a retry may change that. */
   decided?(path: string, branch: number, isFinal: boolean): void
@@ -45,14 +52,23 @@ export interface Observer {
 /** Unwinds the handler after a verdict. No `catch` of a program stops it. */
 const ENDED = new Error('The handler has ended the attempt.')
 
+/** How long after its timeout a late call goes on. */
+const LATE_MS = 5
+
 /** A program reads only these fields, because a replayed error has lost its class. */
-export type Caught = Error & { readonly status?: number; readonly child?: { readonly id: string } }
+export type Caught = Error & {
+  readonly code?: string
+  readonly status?: number
+  readonly child?: { readonly id: string }
+}
 
 type Of<Kind> = Extract<Expression, { kind: Kind }>
 
 export class Interpreter {
   readonly #runtime: Runtime
   readonly #observer: Observer
+  /** The outer steps with retries whose function has thrown. */
+  readonly #failedOuters = new Set<string>()
   #isOver = false
   #hasSeenError = false
 
@@ -131,35 +147,63 @@ export class Interpreter {
     const call = { ...place, kind: expression.kind, name: expression.name }
     this.#observer.called?.(call)
     const [outcome] = await Promise.allSettled([this.#start(expression, call)])
+    if (outcome.status === 'rejected' && this.#isRefused(call, outcome.reason)) return new Promise(() => {})
     this.#observer.settled?.(call, outcome)
     this.#hasSeenError ||= outcome.status === 'rejected'
     if (outcome.status === 'rejected') throw outcome.reason
     return outcome.value
   }
 
+  /** A branch that has outlived the failed function of an outer step cannot begin a call, and stops there. */
+  #isRefused({ path }: Call, { code, child }: Caught): boolean {
+    const isStale = this.#failedOuters.values().some((outer) => isWithin(path, `${outer}.body`))
+    return isStale && code === 'ERR_ABORTED' && child === undefined
+  }
+
   #start(expression: Of<Call['kind']>, call: Call): Promise<unknown> {
     const runtime = this.#runtime
-    if (expression.kind === 'step') return runtime.step(call, (key) => this.#pay(expression, call, key))
+    if (expression.kind === 'step') return runtime.step(call, (key) => this.#pay(expression, call, key), expression)
     if (expression.kind === 'child') return runtime.child(call, { ...within(call, 'job'), program: expression.program })
-    return runtime.step(call, () =>
-      this.#evaluate(expression.body, within(call, 'body')).catch((error: unknown) => {
-        this.#observer.threw?.(call, error)
-        throw error
-      })
-    )
+    return runtime.step(call, () => this.#enter(expression, call), expression)
+  }
+
+  #enter({ body, retries = 0 }: Of<'outer'>, call: Call): Promise<unknown> {
+    this.#observer.entered?.(call)
+    return this.#evaluate(body, within(call, 'body')).catch((error: unknown) => {
+      if (retries > 0) this.#failedOuters.add(call.path)
+      this.#observer.threw?.(call, error, retries > 0)
+      throw error
+    })
   }
 
   /** Ignores its signal, like a call that is paid for already. */
   async #pay(step: PaidStep, call: Call, key: string): Promise<string> {
     const fails = await this.#observer.pay(step, call, key)
+    if (fails && step.timeout !== undefined) return this.#answerLate(step, call, step.timeout)
     const pause = async () => step.ms > 0 && this.#runtime.sleep(step.ms / (step.tokens + 1))
     for (const token of tokensOf(step, call.path)) {
       await pause()
-      this.#runtime.progress(call, token)
+      if (!fails || !step.failsSilently) this.#runtime.progress(call, token)
     }
     await pause()
     if (!fails) return call.path
-    throw Object.assign(new Error(call.path), { name: 'ServiceError', code: `E${step.status}`, status: step.status })
+    this.#observer.failed?.(call)
+    const fields = {
+      name: 'ServiceError',
+      code: `E${step.status}`,
+      status: step.status,
+      retryAfter: retryAfterOf(step)
+    }
+    throw Object.assign(new Error(call.path), fields)
+  }
+
+  /** Neither the tokens nor the value may reach anyone. */
+  async #answerLate(step: PaidStep, call: Call, timeout: number): Promise<string> {
+    await this.#runtime.sleep(timeout - 1)
+    this.#observer.failed?.(call)
+    await this.#runtime.sleep(LATE_MS)
+    for (const token of tokensOf(step, call.path)) this.#runtime.progress(call, token)
+    return call.path
   }
 
   #all(branches: Promise<unknown>[], { path }: Place): Promise<unknown> {
@@ -207,6 +251,7 @@ export class Interpreter {
   }
 }
 
-function labelOf({ child, message }: Caught): string {
-  return child === undefined ? message : 'child'
+function labelOf({ child, code, message }: Caught): string {
+  if (child !== undefined) return 'child'
+  return code === 'ERR_TIMEOUT' ? TIMED_OUT : message
 }

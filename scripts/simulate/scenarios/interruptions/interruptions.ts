@@ -65,7 +65,7 @@ class Nemesis extends VoterNemesis {
     for (let retries = 0; ; retries++) {
       const [outcome] = await Promise.allSettled([client.node.jobs.result(AGENT, id)])
       if (outcome.status === 'fulfilled') return { data, result: outcome.value, retries }
-      const hasAsked = retries < (ledger.jobs.get(id)?.asks ?? 0)
+      const hasAsked = retries < (ledger.jobs.get(id)?.ends ?? 0)
       if (!hasAsked) ledger.violate('only its handler fails a job', id, { error: outcome.reason })
       ledger.note(`retry ${id}`)
       await client.node.jobs.retry(AGENT, id, PATIENT)

@@ -2,6 +2,7 @@
  * Plays the paid service, records what the handlers see, and checks the guarantees that hold for every program:
  *
  * - A step is called again only if it was in flight at a crash, or if it failed and the handler asked for a retry.
+ * - A step with `retries` makes exactly that many more calls before the handler sees its error, and none of them early.
  * - A step keeps its idempotency key, and a call gets only its own value or error, the same in every attempt.
  * - The winner of a race stays the same once a later call has begun.
  * - A client that discards its output when `attempt` changes has each token once.
@@ -18,6 +19,7 @@ import type { Call, Caught, Ending, Observer } from './interpreter.ts'
 import { isRenumbered, type NumberedCall, Numbering } from './numbering.ts'
 import { fails, isWithin, type JobData, type PaidStep, type Place, tokensOf } from './program.ts'
 import { predict } from './reference.ts'
+import { countTry, leastDelay, type Tries } from './tries.ts'
 
 /** Far more than the failures of any program. */
 const MAX_ASKS = 40
@@ -36,12 +38,17 @@ interface Payment extends Fact {
   readonly fails: boolean
   /** Counts the calls at this place, without those that repeat a call that was lost in a crash. */
   readonly count: number
+  readonly tries: Tries
+  /** When the call failed, and whether that was before the end of its attempt. */
+  failure?: { readonly at: number; readonly isLive: boolean }
 }
 
 interface Job {
   readonly id: string
   readonly data: JobData
   /** How often its handler has asked for another attempt. */
+  ends: number
+  /** The same, plus the errors of outer steps with retries, which also run failed calls again. */
   asks: number
   last?: Attempt
   /** The calls of all its attempts. */
@@ -68,12 +75,14 @@ export class Ledger {
   onEvent: ((attempt: Attempt, isError: boolean) => void) | undefined
   violation: Violation | undefined
   readonly note: (text: string) => void
+  readonly now: () => number
   readonly #roots: JobData[] = []
   readonly #exempt = new Set<JobData | undefined>()
   readonly #violated = Promise.withResolvers<void>()
 
-  constructor(note: (text: string) => void) {
+  constructor(note: (text: string) => void, now: () => number) {
     this.note = note
+    this.now = now
   }
 
   /** Resolves at the first violation. */
@@ -111,7 +120,7 @@ export class Ledger {
 
   /** `process` names the worker. */
   started(id: string, data: JobData, process: string, signal?: AbortSignal): Attempt {
-    const job = this.jobs.get(data.path) ?? { id, data, asks: 0, calls: [] }
+    const job = this.jobs.get(data.path) ?? { id, data, ends: 0, asks: 0, calls: [] }
     this.mustUnlessRenumbered(job.id === id, 'a child is submitted once', data.path, { id })
     this.jobs.set(data.path, job)
     this.note(`${process} starts ${data.path} as ${id}`)
@@ -150,12 +159,13 @@ export class Ledger {
     const parts = updates.filter((update) => update.kind === 'progress')
     const shown = parts.slice(parts.findLastIndex(({ attempt }) => attempt !== parts.at(-1)!.attempt) + 1)
     const result = JSON.stringify(end.job.result)
-    for (const [path, { step, attempt }] of this.payments) {
+    for (const [path, { step, attempt, fails }] of this.payments) {
       if (attempt.job !== job) continue
       const own = shown.filter(({ progress }) => String(progress).startsWith(`${path} `))
       const actual = own.map(({ progress }) => progress)
       const isComplete = this.outcomes.get(path)?.attempt === job.last || result.includes(`"${path}"`)
-      const expected = tokensOf(step, path).slice(0, isComplete ? undefined : actual.length)
+      const tokens = fails && step.failsSilently ? [] : tokensOf(step, path)
+      const expected = tokens.slice(0, isComplete ? undefined : actual.length)
       this.must(isDeepStrictEqual(actual, expected), 'a client sees each token once', path, { actual, expected })
       const isNamed = own.every((part) => part.step?.includes(step.name))
       this.must(isNamed, 'a part of progress names its step', path, { own })
@@ -170,10 +180,12 @@ export class Attempt implements Observer {
   /** Its worker has crashed, perhaps before the voters knew how it ended. */
   isLost = false
   readonly #ledger: Ledger
-  readonly #asks: number
+  #asks: number
   /** What the handler has seen, in order, and how much of it came before each call. */
   readonly #facts: Fact[] = []
   readonly #factsBefore = new Map<string, number>()
+  /** `#asks` at each call. */
+  readonly #asksBefore = new Map<string, number>()
   readonly #numbering = new Numbering()
   readonly #signal: AbortSignal | undefined
   #isOver = false
@@ -199,6 +211,7 @@ export class Attempt implements Observer {
     if (!this.#isLive) return
     this.#ledger.note(`${this.process} calls ${path} as ${name}`)
     this.#factsBefore.set(path, this.#facts.length)
+    this.#asksBefore.set(path, this.#asks)
   }
 
   pay(step: PaidStep, place: Place, key: string): boolean {
@@ -208,19 +221,45 @@ export class Attempt implements Observer {
     const last = ledger.payments.get(path)
     const mayBeLost = last?.attempt.isLost === true && !last.isStored
     const isRetry = last?.fails === true && this.job.asks > last.asks
+    const isOwnRetry = last?.fails === true && last.tries.least <= (step.retries ?? 0)
     const invariant = 'only a step in flight at a crash repeats, or a failed one that the handler retries'
-    ledger.mustUnlessRenumbered(last === undefined || mayBeLost || isRetry, invariant, path, { hadFailed: last?.fails })
+    ledger.mustUnlessRenumbered(last === undefined || mayBeLost || isRetry || isOwnRetry, invariant, path, {
+      hadFailed: last?.fails
+    })
     ledger.mustUnlessRenumbered((last?.key ?? key) === key, 'a step keeps its idempotency key', path)
     const other = ledger.payments.entries().find(([at, payment]) => at !== path && payment.key === key)?.[0]
     ledger.mustUnlessRenumbered(other === undefined, 'no two steps share an idempotency key', path, { other })
-    if (mayBeLost && isRetry) ledger.doubts.push(path)
+    const mayHaveCounted = mayBeLost && last.failure !== undefined
+    if ((mayBeLost && isRetry) || (mayHaveCounted && isOwnRetry)) ledger.doubts.push(path)
+    const isCertain = !mayBeLost && last?.failure?.isLive === true
+    if (isCertain) this.#checkDelay(path, last)
+    const tries = countTry(step, last?.tries, { isCertain, mayHaveCounted: !mayBeLost || mayHaveCounted, isRetry })
     const count = (last?.count ?? 0) + (mayBeLost && !isRetry ? 0 : 1)
-    const payment = { step, key, count, fails: fails(step, place, count - 1) }
+    const payment = { step, key, count, tries, fails: fails(step, place, count - 1) }
     ledger.payments.set(path, { ...payment, attempt: this, asks: this.#asks, isStored: false })
     ledger.note(`${this.process} pays for ${path}${payment.fails ? ', which will fail' : ''}`)
     for (const fact of this.#facts.slice(0, this.#factsBefore.get(path) ?? 0)) fact.isStored = true
     ledger.onEvent?.(this, false)
     return payment.fails
+  }
+
+  #checkDelay(path: string, { step, tries, failure }: Payment): void {
+    const delay = { actual: this.#ledger.now() - failure!.at, least: leastDelay(step, tries) }
+    this.#ledger.mustUnlessRenumbered(delay.actual >= delay.least, 'a step waits before its own retry', path, delay)
+  }
+
+  failed({ path }: Call): void {
+    const ledger = this.#ledger
+    const payment = ledger.payments.get(path)
+    if (payment?.attempt !== this || this.isLost) return
+    payment.failure = { at: ledger.now(), isLive: this.#isLive }
+    if (!payment.step.retries) return
+    ledger.note(`${this.process} fails try ${payment.tries.least} of ${path}`)
+    ledger.onEvent?.(this, true)
+  }
+
+  entered(call: Call): void {
+    this.#numbering.entered(call)
   }
 
   isFirstVisit(path: string): boolean {
@@ -230,11 +269,16 @@ export class Attempt implements Observer {
     return true
   }
 
-  threw({ path }: Call, error: unknown): void {
+  threw({ path }: Call, error: unknown, hasRetries: boolean): void {
     const { thrown } = this.#ledger
     // A step that outlives its attempt may still store an error, but never one that only reports that end.
-    if (this.#isLive || !(error instanceof MeshError) || error instanceof RemoteError)
-      thrown.set(path, [...(thrown.get(path) ?? []), fieldsOf(error)])
+    const reportsEnd = error instanceof MeshError && !(error instanceof RemoteError) && error.code !== 'ERR_TIMEOUT'
+    if (!this.#isLive && reportsEnd) return
+    thrown.set(path, [...(thrown.get(path) ?? []), fieldsOf(error)])
+    if (!hasRetries || this.isLost) return
+    this.#asks = ++this.job.asks
+    this.#ledger.note(`${this.process} fails the outer step ${path}`)
+    this.#ledger.onEvent?.(this, true)
   }
 
   settled(call: Call, result: PromiseSettledResult<unknown>): void {
@@ -264,13 +308,17 @@ export class Attempt implements Observer {
       path,
       details
     )
-    const fact = { outcome, isError, attempt: this, asks: this.#asks, isStored: !isError }
+    const asks = this.#asksBefore.get(path) ?? this.#asks
+    const fact = { outcome, isError, attempt: this, asks, isStored: !isError }
     ledger.outcomes.set(path, fact)
     this.#facts.push(fact)
     const payment = ledger.payments.get(path)
     if (payment !== undefined) {
+      const { tries, step } = payment
+      const mayEnd = !isError || tries.most > (step.retries ?? 0)
+      ledger.mustUnlessRenumbered(mayEnd, 'a handler sees the error of a step only after its retries', path, { tries })
       payment.isStored ||= !isError || payment.attempt !== this
-      payment.asks = this.#asks
+      payment.asks = asks
       this.#facts.push(payment)
     }
     ledger.onEvent?.(this, isError)
@@ -279,10 +327,12 @@ export class Attempt implements Observer {
   #hasThrown({ kind, path }: Call, error: Caught): boolean {
     const { payments, thrown, jobs } = this.#ledger
     const child = jobs.get(`${path}.job`)
-    if (kind === 'child') return child !== undefined && child.asks > 0 && error.child?.id === child.id
+    if (kind === 'child') return child !== undefined && child.ends > 0 && error.child?.id === child.id
     if (kind === 'outer') return thrown.get(path)?.some((own) => isDeepStrictEqual(own, fieldsOf(error))) === true
     const payment = payments.get(path)
-    return payment?.fails === true && error.message === path && error.status === payment.step.status
+    if (payment?.fails !== true) return false
+    const { timeout, status } = payment.step
+    return timeout === undefined ? error.message === path && error.status === status : error.code === 'ERR_TIMEOUT'
   }
 
   #hasReturned({ kind, path }: Call, value: unknown): boolean {
@@ -308,10 +358,12 @@ export class Attempt implements Observer {
       if (isRetry) ledger.doubts.push(path)
     }
     const isKept = isSame && (!isRetry || last.isFinal)
+    // An outer step may have failed since the race began, and its retry then runs the race again.
+    const began = this.#asksBefore.entries().flatMap(([call, asks]) => (isWithin(call, path) ? [asks] : []))
     const fact = {
       branch,
       attempt: this,
-      asks: this.#asks,
+      asks: Math.min(this.#asks, ...began),
       isStored: isKept && last.isStored,
       isFinal: isFinal || (isKept && last.isFinal)
     }
@@ -323,8 +375,11 @@ export class Attempt implements Observer {
     if (!this.#isLive) return
     const asks = how !== 'return'
     this.#isOver = true
-    if (asks) this.job.asks++
-    if (this.job.asks > MAX_ASKS) this.#ledger.violate('a retry runs the step that has failed', this.job.data.path)
+    if (asks) {
+      this.job.asks++
+      this.job.ends++
+    }
+    if (this.job.ends > MAX_ASKS) this.#ledger.violate('a retry runs the step that has failed', this.job.data.path)
     this.#ledger.note(`${this.process} ends ${this.job.data.path} with ${how}`)
     this.#ledger.onEvent?.(this, asks)
   }

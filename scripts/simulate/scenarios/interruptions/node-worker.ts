@@ -19,7 +19,8 @@ export function startWorker(node: Node, { concurrency, observe, sleep }: WorkerE
 
 function runtimeOf(ctx: Context, sleep: Runtime['sleep']): Runtime {
   return {
-    step: ({ name }, work) => ctx.step(name, ({ idempotencyKey }) => work(idempotencyKey)),
+    step: ({ name }, work, { retries, timeout }) =>
+      ctx.step(name, ({ idempotencyKey }) => work(idempotencyKey), { retries, timeout }),
     child: ({ name }, data) => ctx.child(name, AGENT, data, optionsOf(data.program)),
     progress: (_, token) => ctx.progress(token),
     end: (verdict) => (verdict === 'term' ? ctx.term('given up') : ctx[verdict](DELAY_MS)),

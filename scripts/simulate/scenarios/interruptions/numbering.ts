@@ -25,7 +25,7 @@ interface Entry extends Call {
 
 /** Numbers the calls of one attempt. */
 export class Numbering {
-  readonly #entries: Entry[] = []
+  #entries: Entry[] = []
 
   called(call: Call, asks: number): NumberedCall {
     const outer = this.#entries.findLast(({ path }) => isWithin(call.path, path))?.path
@@ -37,8 +37,15 @@ export class Numbering {
     return { path: call.path, slot, asks, errors: errorsOf(siblings), ownErrors: errorsOf(series), hasOverlap }
   }
 
+  /** The call may belong to an earlier call of its outer step's function. */
   settled({ path }: Call, state: Entry['state']): void {
-    this.#entries.find((entry) => entry.path === path)!.state = state
+    const entry = this.#entries.findLast((entry) => entry.path === path)
+    if (entry !== undefined) entry.state = state
+  }
+
+  /** Each call of an outer step's function numbers its nested calls from the start. */
+  entered({ path }: Call): void {
+    this.#entries = this.#entries.filter((entry) => !isWithin(entry.path, `${path}.body`))
   }
 }
 

@@ -15,6 +15,10 @@ export const BUSY = 429
 export const MAX_TRIES = 3
 /** The delay of `postpone()` and `nak()`. */
 export const DELAY_MS = 20
+/** The `Retry-After` of a busy step that has retries of its own. It is longer than their delays. */
+export const RETRY_AFTER_MS = 3_000
+/** What a program knows a step's timeout by, because the message has the number of the call. */
+export const TIMED_OUT = 'timeout'
 
 export interface Program {
   readonly type: (typeof TYPES)[number]
@@ -34,8 +38,17 @@ export interface JobData extends Place {
   readonly program: Program
 }
 
-/** A paid call. It streams `tokens` parts of progress within `ms`, and returns its path or fails with `status`. */
-export interface PaidStep {
+/** The options of `ctx.step()`. */
+export interface StepOptions {
+  readonly retries?: number | undefined
+  readonly timeout?: number | undefined
+}
+
+/**
+ * A paid call. It streams `tokens` parts of progress within `ms`, and returns its path or fails with `status`. With a
+ * `timeout`, it fails by streaming and returning too late.
+ */
+export interface PaidStep extends StepOptions {
   readonly kind: 'step'
   readonly name: string
   readonly ms: number
@@ -43,6 +56,8 @@ export interface PaidStep {
   /** See `fails()`. */
   readonly failures: number
   readonly status: number
+  /** A failing call streams nothing, because its retry may stream in the same attempt. */
+  readonly failsSilently: boolean
 }
 
 /** The ways to end an attempt through `ctx`. */
@@ -50,7 +65,8 @@ export type Verdict = 'postpone' | 'nak' | 'term'
 
 export type Expression =
   | PaidStep
-  | { readonly kind: 'outer'; readonly name: string; readonly body: Expression }
+  /** It never reaches its `timeout`, because an interruption would restart that. */
+  | ({ readonly kind: 'outer'; readonly name: string; readonly body: Expression } & StepOptions)
   | { readonly kind: 'child'; readonly name: string; readonly program: Program }
   | { readonly kind: 'constant'; readonly value: string }
   /** A plain timer, of which nothing is stored. */
@@ -73,8 +89,12 @@ export type Expression =
 /**
  * Whether a step fails after `earlier` calls at this place. A call that is wrongly repeated thus takes another path.
  */
-export function fails({ failures }: PaidStep, { round }: Place, earlier: number): boolean {
-  return round + earlier < failures
+export function fails({ failures, retries = 0 }: PaidStep, { round }: Place, earlier: number): boolean {
+  return round * (retries + 1) + earlier < failures
+}
+
+export function retryAfterOf({ retries = 0, timeout, status }: PaidStep): number | undefined {
+  return retries > 0 && timeout === undefined && status === BUSY ? RETRY_AFTER_MS : undefined
 }
 
 export function within({ path, round }: Place, member: string | number): Place {

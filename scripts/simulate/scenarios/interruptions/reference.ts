@@ -3,7 +3,17 @@
  * branch wins a race or rejects first, so the caller supplies those branches.
  */
 
-import { BUSY, type Expression, fails, isWithin, iteration, type JobData, type Place, within } from './program.ts'
+import {
+  BUSY,
+  type Expression,
+  fails,
+  isWithin,
+  iteration,
+  type JobData,
+  type Place,
+  TIMED_OUT,
+  within
+} from './program.ts'
 
 export interface Prediction {
   readonly result: unknown
@@ -83,6 +93,8 @@ class Reference {
   readonly #retried = new Set<string>()
   readonly #visited = new Set<string>()
   readonly #calls = new Map<string, number>()
+  /** The retries that each outer step has used since its caller last got its error. */
+  readonly #usedRetries = new Map<string, number>()
   readonly #background: string[] = []
 
   constructor(branchOf: (path: string) => number | undefined) {
@@ -117,8 +129,15 @@ class Reference {
 
   #retry(scope: Scope, thrown: readonly string[]): void {
     const isThrown = ({ path }: Call): boolean => thrown.includes(path)
-    const isRepeated = (call: Call): boolean =>
-      scope.calls.some((later) => later.after.has(call) && later.name === call.name && !hasFailed(later))
+    const isRepeated = (call: Call): boolean => {
+      const repeats = scope.calls.filter(
+        (later) => later.after.has(call) && later.name === call.name && !hasFailed(later)
+      )
+      // If a shorter branch ends last, the call that follows it is at this call's stage, and is no repeat.
+      if (repeats.length === 1 && call.isParallel && call.after.values().some(({ isParallel }) => isParallel))
+        throw UNPREDICTABLE
+      return repeats.length > 0
+    }
     const calls = scope.calls.filter((call) => !hasFailed(call) || isThrown(call) || !isRepeated(call))
     const retried = calls.filter(
       (call) => isThrown(call) || (hasFailed(call) && this.#runsAgain(call, { ...scope, calls }))
@@ -211,12 +230,29 @@ class Reference {
   }
 
   #perform(expression: Of<'step' | 'outer' | 'child'>, place: Place): Outcome {
-    if (expression.kind === 'outer') return this.#run(expression.body, within(place, 'body'))
+    if (expression.kind === 'outer') return this.#outer(expression, place)
     if (expression.kind === 'child') return this.#job({ ...within(place, 'job'), program: expression.program })
-    const earlier = this.#calls.get(place.path) ?? 0
-    this.#calls.set(place.path, earlier + 1)
-    if (!fails(expression, place, earlier)) return { value: place.path }
+    for (let left = expression.retries ?? 0; left >= 0; left--) {
+      const earlier = this.#calls.get(place.path) ?? 0
+      this.#calls.set(place.path, earlier + 1)
+      if (!fails(expression, place, earlier)) return { value: place.path }
+    }
+    if (expression.timeout !== undefined) return { failure: new Failure(TIMED_OUT) }
     return { failure: Object.assign(new Failure(place.path), { isBusy: expression.status === BUSY }) }
+  }
+
+  /** An outer step retries its function as a job retries its handler. */
+  #outer({ body, retries = 0 }: Of<'outer'>, place: Place): Outcome {
+    for (;;) {
+      const outcome = this.#run(body, within(place, 'body'))
+      const { failure, onRetry } = outcome
+      if (failure === undefined || failure.verdict !== undefined) return outcome
+      const used = this.#usedRetries.get(place.path) ?? 0
+      const isLast = failure.isFinal || used === retries
+      this.#usedRetries.set(place.path, isLast ? 0 : used + 1)
+      if (isLast) return outcome
+      onRetry!()
+    }
   }
 
   #all({ items }: Of<'all'>, place: Place, branch: Branch): unknown {
