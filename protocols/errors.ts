@@ -127,7 +127,7 @@ export interface RetryOptions {
 /** What a worker knows about a failed run, with the options of its handler. */
 export interface RetryAdvice extends RetryOptions {
   readonly transient?: boolean | undefined
-  /** For a transient error: the least delay before the next attempt, in ms. */
+  /** The least delay before the next attempt, in ms. */
   readonly retryAfter?: number | undefined
   /** For a replicated job: the number of stored values that the run has reached. */
   readonly steps?: number | undefined

@@ -168,8 +168,8 @@ export interface SendOptions extends MessageOptions {
   /** How the delay between retries grows. Default `'exponential'`, with full jitter. */
   retryStrategy?: RetryStrategy | undefined
   /**
-   * The delay in ms before the first retry after a handler has failed. Later delays grow from it. By default the first
-   * delay is random and at most 100 ms.
+   * The delay in ms before the first retry after a handler has failed. Later delays grow from it. Default: 1,000 for a job
+   * or a transient error, and otherwise a random time of at most 100 ms.
    */
   retryDelay?: number | undefined
   /** The longest delay between retries, in ms. Default: 50 times `retryDelay`, and at least 5,000. */

@@ -30,6 +30,10 @@ describe('jobs in the scenario outages', function () {
     await play(8)
   })
 
+  it('stay away from a broken worker while the outage has ejected the healthy one [slow]', async () => {
+    for (const seed of [113, 147, 185]) await play(seed)
+  })
+
   it('outlast every kind of failure and fault [slow]', async () => {
     const notes: string[] = []
     for (let seed = 3; seed <= 7; seed++) notes.push(...(await play(seed)))

@@ -224,8 +224,9 @@ export class Charges {
     const { steps = 0, retryAfter = 0 } = advice
     const hasAdvanced = steps > this.steps && Boolean(retryFor)
     // The ordinary retries are a better chance than a delay that would outlast the item.
-    const isTransient = advice.transient === true && retryFor !== 0 && retryAfter < leftMs
-    const least = isTransient ? retryAfter : 0
+    const mayWait = retryFor !== 0 && retryAfter < leftMs
+    const isTransient = advice.transient === true && mayWait
+    const least = mayWait ? retryAfter : 0
     this.maxRetries = maxRetries === sent.maxRetries ? undefined : maxRetries
     this.steps = Math.max(this.steps, steps)
     if (hasAdvanced) {
@@ -234,14 +235,14 @@ export class Charges {
       this.outage = undefined
     }
     const wait = isTransient ? this.#waitOut(failure, policy, least, now, random) : undefined
-    this.lastOn = wait !== undefined || hasAdvanced ? worker : undefined
+    this.lastOn = wait !== undefined || hasAdvanced ? worker : this.outage && this.lastOn
     if (wait !== undefined) return wait
     if (worker !== undefined && !hasAdvanced) this.avoid(worker)
     if ((this.retries < maxRetries || !failure.borrow?.()) && ++this.retries > maxRetries) return undefined
     if (delay !== undefined && delay >= 0) return Math.min(delay, MAX_RETRY_AFTER)
     // During an outage, a broken worker must not use up the retries in the seconds in which a healthy one restarts.
-    const paced = this.outage && !isTransient ? Math.min(transientDelay(policy, this.outage[0], random), leftMs / 2) : 0
-    return Math.max(least, paced, failureDelay(policy, Math.max(1, this.retries), random))
+    const paced = this.outage && !isTransient ? transientDelay(policy, this.outage[0] + this.retries, random) : 0
+    return Math.max(least, Math.min(paced, leftMs / 2), failureDelay(policy, Math.max(1, this.retries), random))
   }
 
   /**

@@ -504,11 +504,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
       const { step, child } = this.steps?.failedCall ?? {}
       // An HTTP worker only names the step, whose error has the status and the request id.
       const source = this.portable && step !== undefined ? this.steps!.errorOf(step)?.error : undefined
-      const steps = end === 'cut' ? 0 : this.steps?.reachedValues(this.#isResumed)
+      const advised = end === 'cut' ? advice : (this.steps?.advise(advice, this.#isResumed) ?? advice)
       this.#end({
         ok: false,
         // The error does not become `retryable`, because clients get it once the job has failed for good.
-        error: { ...boundedError({ ...shape, thrown, child }), advice: steps ? { ...advice, steps } : advice },
+        error: { ...boundedError({ ...shape, thrown, child }), advice: advised },
         delay,
         trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,

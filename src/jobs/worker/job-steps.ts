@@ -1,6 +1,13 @@
 /** Runs the steps of one attempt, waits for its children, and ends their calls with the attempt. */
 
-import { MeshError, propertyOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import {
+  MeshError,
+  propertyOf,
+  RemoteError,
+  type RemoteErrorShape,
+  type RetryAdvice,
+  toRemoteShape
+} from '../../../protocols/errors.ts'
 import type { Part, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
@@ -10,6 +17,7 @@ import type { Random } from '../../base/core/machine.ts'
 import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { transientOf } from '../../delivery/transient-error.ts'
 import { type ChildCall, type RunSlot, Step, type StepContext, type StepRunner } from '../../messaging/step.ts'
 import type { RunAddress } from './commit-records.ts'
 import { decodeStepError } from './step-error.ts'
@@ -100,6 +108,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** The failed call that an HTTP worker has named. */
   #blamed: string | undefined
   #retry: { scopes: StepScope[]; cause: RetryCause } | undefined
+  #rerunErrors: unknown[] = []
   /** The end of the run, while it waits for calls. */
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #waiting: { bytes: number; since: number } | undefined
@@ -164,9 +173,17 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#loaded && this.#replay.unreached()
   }
 
-  /** See `StepReplay.reachedValues`. */
-  reachedValues(isResumed: boolean): number {
-    return this.#replay.reachedValues(isResumed)
+  /**
+   * Completes the advice about the thrown error. The retry runs other failed calls again too, so it waits for their
+   * `Retry-After`, and is free only if all of them were transient.
+   */
+  advise(advice: RetryAdvice | undefined, isResumed: boolean): RetryAdvice {
+    const reruns = this.#rerunErrors.map((error) => transientOf(error, this.clock.now()))
+    const retryAfter = reruns.reduce((ms, rerun) => Math.max(ms, rerun?.retryAfter ?? 0), advice?.retryAfter ?? 0)
+    // The handler may have declared the error of its only failed call transient.
+    const transient = advice?.transient && (reruns.length <= 1 || !reruns.includes(undefined))
+    const steps = this.#replay.reachedValues(isResumed)
+    return { ...advice, transient, retryAfter: retryAfter || undefined, steps: steps || undefined }
   }
 
   isFinal(error: unknown): boolean {
@@ -363,12 +380,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Lets the nested calls of a failed call finish, so that the next one finds their values and runs their errors again. */
   async #endCall(call: OpenCall): Promise<void> {
     call.step.restart()
-    if (call.nested > 0) await this.#wait(call, new Promise<void>((resolve) => (call.onNestedClosed = resolve)))
+    while (this.#open.values().some((other) => other.isWithin(call)))
+      await this.#wait(call, new Promise<void>((resolve) => (call.onNestedClosed = resolve)))
   }
 
   async #awaitRetry(call: OpenCall, dueAt: number): Promise<void> {
     const ms = Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER)
-    call.keepsSlot = ms <= TRANSIENT_RETRY_MAX
+    // Giving up the slot suspends the handler's own time limit, which the delay must not use up.
+    call.keepsSlot = ms <= TRANSIENT_RETRY_MAX && this.#run.slot?.maxDuration === undefined
     if (ms > 0) await this.#wait(call, pause(this.clock, ms, call.controller.signal))
     call.keepsSlot = call.wantsNewAttempt = false
   }
@@ -483,10 +502,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const { step, scope, outer } = call
     this.#open.delete(step)
     scope.open.delete(call)
-    if (outer !== undefined && --outer.nested === 0) {
-      outer.ownSince = this.clock.monotonic()
-      outer.onNestedClosed?.()
-    }
+    if (outer !== undefined && --outer.nested === 0) outer.ownSince = this.clock.monotonic()
+    for (let at = outer; at !== undefined; at = at.outer) at.onNestedClosed?.()
     this.#update(outer)
     this.#update(call)
   }
@@ -596,8 +613,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       this.abort(ATTEMPT_OVER)
       return false
     }
-    // A handler that polls may postpone beside a long step, which would otherwise never finish.
-    const limit = end === 'postponed' ? DEFAULT_MAX_DURATION_MS : LINGER_MS
+    // A handler that polls may postpone beside a long step, or wait for an outage beside it. That step would
+    // otherwise never finish.
+    const limit = end === 'postponed' || isTransient ? DEFAULT_MAX_DURATION_MS : LINGER_MS
     const timer = this.clock.after(Math.min(this.#run.slot?.maxDuration ?? limit, limit), () =>
       this.abort(ATTEMPT_OVER)
     )
@@ -667,7 +685,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       )
     else if (reason === ATTEMPT_OVER)
       this.#report(running, 'was aborted, because it was still running long after its handler had ended.')
-    if (this.#retry !== undefined) this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
+    if (this.#retry !== undefined) this.#rerunErrors = this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
     this.#run.slot?.close()
     void this.#reclaim()
     this.store.abort(reason)

@@ -296,8 +296,11 @@ export class StepReplay {
 
   // ---- the end of the attempt --------------------------------------------------------------------------------------
 
-  /** `scopes` has the handler's, and then those of the outer steps that have asked for the retry. */
-  saveRetry(scopes: readonly StepScope[], cause: RetryCause): void {
+  /**
+   * `scopes` has the handler's, and then those of the outer steps that have asked for the retry. Returns the errors whose
+   * calls run again.
+   */
+  saveRetry(scopes: readonly StepScope[], cause: RetryCause): unknown[] {
     const { error, step, isPostponed, isTransient, hasTimedOut } = cause
     const { store } = this
     const plans = scopes.map((scope, i) =>
@@ -309,6 +312,8 @@ export class StepReplay {
     const { hidden } = plans[0]!
     if (hidden !== undefined && !isPostponed && !hasTimedOut)
       this.#components.warn({ kind: 'job-step-ambiguous', step: hidden })
+    const isRerun = ({ position, details }: KnownStep): boolean => all.has(position) && details.kind === 'error'
+    const errors = Array.from(store.outcomes().filter(isRerun), ({ value }) => decodeStepError(value))
     // A handler that polls, or waits for an outage, fails in the same way for days and would fill the job's steps.
     const isRepetition = ({ isRepeat, isChild, isRetried, position, details }: KnownStep): boolean =>
       isRepeat && !isChild && details.failures === 0 && (isRetried || all.has(position))
@@ -321,6 +326,7 @@ export class StepReplay {
     const hasNewDecisions = plans.some(({ hasDecisions }) => hasDecisions) && store.end > store.retriedAt + 1
     if (details.retried.length > 0 || hasNewDecisions)
       store.add({ key: '-', name: '', isChild: false, ms: 0, value: NO_VALUE, details })
+    return errors
   }
 
   /** The positions of the stored values whose calls were not made. A stored outer step stands for its nested calls. */

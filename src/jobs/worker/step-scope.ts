@@ -71,7 +71,7 @@ export class OpenCall {
   keepsSlot = false
   /** It waits for a retry after it has reported progress, which a client discards only when the attempt changes. */
   wantsNewAttempt = false
-  /** Called when its last nested call has closed. */
+  /** Called when a call within it has closed. */
   onNestedClosed: (() => void) | undefined
   /**
    * Its function has seen the end of the attempt, for example after `ctx.postpone()`, so its outcome does not count.
@@ -92,6 +92,10 @@ export class OpenCall {
     this.isTimed = !step.forgetsErrors && !scope.order.called()
     this.stage = scope.nextStage(this.isTimed || step.forgetsErrors)
     this.beganAt = now
+  }
+
+  isWithin(other: OpenCall): boolean {
+    return this.outer === other || this.outer?.isWithin(other) === true
   }
 
   /** Forgets the failed call of its function. Its nested calls have closed. `mayMove` if another attempt can go on. */

@@ -33,7 +33,8 @@ function supportOf(member: Member, operation: Operation, now: number): number {
  *
  * 1. Instances that handle the type. If none does, any instance gets the item and gives the authoritative answer.
  * 2. Workers that are not ejected.
- * 3. Workers that have not failed this item. If all have, those that have finished other items.
+ * 3. Workers that have not failed this item. If all have, those that have finished other items, and then ejected ones
+ *    that have not failed it.
  *
  * The last two never move a key.
  */
@@ -65,13 +66,19 @@ export class Candidates {
    */
   allowing(failedOn: readonly string[] = [], lastOn?: string): (member: Member) => boolean {
     if (failedOn.length === 0 && lastOn === undefined) return this.#isHealthy
-    // A failing pool ejects only to rotate its probes, which must not return an item to a broken worker.
-    const usable = this.#flow.outliers.isFailing(this.#now) ? [this.#isHealthy, this.handles] : [this.#isHealthy]
+    const untried =
+      (tried: readonly string[], isUsable: (member: Member) => boolean) =>
+      (member: Member): boolean =>
+        isUsable(member) && isUntried(member, tried)
+    // An outage ejects healthy workers too, which must not return an item to a broken one.
+    const isOutage = lastOn !== undefined || this.#flow.outliers.isFailing(this.#now)
+    const usable = isOutage ? [this.#isHealthy, this.handles] : [this.#isHealthy]
     const fresh = (lastOn === undefined ? [failedOn] : [[...failedOn, lastOn], failedOn]).flatMap((tried) =>
-      usable.map((isUsable) => (member: Member) => isUsable(member) && isUntried(member, tried))
+      usable.map((isUsable) => untried(tried, isUsable))
     )
     const isProven = (member: Member): boolean => this.handles(member) && this.#flow.outliers.isProven(member.target)
-    return [...fresh, isProven].find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
+    const preferences = [...fresh, isProven, untried(failedOn, this.handles)]
+    return preferences.find((prefers) => this.#someReachable(prefers)) ?? this.#isHealthy
   }
 
   readonly #isHealthy = (member: Member): boolean => {

@@ -130,6 +130,31 @@ describe('the retries of a step in a job', () => {
     assert.equal((await kit.record()).state, 'failed')
   })
 
+  it('wait for a step that is nested twice', async () => {
+    await using kit = await replayMesh({ flaky: 1 })
+    await kit.start((ctx, { step }) => {
+      const inner = () => Promise.all([step('slow', { ms: 5_000 }), step('flaky')])
+      return ctx.step('outer', () => ctx.step('inner', inner), { retries: 1 })
+    })
+    assert.deepEqual(
+      [await kit.result(), kit.calls],
+      [
+        ['slow', 'flaky'],
+        ['slow', 'flaky', 'flaky']
+      ]
+    )
+  })
+
+  it("do not use up the handler's maxDuration", async () => {
+    await using kit = await replayMesh({ ask: 3 })
+    await kit.start(
+      (ctx) => ctx.step('ask', () => kit.pay('ask'), { retries: 3 }),
+      { maxRetries: 0 },
+      { maxDuration: 2_000 }
+    )
+    assert.equal(await kit.result(), 'ask')
+  })
+
   it('do not pay again for a value that cannot be stored', async () => {
     await using kit = await replayMesh()
     await kit.start((ctx) => ctx.step('ask', () => kit.pay('ask').then(() => () => {}), { retries: 2 }))
@@ -154,7 +179,7 @@ describe('the retries of a step in a job', () => {
       await using kit = await modelMesh()
       const calls: string[] = []
       const ask = (id) => calls.push(id) === 1 && Promise.reject(httpError(429, { 'retry-after': `${seconds}` }))
-      await kit.serve(({ id }, ctx) => ctx.step('ask', () => ask(id), { retries: 1 }), { maxDuration: 60_000 })
+      await kit.serve(({ id }, ctx) => ctx.step('ask', () => ask(id), { retries: 1 }), {})
       await kit.submit()
       await kit.submit({ id: 'next' })
       await kit.until(() => calls.length === 3, 130_000)

@@ -215,6 +215,43 @@ describe('the retry policy', () => {
   })
 })
 
+describe('a transient error beside other calls', () => {
+  it('lets a long step finish, and pays for it once', async () => {
+    await using kit = await modelMesh()
+    let paid = 0
+    kit.model.error = httpError(503)
+    await kit.serve((_, ctx) =>
+      Promise.all([ctx.step('ask', kit.ask), ctx.step('long', () => kit.mesh.sleep(150_000).then(() => ++paid))])
+    )
+    await kit.submit()
+    await kit.mesh.advance(160_000)
+    kit.model.error = undefined
+    assert.deepEqual(await kit.result(), [1, 1])
+  })
+
+  it('costs a retry if that repeats a call with an ordinary error', async () => {
+    await using kit = await modelMesh()
+    let paid = 0
+    kit.model.error = httpError(503)
+    const bad = () => kit.mesh.sleep(100).then(() => assert.fail(`bad answer ${++paid}`))
+    await kit.serve((_, ctx) => Promise.all([ctx.step('ask', kit.ask), ctx.step('bad', bad)]))
+    await kit.submit()
+    await assert.rejects(kit.result())
+    assert.equal(paid, 4)
+  })
+
+  it('waits for the Retry-After of each call that runs again', async () => {
+    await using kit = await modelMesh()
+    kit.model.error = httpError(429, { 'retry-after': '20' })
+    await kit.serve((_, ctx) =>
+      Promise.all([ctx.step('fast', () => Promise.reject(httpError(503))), ctx.step('ask', kit.ask)])
+    )
+    await kit.submit()
+    await kit.mesh.advance(45_000)
+    assert.deepEqual(kit.gaps(), [20, 20])
+  })
+})
+
 describe('a stored step', () => {
   const translate = (flaky: Set<number>) => async (_, ctx) => {
     for (let page = 1; page <= 12; page++)
