@@ -16,7 +16,7 @@ export const outages: readonly Mutant[] = [
   {
     ...POLICY,
     name: 'a retry ignores Retry-After',
-    find: 'const least = isTransient ? retryAfter : 0',
+    find: 'const least = mayWait ? retryAfter : 0',
     replace: 'const least = 0'
   },
   {
@@ -28,7 +28,7 @@ export const outages: readonly Mutant[] = [
   {
     ...POLICY,
     name: 'a transient error counts against its worker like any other',
-    find: 'this.lastOn = wait !== undefined || hasAdvanced ? worker : undefined',
+    find: 'this.lastOn = wait !== undefined || hasAdvanced ? worker : this.outage && this.lastOn',
     replace: 'if (wait !== undefined && worker !== undefined) this.avoid(worker)'
   },
   {

@@ -16,7 +16,7 @@ export const MAX_TRIES = 3
 /** The delay of `postpone()` and `nak()`. */
 export const DELAY_MS = 20
 /** The `Retry-After` of a busy step that has retries of its own. It is longer than their delays. */
-export const RETRY_AFTER_MS = 3_000
+const RETRY_AFTER_MS = 3_000
 /** What a program knows a step's timeout by, because the message has the number of the call. */
 export const TIMED_OUT = 'timeout'
 
