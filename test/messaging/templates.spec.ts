@@ -14,12 +14,12 @@ describe('a message template', () => {
       [plain.attributes.type, plain.delivery, plain.lane, plain.timeout],
       [DEFAULT_TYPE, 'at-least-once', 'normal', 5_000]
     )
-    assert.deepEqual(plain.policy, { strategy: 'exponential', maxRetries: 3 })
+    assert.deepEqual(plain.policy, { strategy: 'exponential', maxRetries: 3, explicit: [] })
     const join = all.for('worker', { type: 'phoenix.cluster.node.join' })
     assert.deepEqual([join.lane, join.delivery], ['control', 'exactly-once'])
     const own = all.for('worker', { delivery: 'at-most-once', priority: 'low', maxRetries: 9, retryStrategy: 'fixed' })
     assert.deepEqual([own.lane, own.delivery], ['bulk', 'at-most-once'])
-    assert.deepEqual(own.policy, { strategy: 'fixed', maxRetries: 9 })
+    assert.deepEqual(own.policy, { strategy: 'fixed', maxRetries: 9, explicit: ['maxRetries'] })
   })
 
   it('uses the order of its type, except for real-time at-most-once messages', () => {
