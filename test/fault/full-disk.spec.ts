@@ -207,17 +207,14 @@ describe('a draining backlog [slow]', () => {
         const shop = await node.agent('shop')
         await Promise.all(Array.from({ length: 1_000 }, () => ledger.send(shop)))
       }
-      const reserved = (): number => statSync(join(store, 'reserve')).size
-      const [before, reservedBefore] = [used(), reserved()]
+      const before = used()
       {
         await using node = await createNode({ dataDir: folder.path })
         await node.agent('billing', ledger.receiver)
         await until('the backlog', () => ledger.handled.length === 1_000)
       }
       // Nothing is compacted at this size, so the end is the peak.
-      // The reserve grows in steps of 32 KiB, so a few bytes in each record decide whether it takes one here.
-      const after = used() - Math.min(32_768, Math.max(0, reserved() - reservedBefore))
-      assert.ok(after > before && after < 1.3 * before, `${before} bytes became ${after}`)
+      assert.ok(used() > before && used() < 1.3 * before, `${before} bytes became ${used()}`)
     })
   }
 })

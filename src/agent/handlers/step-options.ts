@@ -4,6 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Random } from '../../base/core/machine.ts'
 import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER, transientDelay } from '../../base/core/retry.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import { transientOf } from '../../delivery/transient-error.ts'
 import { isCount, isDuration } from '../../messaging/options/options.ts'
@@ -60,18 +61,7 @@ export function stepDelay(
   return Math.ceil(Math.max(least, transientDelay({ strategy: 'exponential' }, failures, random)))
 }
 
-/** Waits for `ms`. Rejects with the reason of `signal`, and then leaves no timer behind. */
-export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    signal.throwIfAborted()
-    const abort = (): void => {
-      timer.cancel()
-      reject(signal.reason)
-    }
-    const timer = clock.after(ms, () => {
-      signal.removeEventListener('abort', abort)
-      resolve()
-    })
-    signal.addEventListener('abort', abort, { once: true })
-  })
+/** Waits for `timeout` ms. Rejects with the reason of `signal`, and then leaves no timer behind. */
+export function pause(clock: Clock, timeout: number, signal: AbortSignal): Promise<void> {
+  return withDeadline(new Promise<void>(() => {}), clock, { timeout, signal }).catch(() => signal.throwIfAborted())
 }

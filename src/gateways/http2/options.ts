@@ -3,6 +3,7 @@
 import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message/message.ts'
 import type { Headers } from '../../../protocols/http2/events.ts'
 import { DEFAULTED_OPTIONS } from '../../base/core/retry.ts'
+import { explicitOf } from '../../messaging/options/guarantee.ts'
 import type { RequestOptions, SendOptions, Target } from '../../messaging/types.ts'
 
 /** The parsed `Prefer` header (RFC 7240). */
@@ -59,7 +60,8 @@ export function sendOptionsOf(event: Message, { async, wait }: Preferences, now:
 }
 
 /** An event that a client forwards has its first sender's defaults. As an option, `maxRetries` would be a hard limit. */
-function unsetDefaultsOf({ explicit = DEFAULTED_OPTIONS }: DeliveryGuarantee): object {
+function unsetDefaultsOf(guarantee: DeliveryGuarantee): object {
+  const explicit = explicitOf(guarantee)
   return Object.fromEntries(DEFAULTED_OPTIONS.flatMap((name) => (explicit.includes(name) ? [] : [[name, undefined]])))
 }
 

@@ -1,6 +1,6 @@
 import type { Delivery, DeliveryGuarantee, RetryStrategy } from '../../../protocols/envelope/message/message.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
-import { DEFAULTED_OPTIONS, type RetryPolicy } from '../../base/core/retry.ts'
+import { DEFAULT_MAX_RETRIES, DEFAULTED_OPTIONS, type RetryPolicy } from '../../base/core/retry.ts'
 import type { GuaranteeOptions, SendOptions } from '../types.ts'
 import { checkDelay, checkRetryFor, isCount, isDuration } from './options.ts'
 
@@ -111,12 +111,19 @@ export function storedGuarantee(
       retryDelay: requested?.retryDelay,
       maxRetryDelay: requested?.maxRetryDelay,
       retryFor: requested?.retryFor,
-      explicit: requested?.explicit
+      explicit: requested && explicitOf(requested)
     },
     acknowledged,
     numbered: acknowledged && (delivery === 'exactly-once' || durable || requested?.duplicateDetection === true),
     durable
   }
+}
+
+/** The options that the caller has set. A durable message with only defaults, the usual case, does not carry the list. */
+export function explicitOf(guarantee: DeliveryGuarantee): readonly string[] {
+  const { explicit, durable, maxRetries, retryDelay, maxRetryDelay } = guarantee
+  const hasDefaults = maxRetries === DEFAULT_MAX_RETRIES && (retryDelay ?? maxRetryDelay) === undefined
+  return explicit ?? (durable && hasDefaults ? [] : DEFAULTED_OPTIONS)
 }
 
 const MAX_TIMER = 2 ** 31 - 1

@@ -23,7 +23,7 @@ import { invalidOption } from '../../base/core/option-errors.ts'
 import { marksOf, optionsFor, type ProtectionOptions } from '../../base/core/protection.ts'
 import type { ChannelSecuritySpec } from '../../links/types.ts'
 import type { MessageOptions, SendOptions, Target } from '../types.ts'
-import { type Guarantee, type GuaranteeDefaults, guaranteeOf, storedGuarantee } from './guarantee.ts'
+import { explicitOf, type Guarantee, type GuaranteeDefaults, guaranteeOf, storedGuarantee } from './guarantee.ts'
 import { checkProtection, partsOf } from './options.ts'
 import { OptionsCache } from './options-cache.ts'
 import { type GroupFor, NO_GROUP, type Order, orderedGuarantee, orderingOf } from './ordering.ts'
@@ -240,17 +240,17 @@ function wireGuarantee(guarantee: Guarantee, { ordering, group }: Order): Delive
   const order = group === undefined ? { ordering } : { ordering, group }
   const all = { mode, ...order, timeout, retryStrategy, maxRetries, acknowledgmentRequired: acknowledged }
   const { lease, durable } = guarantee
-  return {
+  const wire = {
     ...all,
     ...(retryDelay !== undefined && { retryDelay }),
     ...(maxRetryDelay !== undefined && { maxRetryDelay }),
     ...(retryFor !== undefined && { retryFor }),
-    // Only a stored message has its policy rebuilt from these attributes.
-    ...(durable && { explicit }),
     ...(numbered && { duplicateDetection: true }),
     ...(lease && { lease }),
     ...(durable && { durable })
   }
+  // Only a stored message has its policy rebuilt from these attributes.
+  return durable && String(explicit) !== String(explicitOf(wire)) ? { ...wire, explicit } : wire
 }
 
 /** Throws `ERR_CONFIG`. */

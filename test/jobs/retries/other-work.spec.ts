@@ -56,6 +56,26 @@ for (const [kind, start] of Object.entries(KINDS)) {
   })
 }
 
+describe('a durable message whose sender restarts', () => {
+  for (const [options, answers] of [
+    [{}, 1],
+    [{ maxRetries: 3 }, 0]
+  ] as const) {
+    it(`${answers ? 'outlasts an outage' : 'keeps its hard limit'} with ${JSON.stringify(options)}`, async () => {
+      await using kit = await modelMesh()
+      const { mesh, model } = kit
+      await kit.submit({ durable: true, ...options })
+      await mesh.restart(0)
+      model.error = httpError(503)
+      await kit.serve()
+      await mesh.advance(40_000)
+      model.error = undefined
+      await mesh.advance(46_000)
+      assert.deepEqual([model.calls.length >= 4, model.answers], [true, answers])
+    })
+  }
+})
+
 describe('a message that is not durable', () => {
   it('does not keep its caller waiting through an outage, unless that caller sets retryFor', async () => {
     await using kit = await modelMesh()
