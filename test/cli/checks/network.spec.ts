@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { bootstrap, ports, reachability } from '../../../src/cli/checks/network.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
 import { serveControl } from '../../../src/system/control/server.ts'
@@ -8,10 +9,22 @@ import { temporaryFolder } from '../../kit/folder.ts'
 
 const signal = new AbortController().signal
 
+/** Binds a UDP port whose TCP port is free. It is below the ephemeral range, from which parallel tests get theirs. */
+async function bindUdpOnly() {
+  for (let port = 21_000; port < 22_000; port++) {
+    const udp = createSocket('udp4').bind(port, '127.0.0.1')
+    const tcp = createServer().listen(port, '127.0.0.1')
+    const bound = await Promise.allSettled([once(udp, 'listening'), once(tcp, 'listening')])
+    await new Promise((resolve) => tcp.close(resolve))
+    if (bound.every(({ status }) => status === 'fulfilled')) return udp
+    udp.close()
+  }
+  assert.fail('No port from 21,000 to 21,999 is free.')
+}
+
 describe('doctor: network checks', () => {
   it('distinguishes used and free UDP ports', async () => {
-    const taken = createSocket('udp4').bind(0, '127.0.0.1')
-    await once(taken, 'listening')
+    const taken = await bindUdpOnly()
     const { port } = taken.address()
     const listen = [`/ip4/127.0.0.1/udp/${port}/quic-v1`, `/ip4/127.0.0.1/tcp/${port}`]
     const found = await ports(resolveConfig({ listen }), signal)
