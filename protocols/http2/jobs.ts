@@ -53,11 +53,18 @@ const UPDATE = {
   /** How long the answer may be held back, in ms. */
   wait: f.optional(f.count),
   /** The calling gateway could take over the job. */
-  canTake: f.optional(f.flag)
+  canTake: f.optional(f.flag),
+  /** Set for a sleep or wait. It identifies the call in a later `release`. */
+  hold: f.optional(TEXT)
 }
+
+/** The worker has disconnected from a held `update`. */
+const RELEASE = { hold: TEXT }
 
 /** A worker's `POST /jobs/{id}/…`, which one gateway passes on to another. The call's body is that of the request. */
 export type WorkerCall = CallsOf<{ update: typeof UPDATE }> & { readonly caller: string }
+
+export type GatewayCall = WorkerCall | CallsOf<{ release: typeof RELEASE }>
 
 /** The response to a `WorkerCall`. */
 export interface WorkerAnswer {
@@ -67,10 +74,10 @@ export interface WorkerAnswer {
   readonly body?: string | Uint8Array | undefined
 }
 
-export const WORKER_CALLS: CallProtocol<WorkerCall> = {
+export const WORKER_CALLS: CallProtocol<GatewayCall> = {
   id: '/phoenix/http-workers/1.0.0',
   subject: 'jobs of HTTP workers',
-  fields: { update: UPDATE },
+  fields: { update: UPDATE, release: RELEASE },
   outside: []
 }
 

@@ -7,7 +7,7 @@ import { Media } from './constants.ts'
 import { contentTypeOf, fromContent } from './content.ts'
 import { type EventContent, type Headers, modeOf } from './events.ts'
 
-const FORM = /^application\/x-www-form-urlencoded\s*(?=;|$)/i
+export const FORM: RegExp = /^application\/x-www-form-urlencoded\s*(?=;|$)/i
 const JSON_START = Buffer.from('{["')
 const JSON_BODY = { 'content-type': Media.json }
 const BYTES_BODY = { 'content-type': Media.bytes }

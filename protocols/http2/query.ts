@@ -66,6 +66,7 @@ export const JOB_FILTER = {
   state: ['string', `Only the jobs in this state: ${JOB_STATES.join(', ')}`],
   errorCode: ['string', 'Only the jobs whose error has this code'],
   idPrefix: ['string', 'Only the jobs whose id starts with this text'],
+  waitingFor: ['string', 'Only the jobs that wait for the notification or in the sleep with this name; * for any wait'],
   parentAgent: ['string', "Only the children of one job: that job's agent"],
   parentId: ['string', "Only the children of one job: that job's id"],
   since: ['string', 'Only the jobs that finished, or else were submitted, since this ISO 8601 time or age, such as 2h'],
@@ -99,7 +100,18 @@ export const PARAMETERS = {
     step: ['string', 'The running step that has produced it']
   },
   child: { ...STEP, agent: ['string', 'The agent that runs the child'], ...CHILD },
+  sleep: {
+    ...STEP,
+    ms: ['integer', 'How long to sleep, in ms', DURATION],
+    until: ['string', 'In place of ms, the RFC 3339 time at which the sleep ends']
+  },
+  wait: {
+    ...STEP,
+    for: ['array', 'The name of a notification that ends the wait. Repeat it for several names'],
+    timeout: ['integer', 'After how many ms the wait ends without a notification. Default: never', DURATION]
+  },
   submit: SUBMIT,
+  notify: { id: ['string', "Identifies the notification among the job's others, so that a repeat is a duplicate"] },
   list: {
     ...JOB_FILTER,
     limit: ['integer', 'The most jobs in the page. Default 100', [1, 1_000]],
@@ -151,11 +163,11 @@ function parseValue(name: string, text: string, [type, , range]: Parameter): unk
   throw invalid(name, `must be ${range === undefined ? 'a number of ms' : 'a whole number'} from ${min} to ${max}`)
 }
 
-/** Parses the value of `at`. */
-export function parseTime(text: string): Date {
+/** Parses the value of the parameter `name`. */
+export function parseTime(text: string, name = 'at'): Date {
   const date = timeOf(text)
   if (date !== undefined) return date
-  throw invalid('at', 'must be a time such as 2030-01-31T09:00:00Z')
+  throw invalid(name, 'must be a time such as 2030-01-31T09:00:00Z')
 }
 
 /** A time must have an offset, because the gateway's time zone means nothing to a client. */

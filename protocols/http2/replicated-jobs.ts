@@ -12,6 +12,7 @@ export type ReplicatedRoute =
   | { readonly kind: 'list' }
   | { readonly kind: 'submit'; readonly agent: string }
   | { readonly kind: 'record' | (typeof JOB_ROUTES)[number]; readonly agent: string; readonly id: string }
+  | { readonly kind: 'notify'; readonly agent: string; readonly id: string; readonly name: string }
   | { readonly kind: (typeof MESH_ROUTES)[number] }
   | { readonly kind: 'schedule' | 'run' | 'pause'; readonly name: string }
 
@@ -21,8 +22,12 @@ export const REPLICATED_PREFIX = '/replicated/'
 export function replicatedRouteOf(path: string): ReplicatedRoute | undefined {
   const [collection, ...segments] = path.slice(REPLICATED_PREFIX.length).split('/')
   const names = segments.map(fromSegment)
-  if (names.includes('') || names.length > 3) return undefined
-  const [name, id, last] = names
+  if (names.includes('') || names.length > 4) return undefined
+  const [name, id, last, notification] = names
+  if (notification !== undefined)
+    return collection === 'jobs' && last === 'notify'
+      ? { kind: 'notify', agent: name!, id: id!, name: notification }
+      : undefined
   if (name === undefined) {
     const kind = collection === 'jobs' ? 'list' : MESH_ROUTES.find((each) => each === collection)
     return kind && { kind }

@@ -18,7 +18,9 @@ export const JOB_ACTIONS = [
   'postpone',
   'step',
   'store',
-  'child'
+  'child',
+  'sleep',
+  'wait'
 ] as const
 
 export type JobAction = (typeof JOB_ACTIONS)[number]

@@ -43,15 +43,15 @@ export function childOf(error: unknown): JobName | undefined {
 
 export const STEP_CALLS = 'A job that calls ctx.step() or ctx.child()'
 
-export function olderVoter(what: string): string {
-  return `${what} needs phoenix-mesh 0.3.0 or later on every voter. Upgrade the remaining voters, or remove them.`
+export function olderVoter(what: string, release = '0.3.0'): string {
+  return `${what} needs phoenix-mesh ${release} or later on every voter. Upgrade the remaining voters, or remove them.`
 }
 
 /** Rethrows the error of a call. A leader of 0.2.0 says only that it does not know the operation. */
-export function needsNewLeader(what: string): (error: MeshError) => never {
+export function needsNewLeader(what: string, release?: string): (error: MeshError) => never {
   return (error) => {
     const isUnknown = error.code === 'ERR_UNSUPPORTED' && error.message.includes('a later release on the leader')
-    throw isUnknown ? new MeshError('ERR_UNSUPPORTED', olderVoter(what)) : error
+    throw isUnknown ? new MeshError('ERR_UNSUPPORTED', olderVoter(what, release)) : error
   }
 }
 
@@ -98,12 +98,17 @@ export function failureOf(job: JobRecord): JobError {
 
 /** Explains why `cancel()` or `retry()` resolved with false. */
 export function unchangedError(job: JobRecord, action: 'cancel' | 'retry'): MeshError {
-  const { agent, id, state } = job
+  const { agent, id, state, undo } = job
   const rule =
     action === 'cancel'
       ? 'Only an unfinished job, or one with unfinished children, can be cancelled'
       : 'Only a failed or cancelled job can be retried'
-  const message = `${describeJob(job)} is in the state "${state}". ${rule}.`
+  const undoRule = action === 'cancel' ? 'An undo cannot be cancelled' : 'Retry it then'
+  const problem =
+    undo?.state === 'running'
+      ? `is being undone, and will then be in the state "${undo.outcome}". ${undoRule}`
+      : `is in the state "${state}". ${rule}`
+  const message = `${describeJob(job)} ${problem}.`
   return new MeshError('ERR_CONFLICT', message, { details: { agent, id, state } })
 }
 

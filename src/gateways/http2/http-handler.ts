@@ -47,6 +47,7 @@ const METHODS: Record<Route['kind'], readonly string[]> = {
   events: ['GET'],
   cancel: ['POST'],
   retry: ['POST'],
+  notify: ['POST'],
   failures: ['GET'],
   'retry-all': ['POST'],
   'cancel-all': ['POST'],

@@ -51,12 +51,12 @@ export function operation(
   }
 }
 
-export function inQuery(parameters: QueryParameters, required?: string): object[] {
+export function inQuery(parameters: QueryParameters, ...required: string[]): object[] {
   return Object.entries(parameters).map(([name, [type, description, range]]) => ({
     name,
     in: 'query',
     description,
-    required: name === required,
+    required: required.includes(name),
     schema: { type, items: type === 'array' ? { type: 'string' } : undefined, minimum: range?.[0], maximum: range?.[1] }
   }))
 }

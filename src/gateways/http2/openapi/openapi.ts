@@ -61,6 +61,7 @@ const SCHEMAS = {
       description: 'The gateway stores the errors of steps, and takes transient in a failure'
     }
   }),
+  WaitOutcome: record({ timedOut: BOOLEAN }, { name: STRING, data: {}, data_base64: STRING }),
   Failure: record(
     {},
     {
@@ -143,7 +144,7 @@ function contentOf(input: JsonSchema, schema: object): object {
 
 function callerPaths(): Record<string, object> {
   const call = (route: CallRoute, id: string, summary: string, body: object): object => {
-    const query = inQuery(PARAMETERS[route], route === 'messages' ? undefined : 'type')
+    const query = route === 'messages' ? inQuery(PARAMETERS[route]) : inQuery(PARAMETERS[route], 'type')
     return { post: operation(id, summary, [inPath('name'), ...query, KEY, PREFER], responsesOf(route), body) }
   }
   const published = { 202: ok('Published', ref('Publication')), ...PARTIAL }
@@ -176,6 +177,13 @@ function workerPaths(): Record<string, object> {
   const index = inQuery(PARAMETERS.parts)
   const step = inQuery(PARAMETERS.step, 'name')
   const child = [...inQuery(PARAMETERS.child, 'name'), PREFER]
+  const sleep = [...inQuery(PARAMETERS.sleep, 'name'), PREFER]
+  const wait = [...inQuery(PARAMETERS.wait, 'name', 'for'), PREFER]
+  const waited = (description: string): typeof updated & { 200: object } => ({
+    200: ok(description, ref('WaitOutcome')),
+    204: { description: 'Ask again' },
+    410: { description: 'Drop the job. If it has left to wait, a later pull gets it again', content: PROBLEM }
+  })
   const delay = json({ type: 'object', properties: { delay: { type: 'number' } }, required: ['delay'] })
   const action = (id: string, summary: string, parameters: object[], body?: object, responses = updated): object => ({
     post: operation(id, summary, [inPath('id'), ...parameters], responses, body)
@@ -196,6 +204,14 @@ function workerPaths(): Record<string, object> {
       DATA
     ),
     '/jobs/{id}/child': action('runChild', childSummary, child, DATA, stored),
+    '/jobs/{id}/sleep': action(
+      'sleep',
+      'Sleep for a time, or until one',
+      sleep,
+      undefined,
+      waited('The sleep is over')
+    ),
+    '/jobs/{id}/wait': action('waitFor', 'Wait for a notification', wait, undefined, waited('The wait is over')),
     '/jobs/{id}/progress': action('reportProgress', 'Store the progress of a replicated job', index, DATA),
     '/jobs/{id}/reply': action('replyToJob', 'Finish the job', [], DATA),
     '/jobs/{id}/fail': action('failJob', 'Fail the job', [], json(ref('Failure')))

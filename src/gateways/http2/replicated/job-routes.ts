@@ -3,6 +3,8 @@
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
+import { gridValidationResponse, isGridValidation } from '../../../../protocols/http2/event-grid.ts'
+import { notificationDataOf, notificationIdOf } from '../../../../protocols/http2/notifications.ts'
 import { toPlain } from '../../../../protocols/http2/plain.ts'
 import { type Problem, problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, type QueryParameters } from '../../../../protocols/http2/query.ts'
@@ -108,6 +110,8 @@ export async function serveJobRoute(call: JobCall, route: JobRoute, body: Uint8A
     case 'cancel':
     case 'retry':
       return change(call, route, route.kind)
+    case 'notify':
+      return notify(call, route, body)
     case 'failures':
       return answerJson(exchange, { failures: await jobs.failures(options(PARAMETERS.failures)) })
     case 'pauses':
@@ -212,6 +216,16 @@ async function change({ exchange, jobs, signal }: JobCall, name: JobName, action
   const job = action === 'cancel' ? await jobs.get(name.agent, name.id, { signal }).catch(() => undefined) : undefined
   if (job?.state !== 'succeeded' && job?.state !== 'failed') return exchange.answer(204, {}, '')
   answerJson(exchange, { state: job.state, descendantsCancelled: true })
+}
+
+/** Every status gets 200, because a webhook's sender repeats the request after an error, and some after a 202. */
+async function notify(call: JobCall, { agent, id, name }: JobName & { name: string }, body: Uint8Array): Promise<void> {
+  const { exchange, jobs, signal } = call
+  const { path, headers, limit } = exchange
+  if (isGridValidation(headers)) return exchange.answer(200, JSON_BODY, gridValidationResponse(body, limit))
+  const options = { id: notificationIdOf(path, headers), signal }
+  const status = await jobs.notify(agent, id, name, notificationDataOf(headers, body, limit), options)
+  answerJson(exchange, { agent, id, name, status })
 }
 
 async function schedule({ exchange, jobs, signal }: JobCall, name: string, body: Uint8Array): Promise<void> {

@@ -6,6 +6,7 @@ import { SCHEDULE_MEMBERS } from '../../../../protocols/http2/replicated-jobs.ts
 import { JOB_STATES } from '../../../../protocols/replicated-jobs/messages.ts'
 import {
   BOOLEAN,
+  DATA,
   EVENTS,
   header,
   INTEGER,
@@ -24,6 +25,7 @@ import {
 
 const TIME = { type: 'number', description: 'ms since 1970' }
 const FAILURE = { agent: STRING, type: STRING, code: STRING, message: STRING }
+const NAMES = { type: 'array', items: STRING }
 const listOf = (name: string): object => ({ type: 'array', items: ref(name) })
 
 export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
@@ -32,6 +34,22 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
     { agent: STRING, id: STRING, status: { enum: ['stored', 'duplicate'] }, location: STRING },
     { state: ref('JobState') }
   ),
+  NotifyReceipt: record({
+    agent: STRING,
+    id: STRING,
+    name: STRING,
+    status: { enum: ['stored', 'duplicate', 'finished'], description: 'finished: the job has ended or is being undone' }
+  }),
+  JobError: record({ name: STRING, code: STRING, message: STRING }, { child: record({ agent: STRING, id: STRING }) }),
+  JobWaitingFor: record(
+    { notifications: NAMES, sleeps: NAMES },
+    { until: { ...TIME, description: 'The earliest deadline in ms since 1970, if there is one' } }
+  ),
+  JobUndo: record({
+    state: { enum: ['running', 'succeeded', 'failed'] },
+    outcome: { enum: ['failed', 'cancelled'], description: "The job's state once the undo has ended" },
+    failures: { type: 'array', items: record({ error: ref('JobError') }, { step: STRING }) }
+  }),
   JobRecord: record(
     {
       agent: STRING,
@@ -51,10 +69,13 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       worker: STRING,
       progress: {},
       result: {},
-      error: record({ name: STRING, code: STRING, message: STRING }, { child: record({ agent: STRING, id: STRING }) }),
+      error: ref('JobError'),
       history: { ...listOf('JobAttempt'), description: 'Up to 10 attempts. Repeated waits are left out first' },
       steps: listOf('JobStep'),
-      unreachedSteps: { type: 'array', items: STRING },
+      unreachedSteps: NAMES,
+      waitingFor: ref('JobWaitingFor'),
+      unreadNotifications: INTEGER,
+      undo: ref('JobUndo'),
       parent: record({ agent: STRING, id: STRING }),
       paused: BOOLEAN,
       poolFailing: { ...BOOLEAN, description: 'The job waits because its pool is failing every job' },
@@ -117,6 +138,20 @@ function jobPaths(): Record<string, object> {
   const cancelled = { 200: ok('The job had finished, so only descendants were cancelled', descendants), ...changed }
   const page = { 200: ok('A page of jobs, newest first', ref('JobPage')) }
   const found = { 200: ok('The record', ref('JobRecord')) }
+  const notify = [
+    ...job,
+    inPath('name'),
+    ...inQuery(PARAMETERS.notify),
+    header('idempotency-key', "The notification's id, if the query has none"),
+    header('webhook-id', "The notification's id, if there is no other")
+  ]
+  const notified = {
+    200: ok('The notification was stored, or need not be sent again', ref('NotifyReceipt')),
+    404: { description: 'The job is unknown', content: PROBLEM },
+    413: { description: 'The data exceeds 1 MiB', content: PROBLEM },
+    429: { description: 'The job has too many unread notifications', content: PROBLEM }
+  }
+  const data = { ...DATA, 'application/x-www-form-urlencoded': { schema: { type: 'object' } } }
   const path = '/replicated/jobs/{agent}/{id}'
   return {
     '/replicated/jobs': { get: operation('listJobs', 'List replicated jobs', inQuery(PARAMETERS.list), page) },
@@ -124,6 +159,7 @@ function jobPaths(): Record<string, object> {
     [path]: { get: operation('getJob', "Read a job's record", [...job, ...inQuery(PARAMETERS.record)], found) },
     [`${path}/result`]: { get: operation('getJobResult', "Wait for a job's result", [...job, wait], finished) },
     [`${path}/events`]: { get: operation('watchJob', "Follow a job's progress and state", [...job, resume], events) },
+    [`${path}/notify/{name}`]: { post: operation('notifyJob', 'Send a job a notification', notify, notified, data) },
     [`${path}/cancel`]: { post: operation('cancelJob', 'Cancel a job and its descendants', job, cancelled) },
     [`${path}/retry`]: { post: operation('retryJob', 'Queue a failed or cancelled job again', retry, changed) }
   }

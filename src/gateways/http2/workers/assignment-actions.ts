@@ -15,25 +15,39 @@ import { fromPlain, toPlain } from '../../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
+import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
-import { type Assignment, PENDING, STORE_MS } from './assignment.ts'
+import type { OpenWait } from '../../../messaging/wait-interest.ts'
+import { type Assignment, dataMemberOf, PENDING, STORE_MS } from './assignment.ts'
 
 export const GONE = 410
 /** The status of a step or child that has failed. */
 const FAILED = 409
 const ACCEPTED: WorkerAnswer = { status: 204 }
+/** Even a request that does not want to wait needs time to fetch a stored notification. */
+const MIN_WAIT_MS = 100
+/** A job leaves its worker once it has only waited for about a second, so a short lease must not end the request sooner. */
+const LEAVE_MS = 3_000
 
 export interface WorkerRequest extends WorkerCall {
   readonly action: JobAction
   readonly body: Uint8Array
   readonly limit: DecodeLimit
+  /** Set for a sleep or wait. It aborts when the worker disconnects. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export function isWait(action: JobAction): boolean {
+  return action === 'sleep' || action === 'wait'
 }
 
 export function refusal(error: unknown, status: number = problemOf(error).status): WorkerAnswer {
   return { status, contentType: Media.problem, body: JSON.stringify({ ...problemOf(error), status }) }
 }
 
-export function gone(reason = 'The job has ended, was cancelled or has lost its lease.'): WorkerAnswer {
+export function gone(
+  reason = 'The job has ended, has left to wait, was cancelled or has lost its lease.'
+): WorkerAnswer {
   return refusal(new MeshError('ERR_SETTLED', reason), GONE)
 }
 
@@ -89,6 +103,18 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
     }
     case 'child':
       return child(assignment, request, data())
+    case 'sleep': {
+      const { name, ms, until } = parseQuery(path, PARAMETERS.sleep)
+      if ((ms === undefined) === (until === undefined))
+        throw new MeshError('ERR_USAGE', 'A sleep needs either the query parameter "ms" or "until".')
+      const end = ms ?? parseTime(until!, 'until')
+      return waitAnswer(assignment, request, required('name', name), (steps) => steps.sleep(name!, end))
+    }
+    case 'wait': {
+      const { name, for: given, timeout } = parseQuery(path, PARAMETERS.wait)
+      const names = required('for', given)
+      return waitAnswer(assignment, request, required('name', name), (steps) => steps.waitFor(names, { timeout }, name))
+    }
     case 'reply':
       assignment.reply(data())
       return known(await assignment.ended()) ? ACCEPTED : undefined
@@ -115,6 +141,20 @@ async function child(assignment: Assignment, { path, wait }: WorkerRequest, data
       return failure(error, { child: propertyOf(error, 'child') })
     throw error
   }
+}
+
+/** A sleep ends like a wait that has timed out. */
+async function waitAnswer(
+  assignment: Assignment,
+  { wait = STORE_MS, signal }: WorkerRequest,
+  name: string,
+  open: (steps: Steps) => OpenWait
+): Promise<WorkerAnswer> {
+  const ms = Math.max(MIN_WAIT_MS, Math.min(wait, Math.max(assignment.leaseMs / 3, LEAVE_MS)))
+  const taken = await assignment.steps.wait(name, open, (outcome) => assignment.holdPatiently(outcome, ms, signal!))
+  if (taken === PENDING) return ACCEPTED
+  if (taken === undefined) return valueAnswer({ timedOut: true })
+  return valueAnswer({ timedOut: false, name: propertyOf(taken, 'name'), ...dataMemberOf(propertyOf(taken, 'data')) })
 }
 
 /** The leader has refused a step or child, because the job was cancelled or has moved. A child's error names its id. */
@@ -154,7 +194,7 @@ function failure(error: unknown, members: object): WorkerAnswer {
   return { status: FAILED, contentType: Media.problem, body }
 }
 
-function required(name: string, value: string | undefined): string {
+function required<T>(name: string, value: T | undefined): T {
   if (value !== undefined) return value
   throw new MeshError('ERR_USAGE', `The query parameter "${name}" is missing.`)
 }

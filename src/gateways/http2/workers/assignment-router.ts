@@ -1,7 +1,9 @@
 /** Takes a worker's request to the gateway that holds its assignment. */
 
+import { randomUUID } from 'node:crypto'
 import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
 import {
+  type GatewayCall,
   type JobTicket,
   parseTicket,
   WORKER_CALLS,
@@ -10,12 +12,13 @@ import {
 } from '../../../../protocols/http2/jobs.ts'
 import { routeOf } from '../../../../protocols/http2/resources.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { handled } from '../../../base/deadline.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
 import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
 import { SLOW_BYTES_PER_MS } from '../../../consensus/paged/leader-client.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
-import { applyRequest, GONE, gone, refusal, type WorkerRequest } from './assignment-actions.ts'
+import { applyRequest, GONE, gone, isWait, refusal, type WorkerRequest } from './assignment-actions.ts'
 
 /** In place of a holder: the leader runs 0.2.0, so an attempt ends with its gateway. */
 const OLD_LEADER = ''
@@ -48,7 +51,9 @@ export interface AssignmentRouterHost {
 export class AssignmentRouter {
   readonly #components: GatewayComponents
   readonly #host: AssignmentRouterHost
-  readonly #channel: CallChannel<WorkerCall>
+  readonly #channel: CallChannel<GatewayCall>
+  /** The sleeps and waits that this gateway holds for others, by peer and `hold`. */
+  readonly #holds = new Map<string, AbortController>()
   readonly #moved = new BoundedMap<string, string>(MAX_MOVED)
   /** The open calls to the leader. A worker's heartbeat and its next request often arrive together. */
   readonly #takeovers = new Map<string, Promise<string | undefined>>()
@@ -56,7 +61,9 @@ export class AssignmentRouter {
   constructor(components: GatewayComponents, host: AssignmentRouterHost) {
     this.#components = components
     this.#host = host
-    this.#channel = components.openChannel(WORKER_CALLS, (peer, call, body) => this.#serve(peer, call, body))
+    this.#channel = components.openChannel(WORKER_CALLS, async (peer, call, body) =>
+      call.op === 'update' ? this.#serve(peer, call, body) : this.#holds.get(`${peer} ${call.hold}`)?.abort()
+    )
   }
 
   async route(id: string, request: WorkerRequest): Promise<WorkerAnswer> {
@@ -96,13 +103,19 @@ export class AssignmentRouter {
   /** Resolves with undefined if the holder has not answered. */
   async #forward(holder: string, ticket: JobTicket, request: WorkerRequest): Promise<WorkerAnswer | undefined> {
     const { departures, discovery } = this.#components
-    const { op, caller, path, contentType, dataForm, wait, body, action } = request
+    const { op, caller, path, contentType, dataForm, wait, body, action, signal } = request
     // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
     if (ticket.job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
-    const held = action === 'extend' ? (wait ?? 0) : action === 'child' ? (wait ?? STORE_MS) : 0
+    const held = action === 'extend' ? (wait ?? 0) : action === 'child' || isWait(action) ? (wait ?? STORE_MS) : 0
     const timeout = ticket.job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
-    const call = { op, caller, path, contentType, dataForm, wait, canTake: !this.#host.isLeaving }
-    return (this.#channel.call(holder, call, body, timeout) as Promise<WorkerAnswer>).catch(() => undefined)
+    const hold = signal && randomUUID()
+    const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
+    const answer = this.#channel.call(holder, call, body, timeout) as Promise<WorkerAnswer>
+    const release = (): void =>
+      void handled(this.#channel.call(holder, { op: 'release', hold: hold! }, undefined, ANSWER_MS))
+    if (signal?.aborted) release()
+    else signal?.addEventListener('abort', release)
+    return answer.catch(() => undefined).finally(() => signal?.removeEventListener('abort', release))
   }
 
   async #serve(peer: string, call: WorkerCall, body: Uint8Array): Promise<WorkerAnswer> {
@@ -116,8 +129,15 @@ export class AssignmentRouter {
     // The other gateway then takes over the assignment, so the drain need not wait for it.
     if (call.canTake && this.#host.isLeaving && this.#host.assignments.get(key)?.mayMove) return unreachable()
     const limit = new DecodeReservation(decoding)
-    const request = { ...call, action: route.action, body, limit }
-    return this.#apply(key, request).finally(() => limit.release())
+    const hold = `${peer} ${call.hold}`
+    const released = isWait(route.action) ? new AbortController() : undefined
+    if (released !== undefined) this.#holds.set(hold, released)
+    try {
+      return await this.#apply(key, { ...call, action: route.action, body, limit, signal: released?.signal })
+    } finally {
+      this.#holds.delete(hold)
+      limit.release()
+    }
   }
 
   /** Resolves with the assignment's holder, or with undefined if the attempt is over. */

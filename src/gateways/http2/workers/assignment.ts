@@ -33,6 +33,11 @@ export function leaseKeyOf(id: string, caller: string): string {
   return digestOf(`${id}/${caller}`).toString('base64url')
 }
 
+/** Data as a member of a JSON event. */
+export function dataMemberOf(data: unknown): object {
+  return data instanceof Uint8Array ? { data_base64: Buffer.from(data).toString('base64') } : { data: data ?? null }
+}
+
 /** The message or request that the handler runs. */
 export function deliveryOf(context: ReceiveContext | CallContext): WorkItem {
   return context instanceof CallContext ? context.call : context.inbound
@@ -60,6 +65,8 @@ export class Assignment {
   readonly #interrupted = new AbortController()
   #timer: Timer | undefined
   #over = false
+  /** The requests that keep the lease from expiring. */
+  #patientHolds = 0
   #nextPart: number
 
   constructor(context: ReceiveContext | CallContext, portable: Portable, host: AssignmentHost) {
@@ -90,10 +97,7 @@ export class Assignment {
   /** The assignment as JSON. Throws `ERR_UNREPRESENTABLE`. */
   describe(id: string, message: Message, lease: number): string {
     const { attempt, deadline = null, sender } = this.context
-    const { data } = message
-    const content =
-      data instanceof Uint8Array ? { data_base64: Buffer.from(data).toString('base64') } : { data: data ?? null }
-    const event = { ...toContext(message), ...content }
+    const event = { ...toContext(message), ...dataMemberOf(message.data) }
     return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, event, stepErrors: true })
   }
 
@@ -102,7 +106,8 @@ export class Assignment {
     const { signal } = this.context
     if (!signal.aborted) return this.#over ? 'The job has ended.' : undefined
     this.abandon(signal.reason)
-    return `The job was cancelled: ${signal.reason.message}`
+    const { code, message } = signal.reason
+    return code === 'ERR_POSTPONED' ? message : `The job was cancelled: ${message}`
   }
 
   extend(ms: number = this.leaseMs): void {
@@ -121,6 +126,17 @@ export class Assignment {
   /** Waits for `work` until the assignment is cancelled or has ended, and for at most `ms`. */
   hold<T>(work: Promise<T>, ms: number): Promise<T | typeof PENDING> {
     return within(work, this.#host.clock, ms, this.#interrupted.signal)
+  }
+
+  /** Like `hold`, but `ms` may exceed the lease, which then restarts. It also ends when `signal` aborts. */
+  async holdPatiently<T>(work: Promise<T>, ms: number, signal: AbortSignal): Promise<T | typeof PENDING> {
+    this.#patientHolds++
+    try {
+      return await within(work, this.#host.clock, ms, AbortSignal.any([signal, this.#interrupted.signal]))
+    } finally {
+      this.#patientHolds--
+      if (!this.#over) this.extend()
+    }
   }
 
   /** Call after the end. Resolves with false if the voters have taken the job for anything but a success. */
@@ -209,7 +225,7 @@ export class Assignment {
   }
 
   #expire(): void {
-    if (this.takeInterruption() !== undefined) return
+    if (this.takeInterruption() !== undefined || this.#patientHolds > 0) return
     const message = `The HTTP worker did not extend its lease within ${this.leaseMs} ms.`
     // Reported as a lost worker instead of a handler error, so that the sender counts a crash.
     const isRequest = this.#kind !== 'message' && this.run === undefined

@@ -1,11 +1,13 @@
-/** Runs the steps and children of an HTTP worker's assignment, each of which spans several requests. */
+/** Runs the steps, children and waits of an HTTP worker's assignment, each of which spans several requests. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
+import { handled } from '../../../base/deadline.ts'
 import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
 import { Step } from '../../../messaging/step.ts'
+import type { OpenWait } from '../../../messaging/wait-interest.ts'
 
 const MAX_OPEN_CALLS = 16_384
 
@@ -24,6 +26,7 @@ export class LeasedSteps {
   readonly #newSteps: () => Steps
   readonly #job: JobOutput | undefined
   readonly #open = new Map<string, OpenCall>()
+  readonly #waits = new Map<string, OpenWait>()
   /** The steps that the worker is running, oldest first. */
   readonly #running = new Map<string, Step>()
 
@@ -71,6 +74,32 @@ export class LeasedSteps {
   }
 
   /**
+   * Opens the sleep or wait unless it is open, and awaits it for as long as `hold` takes. Between a worker's requests
+   * it therefore takes no notification, and does not let the job leave.
+   */
+  async wait<T>(
+    name: string,
+    open: (steps: Steps) => OpenWait,
+    hold: (outcome: Promise<unknown>) => Promise<T>
+  ): Promise<T> {
+    let wait = this.#waits.get(name)
+    if (wait === undefined) {
+      this.#checkRoom()
+      this.#waits.set(name, (wait = open(this.#newSteps())))
+    }
+    const { outcome, interest } = wait
+    const release = interest.hold()
+    let isOver = false
+    try {
+      return await hold(handled(outcome.finally(() => (isOver = true))))
+    } finally {
+      release()
+      // An outcome is kept until a request has seen it, because outside a job a new sleep would start again.
+      if (isOver && this.#waits.get(name) === wait) this.#waits.delete(name)
+    }
+  }
+
+  /**
    * Calls `work` as a part of the running step with this name, if there is one. A worker without `errors` names none,
    * so its latest step is taken.
    */
@@ -102,11 +131,15 @@ export class LeasedSteps {
     )
   }
 
+  #checkRoom(): void {
+    if (this.#open.size + this.#waits.size < MAX_OPEN_CALLS) return
+    throw new MeshError('ERR_LIMIT', `A job may have ${MAX_OPEN_CALLS} unfinished steps, children and waits at a time.`)
+  }
+
   #call(name: string, start: (call: Omit<OpenCall, 'done'>) => Promise<unknown>): OpenCall {
     const known = this.#open.get(name)
     if (known !== undefined) return known
-    if (this.#open.size >= MAX_OPEN_CALLS)
-      throw new MeshError('ERR_LIMIT', `A job may have ${MAX_OPEN_CALLS} unfinished steps and children at a time.`)
+    this.#checkRoom()
     const parts = { key: Promise.withResolvers<string>(), value: Promise.withResolvers<unknown>() }
     const call = { ...parts, done: start(parts).finally(() => this.#open.delete(name)) }
     for (const promise of [call.done, call.value.promise]) promise.catch(() => {})

@@ -173,7 +173,12 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
       const advice = 'Use stream(), --stream or the route /streams.'
       throw new MeshError('ERR_UNSUPPORTED', `The handler for "${message.type}" answers with a stream. ${advice}`)
     }
-    const resumed = deliveryOf(context as CallContext).job?.portable
+    const { job } = deliveryOf(context as CallContext)
+    if (job?.isUndo) {
+      const advice = 'Host the agent only with TypeScript handlers if its steps have an undo.'
+      throw new MeshError('ERR_UNSUPPORTED', `An HTTP worker cannot undo the steps of job "${message.id}". ${advice}`)
+    }
+    const resumed = job?.portable
     if (resumed !== undefined)
       return this.#lease(new Assignment(context as CallContext, resumed, this), resumed[1]).result
     const validator = this.#contract.validatorOf(message.type)

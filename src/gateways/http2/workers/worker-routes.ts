@@ -11,6 +11,7 @@ import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../listener/exchange.ts'
 import { pollTimeOf, preferencesOf } from '../options.ts'
 import type { Assignment } from './assignment.ts'
+import { isWait } from './assignment-actions.ts'
 import { AssignmentRouter, type AssignmentRouterHost } from './assignment-router.ts'
 import type { KnownContracts } from './pool-contract.ts'
 import { WorkerPool } from './worker-pool.ts'
@@ -68,7 +69,10 @@ export class WorkerRoutes implements AssignmentRouterHost {
     const { path, headers, limit } = exchange
     const wait = preferencesOf(headers).wait === undefined ? undefined : Math.ceil(pollTimeOf(headers))
     const content = { contentType: headers['content-type'], dataForm: headers['ce-phoenixdata'] } as Content
-    const answer = await this.#router.route(id, { op: 'update', caller, path, wait, action, body, limit, ...content })
+    const departure = isWait(action) ? new AbortController() : undefined
+    if (departure !== undefined) exchange.onGone = () => departure.abort()
+    const request = { caller, path, wait, action, body, limit, signal: departure?.signal, ...content }
+    const answer = await this.#router.route(id, { op: 'update', ...request })
     const { status, contentType, idempotencyKey } = answer
     const described = {
       ...(contentType && { 'content-type': contentType }),
