@@ -12,6 +12,7 @@ import type {
   JobRecord,
   JobState,
   JobStep,
+  NotifyStatus,
   ScheduleRecord
 } from '../jobs/types.ts'
 import type {
@@ -52,6 +53,8 @@ export interface Calls {
   cancelJob(params: JobName): boolean | 'succeeded' | 'failed'
   /** Returns false if the job's state does not allow it. */
   retryJob(params: JobName & { discardSteps: boolean }): boolean
+  /** `data` is JSON text, or blank for no data. */
+  notifyJob(params: JobName & { name: string; data: string; notificationId: string }): NotifyStatus
   jobFailures(params: JobQuery): JobFailureGroup[]
   /** A dry run of `changeJobs`. */
   countJobs(params: BulkChange): number
@@ -72,7 +75,9 @@ type JobName = Pick<JobRecord, 'agent' | 'id'>
 
 /** A `JobFilter` as the user has typed it. `id` is the prefix. */
 export type JobQuery = { state?: JobState | undefined } & {
-  [Key in 'agent' | 'id' | 'type' | 'errorCode' | 'since' | 'until' | 'parentAgent' | 'parentId']?: string | undefined
+  [Key in 'agent' | 'id' | 'type' | 'errorCode' | 'waitingFor' | 'since' | 'until' | 'parentAgent' | 'parentId']?:
+    | string
+    | undefined
 }
 
 export type Queue = Pick<JobPause, 'agent' | 'type'>

@@ -53,6 +53,7 @@ export function routesOf(
     jobData: forward('dashboardJobData'),
     cancelJob: forward('dashboardCancelJob'),
     retryJob: forward('dashboardRetryJob'),
+    notifyJob: forward('dashboardNotifyJob'),
     schedules: forward('dashboardSchedules'),
     scheduleData: forward('dashboardScheduleData'),
     runSchedule: forward('dashboardRunSchedule'),

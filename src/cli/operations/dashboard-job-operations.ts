@@ -4,10 +4,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as v from 'valibot'
+import { parseText } from '../../../protocols/envelope/json/json.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { JobPage, JobSummary, ShownStep } from '../../dashboard/api.ts'
 import { parseJobFilter } from '../../jobs/filter-text.ts'
-import type { JobFilter, JobRecord, JobStep, Jobs, ListJobsOptions } from '../../jobs/types.ts'
+import type { JobError, JobFilter, JobRecord, JobStep, Jobs, ListJobsOptions } from '../../jobs/types.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { MeshObserver } from '../../monitoring/types.ts'
 import type { Operations } from '../../system/control/types.ts'
@@ -37,6 +38,13 @@ const shape = {
   page: v.object({ after: text }),
   job: v.object({ agent: v.string(), id: v.string(), discardSteps: v.optional(v.boolean()) }),
   step: v.object({ agent: v.string(), id: v.string(), name: v.string(), endedAt: v.number() }),
+  notify: v.object({
+    agent: v.string(),
+    id: v.string(),
+    name: v.string(),
+    data: v.string(),
+    notificationId: v.string()
+  }),
   change: v.object({ action: v.picklist(['retry', 'cancel', 'purge']) }),
   pause: v.object({ agent: v.string(), type: text, isPaused: v.boolean() }),
   schedule: v.object({ name: v.string() }),
@@ -84,6 +92,11 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
     dashboardRetryJob: (params, signal) => {
       const { agent, id, discardSteps } = parseParameters(shape.job, params)
       return jobs.retry(agent, id, { discardSteps, signal })
+    },
+    dashboardNotifyJob: (params, signal) => {
+      const { agent, id, name, data: json, notificationId } = parseParameters(shape.notify, params)
+      const data = json.trim() === '' ? undefined : parseText(json, 'always')
+      return jobs.notify(agent, id, name, data, { id: notificationId, signal })
     },
     dashboardJobTimeline: async (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)
@@ -174,11 +187,19 @@ function stepSummaryOf(step: JobStep): ShownStep {
 }
 
 function summaryOf(job: JobRecord, indent: number, maxChars: number): JobSummary {
-  const { data: _, result: __, truncated: ___, history: ____, progress, error, ...facts } = job
+  const { data: _, result: __, truncated: ___, history: ____, progress, error, undo, ...facts } = job
+  // The page does not show `details`, which may hold values that JSON cannot carry.
+  const shown = (error: JobError): JobError => ({
+    ...error,
+    details: undefined,
+    message: error.message.slice(0, maxChars)
+  })
   return {
     ...facts,
-    // The page does not show `details`, which may hold values that JSON cannot carry.
-    error: error && { ...error, details: undefined, message: error.message.slice(0, maxChars) },
+    error: error && shown(error),
+    ...(undo && {
+      undo: { ...undo, failures: undo.failures.map(({ step, error }) => ({ step, error: shown(error) })) }
+    }),
     progress: progress === undefined ? undefined : previewOf(progress, indent, maxChars)
   }
 }

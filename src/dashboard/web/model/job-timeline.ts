@@ -17,8 +17,14 @@ export interface TimelineRow {
 
 /** The attempts come first, so that a thousand steps cannot hide them. The other rows are in the order of their start. */
 export function timelineRows(job: JobDetails, { steps, children }: JobTimeline, now: number): TimelineRow[] {
-  const running = { attempt: job.attempts, outcome: 'running', startedAt: undefined, endedAt: now }
-  const attempts = [...(job.history ?? []), ...(job.state === 'running' ? [running] : [])].map((each): TimelineRow => {
+  const running = {
+    attempt: job.attempts,
+    outcome: job.waitingFor ? 'waiting' : 'running',
+    startedAt: undefined,
+    endedAt: now
+  }
+  const isOpen = job.state === 'running' || job.waitingFor !== undefined
+  const attempts = [...(job.history ?? []), ...(isOpen ? [running] : [])].map((each): TimelineRow => {
     const start = each.startedAt ?? steps.find(({ attempt }) => attempt === each.attempt)?.startedAt
     return { kind: 'Attempt', name: String(each.attempt), outcome: outcomeOf(each), start, end: each.endedAt }
   })

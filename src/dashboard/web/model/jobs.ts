@@ -1,6 +1,6 @@
 /** What the Jobs view derives from job records. */
 
-import type { AttemptError, JobAttempt, JobCounts, JobPause, JobState } from '../../../jobs/types.ts'
+import type { AttemptError, JobAttempt, JobCounts, JobPause, JobState, JobUndo } from '../../../jobs/types.ts'
 import type { JobQuery, JobSummary, Preview, Queue } from '../../api.ts'
 import { age } from './format.ts'
 import type { Tone } from './mesh.ts'
@@ -18,6 +18,7 @@ export interface JobTotals {
 export const REFINEMENTS = {
   type: 'Type',
   errorCode: 'Error code',
+  waitingFor: 'Waiting for',
   since: 'Since',
   until: 'Until',
   parentAgent: 'Parent agent',
@@ -49,8 +50,14 @@ export const JOB_STATES: Record<JobState, { label: string; tone: Tone }> = {
 
 export const STATE_NAMES = Object.keys(JOB_STATES) as JobState[]
 
-export function actionOn({ state }: Pick<JobSummary, 'state'>): JobAction | undefined {
-  if (state === 'succeeded') return undefined
+export const UNDO_STATES: Record<JobUndo['state'], { label: string; tone: Tone }> = {
+  running: { label: 'being undone', tone: 'warn' },
+  succeeded: { label: 'undone', tone: 'neutral' },
+  failed: { label: 'undo failed', tone: 'bad' }
+}
+
+export function actionOn({ state, undo }: Pick<JobSummary, 'state' | 'undo'>): JobAction | undefined {
+  if (state === 'succeeded' || undo?.state === 'running') return undefined
   return state === 'failed' || state === 'cancelled' ? 'retry' : 'cancel'
 }
 

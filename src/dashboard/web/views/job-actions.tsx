@@ -14,10 +14,11 @@ import type { Mesh } from '../model/mesh.ts'
 export const VERBS = { retry: 'Retry', cancel: 'Cancel', purge: 'Purge' }
 
 const DONE = { retry: 'queued again', cancel: 'cancelled', purge: 'purged' }
-const SKIPPED = { retry: 'had already been retried or had expired', cancel: 'had already finished' }
+const SKIPPED = { retry: 'had already been retried or had expired', cancel: 'had already finished or was being undone' }
 const EFFECTS = {
   retry: 'queued again. Stored steps are kept.',
-  cancel: 'cancelled, with any unfinished children. A running handler is told to stop, but its work is not undone.',
+  cancel:
+    'cancelled, with any unfinished children. A running handler is told to stop. Only steps with an undo are undone.',
   purge: 'deleted, with all data and results. The IDs can then be submitted again.'
 }
 
@@ -106,7 +107,20 @@ export function useJobActions() {
       })
     )
   const overlay = [<BatchToast key="toast" batch={batch} />, dialog]
-  return { revision, once, ask, perform, start, cancelDescendants, button, buttonFor, bulkButton, pauseButton, overlay }
+  return {
+    revision,
+    batch,
+    once,
+    ask,
+    perform,
+    start,
+    cancelDescendants,
+    button,
+    buttonFor,
+    bulkButton,
+    pauseButton,
+    overlay
+  }
 }
 
 export type JobActions = ReturnType<typeof useJobActions>

@@ -108,12 +108,14 @@ function replicatedColumns(mesh: Mesh, actions: JobActions): Column<Row>[] {
       title: 'State',
       cell: ({ hasLeft, ...job }) => {
         if (hasLeft) return <span class="muted">Left this page</span>
-        const at = job.state === 'scheduled' ? job.dueAt : job.finishedAt
+        const { state, waitingFor, attempts } = job
+        const at = waitingFor ? waitingFor.until : state === 'scheduled' ? job.dueAt : job.finishedAt
+        const event = waitingFor ? 'wakes ' : state === 'scheduled' && attempts > 0 && 'next attempt '
         return (
           <>
             <StateBadge {...job} />
             <small>
-              {job.state === 'scheduled' && job.attempts > 0 && 'next attempt '}
+              {at !== undefined && event}
               {at !== undefined && <Time mesh={mesh} at={at} />}
             </small>
           </>
@@ -150,10 +152,14 @@ function ErrorText({ code, message, tone }: Failure & { tone: Tone }) {
   )
 }
 
-function Remarks({ job: { error, progress, state } }: { job: JobSummary }) {
+function Remarks({ job: { error, progress, state, waitingFor, unreadNotifications } }: { job: JobSummary }) {
   const share = progress && shareOf(progress)
   return (
     <>
+      {waitingFor && (
+        <div class="clamped">Waits for {[...waitingFor.notifications, ...waitingFor.sleeps].join(', ')}</div>
+      )}
+      {unreadNotifications && <div>{plural(unreadNotifications, 'unread notification')}</div>}
       {error && <ErrorText {...error} tone={state === 'failed' ? 'bad' : 'warn'} />}
       {progress && state !== 'succeeded' && (
         <div class="clamped">

@@ -4,7 +4,7 @@ import type { Failure, JobSummary, Preview } from '../../api.ts'
 import { Badge, Empty, FailureNotice, Loaded, Notice } from '../components/basics.tsx'
 import { useCall } from '../hooks.ts'
 import { previewText, sentence } from '../model/format.ts'
-import { JOB_STATES, relative } from '../model/jobs.ts'
+import { JOB_STATES, relative, UNDO_STATES } from '../model/jobs.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href } from '../route.ts'
 
@@ -12,10 +12,12 @@ export const JOB_POLL_MS = 2_000
 /** For the calls that ask every node, or that may read many jobs. */
 export const SLOW_POLL_MS = 5_000
 
-export function StateBadge({ state, paused, poolFailing }: Pick<JobSummary, 'state' | 'paused' | 'poolFailing'>) {
-  if (paused) return <Badge tone="warn">{JOB_STATES[state].label}, paused</Badge>
-  if (poolFailing) return <Badge tone="warn">{JOB_STATES[state].label}, pool failing</Badge>
-  return <Badge tone={JOB_STATES[state].tone}>{JOB_STATES[state].label}</Badge>
+export function StateBadge(job: Pick<JobSummary, 'state' | 'paused' | 'poolFailing' | 'undo'>) {
+  const { label, tone } = JOB_STATES[job.state]
+  const undo = job.undo && UNDO_STATES[job.undo.state]
+  const obstacle = job.paused ? 'paused' : job.poolFailing && 'pool failing'
+  const text = [label, undo?.label, obstacle].filter(Boolean).join(', ')
+  return <Badge tone={obstacle ? 'warn' : undo && undo.tone !== 'neutral' ? undo.tone : tone}>{text}</Badge>
 }
 
 export function JobLink({ agent, id, label = id }: { agent: string; id: string; label?: string }) {

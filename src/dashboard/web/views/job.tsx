@@ -11,10 +11,12 @@ import { count, duration, percent } from '../model/format.ts'
 import { actionOn, gapText, outcomeOf, relative, shareOf, traceText } from '../model/jobs.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href } from '../route.ts'
-import { useJobActions } from './job-actions.tsx'
+import { type JobActions, useJobActions } from './job-actions.tsx'
 import { Data, JOB_POLL_MS, JobLink, JobsFailure, SLOW_POLL_MS, StateBadge, Value } from './job-parts.tsx'
 import { Timeline } from './job-timeline.tsx'
+import { UndoNotice, Waits } from './job-waits.tsx'
 
+type DetailsProps = { mesh: Mesh; job: JobDetails; actions: JobActions; children: ComponentChildren }
 type JobPageProps = { mesh: Mesh; agent: string; id: string; search: string | undefined }
 
 const DISCARD = { confirm: 'Discard steps and retry', isDangerous: true, children: 'Every step will run again.' }
@@ -27,7 +29,8 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
   const timeline = useCall('jobTimeline', { agent, id }, SLOW_POLL_MS, (job?.finishedAt ?? 0) + actions.revision)
   const hasSteps = timeline.value && timeline.value.steps.length + timeline.value.children.jobs.length > 0
   // A finished child may have unfinished children of its own, which the timeline does not show.
-  const isFinishedParent = job && actionOn(job) !== 'cancel' && timeline.value?.children.jobs[0] !== undefined
+  const isFinishedParent =
+    job && job.undo?.state !== 'running' && actionOn(job) !== 'cancel' && timeline.value?.children.jobs[0] !== undefined
   const restart = () => actions.ask(DISCARD, () => actions.perform('retry', [job!], true))
   return (
     <>
@@ -45,7 +48,7 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
               <Empty title="There is no such job">It was never submitted, or its finished record has expired.</Empty>
             </Card>
           ) : (
-            <Details mesh={mesh} job={job}>
+            <Details mesh={mesh} job={job} actions={actions}>
               <Timeline job={job} polled={timeline} now={mesh.snapshot.at} search={search} />
             </Details>
           )
@@ -56,15 +59,16 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
   )
 }
 
-function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; children: ComponentChildren }) {
-  const { agent, id, state, error, progress, result, finishedAt, dueAt, waitReason, history = [] } = job
+function Details({ mesh, job, actions, children }: DetailsProps) {
+  const { agent, id, state, error, progress, result, finishedAt, dueAt, waitReason, waitingFor, history = [] } = job
   // The submission of an evicted job is unknown.
   const submittedAt = job.submittedAt || undefined
   const [showsData, setShowsData] = useState(false)
   const time = (at: number | undefined) =>
     at === undefined ? undefined : `${new Date(at).toLocaleString()}, ${relative(at, mesh.snapshot.at)}`
   const share = progress && shareOf(progress)
-  const failedAttempt = history.at(-1)?.outcome === 'postponed' ? 'An earlier attempt' : 'The last attempt'
+  const failedAttempt =
+    waitingFor || history.at(-1)?.outcome === 'postponed' ? 'An earlier attempt' : 'The last attempt'
   return (
     <>
       {waitReason && (
@@ -89,6 +93,10 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
           or it took another path.
         </Notice>
       )}
+      {job.undo && <UndoNotice {...job.undo} />}
+      {waitingFor && (
+        <Waits key={id} job={job} waitingFor={waitingFor} until={time(waitingFor.until)} actions={actions} />
+      )}
       <div class="columns top">
         <Card title="Record">
           <div class="padded">
@@ -101,7 +109,8 @@ function Details({ mesh, job, children }: { mesh: Mesh; job: JobDetails; childre
                 Attempts: submittedAt && count(job.attempts),
                 Worker: job.worker && <NodeLink mesh={mesh} peer={job.worker} />,
                 Submitted: time(submittedAt),
-                Due: state === 'scheduled' ? time(dueAt) : undefined,
+                Due: state === 'scheduled' && !waitingFor ? time(dueAt) : undefined,
+                'Unread notifications': job.unreadNotifications && count(job.unreadNotifications),
                 Finished: time(finishedAt),
                 'Total time': finishedAt && submittedAt && duration(finishedAt - submittedAt),
                 Priority: job.priority,

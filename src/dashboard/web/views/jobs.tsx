@@ -19,7 +19,11 @@ import type { ViewProps } from './view.ts'
 
 /** A search asks every node, so it starts once the user has stopped typing. */
 const TYPING_MS = 300
-const EXAMPLES: Record<string, string> = { since: '2h or 2030-01-31', until: '10m or 2030-01-31' }
+const EXAMPLES: Record<string, string> = {
+  waitingFor: 'A name, or *',
+  since: '2h or 2030-01-31',
+  until: '10m or 2030-01-31'
+}
 
 export function Jobs({ mesh, query }: ViewProps) {
   const { agent, job } = query
