@@ -8,6 +8,7 @@ import type {
   JobPause,
   JobRecord,
   JobStep,
+  JobUndo,
   ScheduleRecord
 } from '../jobs/types.ts'
 import { escapeControls } from '../telemetry/escape.ts'
@@ -16,15 +17,33 @@ import { waitReasonOf } from './wait-reason.ts'
 
 /** A job may have a thousand steps, so their values are cut. */
 const MAX_STEP_CHARS = 1_000
+const UNDO_STATES = { running: 'being undone', succeeded: 'undone', failed: 'undo failed' }
+
+/** Each is shown only if a listed job has a value for it. */
+const OPTIONAL_COLUMNS: Record<string, (job: JobRecord) => unknown> = {
+  'NEXT ATTEMPT': ({ dueAt, waitingFor }) => formatTime(waitingFor ? undefined : dueAt),
+  UNREAD: ({ unreadNotifications }) => unreadNotifications,
+  'WAITING FOR': waitText
+}
 
 export function jobTable(jobs: readonly JobRecord[]): string {
-  const hasDue = jobs.some(({ dueAt }) => dueAt !== undefined)
-  const head = ['AGENT', 'ID', 'TYPE', 'STATE', 'ATTEMPTS', 'SUBMITTED', 'ERROR', ...(hasDue ? ['NEXT ATTEMPT'] : [])]
+  const optional = Object.entries(OPTIONAL_COLUMNS).filter(([, cellOf]) => jobs.some(cellOf))
+  const head = ['AGENT', 'ID', 'TYPE', 'STATE', 'ATTEMPTS', 'SUBMITTED', 'ERROR', ...optional.map(([title]) => title)]
   return tableOf(jobs, 'jobs', head, (job) => {
-    const { agent, id, type, attempts, submittedAt, error, dueAt } = job
+    const { agent, id, type, attempts, submittedAt, error } = job
     const row = [agent, id, type, stateOf(job), attempts, formatTime(submittedAt), error?.code]
-    return hasDue ? [...row, formatTime(dueAt)] : row
+    return [...row, ...optional.map(([, cellOf]) => cellOf(job))]
   })
+}
+
+/** Names what the job waits for, and until when. */
+export function waitText({ waitingFor }: JobRecord): string | undefined {
+  if (waitingFor === undefined) return undefined
+  const { notifications, sleeps, until } = waitingFor
+  const quoted = (kind: string, names: readonly string[]): string[] =>
+    names.length === 0 ? [] : [`${kind} ${names.map((name) => JSON.stringify(name)).join(' or ')}`]
+  const waits = [...quoted('notification', notifications), ...quoted('sleep', sleeps)]
+  return [...waits, until === undefined ? 'no deadline' : `until ${formatTime(until)}`].join(', ')
 }
 
 export function failureTable(groups: readonly JobFailureGroup[]): string {
@@ -64,6 +83,8 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
     type: job.type,
     state: stateOf(job),
     reason: reason && dueAt !== undefined ? `${reason} The next attempt is due at ${formatTime(dueAt)}.` : reason,
+    'waits for': waitText(job),
+    unread: job.unreadNotifications && plural(job.unreadNotifications, 'notification'),
     parent: job.parent && `${job.parent.agent} ${job.parent.id}`,
     attempts: job.submittedAt === 0 ? undefined : job.attempts,
     priority: job.priority,
@@ -71,7 +92,7 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
     owner: job.owner,
     source: job.source || undefined,
     submitted: formatTime(job.submittedAt || undefined),
-    due: formatTime(dueAt),
+    due: formatTime(job.waitingFor ? undefined : dueAt),
     finished: formatTime(job.finishedAt),
     worker: job.worker,
     trace: job.traceId,
@@ -83,6 +104,7 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
   }
   return [
     ...fieldLines(fields),
+    ...undoLines(job.undo),
     ...(job.history ?? []).flatMap((each, i, all) => [...gapLines(all[i - 1], each), ...attemptLines(each)]),
     ...(job.steps ?? []).flatMap(stepLines),
     ...(job.unreachedSteps ?? []).flatMap((unreached) => fieldLines({ unreached })),
@@ -96,9 +118,22 @@ function fieldLines(fields: object): string[] {
     .map(([name, value]) => `${name.padEnd(11)}${escapeControls(String(value))}`)
 }
 
-function stateOf({ state, paused, poolFailing }: JobRecord): string {
-  if (paused) return `${state} (paused)`
-  return poolFailing ? `${state} (pool failing)` : state
+function stateOf({ state, paused, poolFailing, undo }: JobRecord): string {
+  const remarks = [undo && UNDO_STATES[undo.state], paused ? 'paused' : poolFailing && 'pool failing'].filter(Boolean)
+  return remarks.length === 0 ? state : `${state} (${remarks.join(', ')})`
+}
+
+function undoLines(undo: JobUndo | undefined): string[] {
+  if (undo === undefined) return []
+  return [
+    ...fieldLines({
+      undo: undo.state === 'running' ? `running, and the job then ends as ${undo.outcome}` : undo.state
+    }),
+    ...undo.failures.flatMap(({ step, error: { code, message } }) => [
+      ...fieldLines({ 'not undone': step === undefined ? 'the remaining steps' : `step ${step}` }),
+      ...indented(`${code}: ${message}`)
+    ])
+  ]
 }
 
 /** A history has a limit, and leaves out repeated waits first. */

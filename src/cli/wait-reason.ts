@@ -7,6 +7,8 @@ const POOL_FAILING = 'The pool is failing every job. This job runs as a probe, o
 /** Undefined unless an attempt or a failing pool has made the job wait. The text has no user's text and no time. */
 export function waitReasonOf(job: JobRecord): string | undefined {
   if (job.state !== 'scheduled' && job.state !== 'waiting') return undefined
+  // The history ends with an earlier attempt, which is not what the job waits for now.
+  if (job.waitingFor !== undefined) return undefined
   return [lastSetbackOf(job), job.poolFailing && POOL_FAILING].filter(Boolean).join(' ') || undefined
 }
 

@@ -163,6 +163,10 @@ describe('every command, against a live node [slow]', () => {
         await command('worker', `doubled-${i}`, ...session).exits(0, /^42$/m)
       }
     },
+    'jobs notify': async (command) => {
+      await submit('nobody', 'notified')
+      await inBothSessions(/^stored approve for notified/, 'nobody', 'notified', 'approve', '1', ...PATIENT)(command)
+    },
     'jobs cancel': async (command) => {
       for (const [i, session] of sessions.entries()) {
         await submit('nobody', `cancelled-${i}`)

@@ -5,7 +5,7 @@ import * as v from 'valibot'
 import { toJson } from '../../../protocols/envelope/json/json.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { noSchedule, requireJob, requireSchedule, unchangedError, watchUntil } from '../../jobs/records.ts'
-import type { JobRecord, ScheduleOptions } from '../../jobs/types.ts'
+import type { JobError, JobRecord, ScheduleOptions } from '../../jobs/types.ts'
 import type { Node } from '../../node/node.ts'
 import { systemClock } from '../../system/clock.ts'
 import type { Operation, Operations } from '../../system/control/types.ts'
@@ -16,6 +16,7 @@ const timeout = v.optional(v.pipe(v.number(), v.minValue(0)))
 const job = { agent: v.string(), id: v.string(), timeout }
 const shape = {
   job: v.object({ ...job, data: v.optional(v.boolean()), steps: v.optional(v.boolean()) }),
+  notify: v.object({ ...job, name: v.string(), data: v.optional(v.unknown()), notificationId: v.optional(v.string()) }),
   watch: v.object({ ...job, after: v.number() }),
   // `node.jobs` checks the other members. Without a timeout, `schedule()` would wait for voters indefinitely.
   call: v.looseObject({ name: v.optional(v.string(), ''), timeout: v.optional(timeout, DEFAULT_TIMEOUT_MS) })
@@ -74,6 +75,10 @@ export function jobOperations(node: Node): Operations {
     // A node of an earlier release lacks these two, whereas it would ignore a new parameter of `jobs` or `retryJob`.
     'jobs.list': list,
     'jobs.restart': change('retry', { discardSteps: true }),
+    'jobs.notify': (params, signal) => {
+      const { agent, id, name, data, notificationId, timeout } = parseParameters(shape.notify, params)
+      return node.jobs.notify(agent, id, name, data, { id: notificationId, timeout, signal })
+    },
     'jobs.failures': call((options) => node.jobs.failures(options)),
     'jobs.retryAll': bulk('retryAll'),
     'jobs.cancelAll': bulk('cancelAll'),
@@ -100,8 +105,17 @@ function call(operate: (options: object, name: string) => ReturnType<Operation>)
 
 function toPrintedJob({ progress, result, data, ...record }: JobRecord): object {
   const steps = record.steps?.map((step) => ({ ...step, value: toPrinted(step.value) }))
-  const error = record.error && { ...record.error, details: toPrinted(record.error.details) }
-  return { ...record, error, steps, progress: toPrinted(progress), result: toPrinted(result), data: toPrinted(data) }
+  const error = record.error && toPrintedError(record.error)
+  const undo = record.undo && {
+    ...record.undo,
+    failures: record.undo.failures.map((failure) => ({ ...failure, error: toPrintedError(failure.error) }))
+  }
+  const values = { progress: toPrinted(progress), result: toPrinted(result), data: toPrinted(data) }
+  return { ...record, error, undo, steps, ...values }
+}
+
+function toPrintedError(error: JobError): object {
+  return { ...error, details: toPrinted(error.details) }
 }
 
 function toPrinted(value: unknown): unknown {

@@ -5,18 +5,21 @@ import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors
 import { JOB_FILTER, PARAMETERS } from '../../../../protocols/http2/query.ts'
 import { plural } from '../../../base/plural.ts'
 import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '../../../jobs/records.ts'
-import type { JobRecord, JobUpdate } from '../../../jobs/types.ts'
+import type { JobRecord, JobUpdate, NotifyStatus } from '../../../jobs/types.ts'
 import { escapeControls } from '../../../telemetry/escape.ts'
 import { type Cli, ExitError, type Register } from '../../cli.ts'
 import { addFlags, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
-import { formatJob, jobTable } from '../../job-text.ts'
+import { formatJob, jobTable, waitText } from '../../job-text.ts'
 import { count } from '../../options.ts'
 import { formatJson, Output } from '../../output.ts'
+import { payload } from '../../payload.ts'
 import { openSession, type Session } from '../../session.ts'
 import { jobsControl } from './jobs-control.ts'
 
 type ListFlags = JobFlags & { limit: number }
 type ResultFlags = JobFlags & { progress?: boolean }
+type NotifyFlags = JobFlags & { id?: string }
+type Notification = Record<'agent' | 'id' | 'name', string>
 
 const EXIT_NO_RESULT = 3
 const EXIT_UNFINISHED = 4
@@ -26,9 +29,7 @@ export const jobs: Register = (program, cli) => {
   const group = program.command('jobs').description('Inspect and control replicated jobs')
   group.addHelpText('after', OWNER_NOTE)
   const jobCommand = (name: string, description: string, ...examples: string[]): Command =>
-    jobsCommand(group, name, description, 'worker order-7', ...examples)
-      .argument('<agent>', 'the agent that runs the job')
-      .argument('<id>', 'the id that phoenix send --replicated printed, or was given')
+    withJob(jobsCommand(group, name, description, 'worker order-7', ...examples))
 
   addFlags(jobsCommand(group, 'list', 'List jobs, newest first', '', '--state failed --since 2h --json'), JOB_FILTER)
     .option('--limit <n>', 'the most jobs to list; 0 lists all', count, 100)
@@ -40,6 +41,14 @@ export const jobs: Register = (program, cli) => {
     .option('--progress', 'print its progress on standard error; with --json, as lines before the record')
     .addHelpText('after', RESULT_EXIT_CODES)
     .action((agent: string, id: string, flags: ResultFlags) => result(cli, agent, id, flags))
+  withJob(jobsCommand(group, 'notify', 'Send a job a notification for its ctx.waitFor()', ...NOTIFY_EXAMPLES))
+    .argument('<name>', 'the name that the job waits for, now or later')
+    .argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+    .option('--id <id>', "an idempotency key, unique among the job's notifications")
+    .addHelpText('after', NOTIFY_EXIT_CODES)
+    .action((agent: string, id: string, name: string, data: string | undefined, flags: NotifyFlags) =>
+      notify(cli, { agent, id, name }, data, flags)
+    )
   jobCommand('cancel', 'Cancel a job and its descendants if they are unfinished, and abort their handlers').action(
     (agent: string, id: string, flags: JobFlags) => cancel(cli, agent, id, flags)
   )
@@ -47,6 +56,12 @@ export const jobs: Register = (program, cli) => {
     (agent: string, id: string, flags: JobFlags) => retry(cli, agent, id, flags)
   )
   jobsControl(group, cli)
+}
+
+function withJob(command: Command): Command {
+  return command
+    .argument('<agent>', 'the agent that runs the job')
+    .argument('<id>', 'the id that phoenix send --replicated printed, or was given')
 }
 
 const OWNER_NOTE = `
@@ -58,6 +73,10 @@ const POOL_NOTE = 'A failing pool runs only probes until one succeeds. phoenix j
 const RESULT_EXIT_CODES = `
 Exit codes: 0 the job succeeded, ${EXIT_NO_RESULT} it ended without a result, ${EXIT_UNFINISHED} it did not finish within --timeout,
 1 it is unknown or the control plane did not answer within 10 s, 2 bad usage.`
+const NOTIFY_EXAMPLES = ['worker order-7 approve', `worker order-7 approve '{"by":"ada"}' --id click-1`]
+const NOTIFY_EXIT_CODES = `
+Exit codes: 0 the notification was stored or is a duplicate, 1 it was not stored, as when the job is unknown or has
+finished, 2 bad usage.`
 
 async function list(cli: Cli, flags: ListFlags): Promise<void> {
   const output = new Output(cli, flags)
@@ -97,14 +116,35 @@ async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promi
   if (job.paused) output.note(PAUSE_NOTE)
 }
 
+async function notify(cli: Cli, to: Notification, argument: string | undefined, flags: NotifyFlags): Promise<void> {
+  const output = new Output(cli, flags)
+  const read = await payload(argument, cli.stdin, output)
+  await using session = await openSession(cli, flags)
+  const data = argument === undefined ? {} : { data: await read(session) }
+  const params = { ...to, ...data, notificationId: flags.id, timeout: flags.timeout }
+  const status = (await session.call('jobs.notify', params)) as NotifyStatus
+  if (status === 'finished') {
+    const message = `${describeJob(to)} has finished or is being undone, so the notification was not stored.`
+    throw new MeshError('ERR_CONFLICT', message, { details: { ...to, status } })
+  }
+  output.line({ ...to, status }, `${status} ${to.name} for ${to.id}`)
+}
+
 async function cancel(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
   const output = new Output(cli, flags)
   await using session = await openSession(cli, flags)
-  const finished = (await session.call('cancelJob', { agent, id, timeout: flags.timeout })) as { state: string } | null
+  const params = { agent, id, timeout: flags.timeout }
+  const finished = (await session.call('cancelJob', params)) as { state: string } | null
   if (finished) {
     const text = `cancelled the unfinished descendants of ${id}, which had already ${finished.state}`
     output.line({ agent, id, cancelled: false, state: finished.state, descendantsCancelled: true }, text)
-  } else output.line({ agent, id, cancelled: true }, `cancelled ${id}`)
+    return
+  }
+  // The cancellation has happened, even if the record cannot be read.
+  const job = (await session.call('job', params).catch(() => undefined)) as JobRecord | undefined
+  if (job?.undo?.state === 'running')
+    output.line({ agent, id, cancelled: true, undoing: true }, `cancelled ${id}, which ends once its steps are undone`)
+  else output.line({ agent, id, cancelled: true }, `cancelled ${id}`)
 }
 
 async function retry(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
@@ -119,6 +159,7 @@ async function result(cli: Cli, agent: string, id: string, flags: ResultFlags): 
   // This call has a timeout even if the wait has none, so a mesh without a control plane is reported.
   let job = (await session.call('job', { agent, id })) as JobRecord
   if (job.paused) output.note(PAUSE_NOTE)
+  if (job.waitingFor) output.note(`The job waits for ${escapeControls(waitText(job)!)}.`)
   if (isFinished(job.state) ? flags.progress : flags.timeout !== 0) job = await follow(session, job, flags, output)
   if (!isFinished(job.state)) {
     const message = `${describeJob(job)} is still ${job.state} after ${flags.timeout} ms. Run the command again to keep waiting.`
