@@ -140,6 +140,7 @@ export type {
   Target,
   WaitOptions
 } from './messaging/types.ts'
+export type { JobNotification, WaitForOptions } from './messaging/wait-options.ts'
 export type {
   AgentHostView,
   AgentView,
@@ -275,8 +276,12 @@ export type {
   JobState,
   JobStep,
   Jobs,
+  JobUndo,
   JobUpdate,
+  JobWaitingFor,
   ListJobsOptions,
+  NotifyOptions,
+  NotifyStatus,
   PauseOptions,
   RetryJobOptions,
   ScheduledJobOptions,

@@ -11,7 +11,7 @@ export const JOB_CALLS: CallProtocol<Call> = {
   id: REPLICATED_JOBS,
   subject: 'replicated jobs',
   fields: OPERATIONS,
-  outside: ['resync']
+  outside: ['resync', 'notified']
 }
 
 export const { encode: encodeWaits, decode: decodeWaits } = b.codecOf(b.array(WAIT, MAX_WAITS))

@@ -7,6 +7,9 @@ export const REPLICATED_JOBS = '/phoenix/replicated-jobs/1.0.0'
 /** The entry of `Hello.features` by which a worker announces that it reports its runs. */
 export const REPLICATED_JOBS_FEATURE = 'replicated-jobs'
 
+/** The entry of `Hello.features` of a worker that can resume a job after a wait, and undo one. */
+export const JOB_WAITS_FEATURE = 'job-waits'
+
 /** The name of the Raft group. */
 export const JOBS_GROUP = 'jobs'
 
@@ -15,6 +18,9 @@ export const COMMAND_VERSION = 3
 
 /** The calls of a client that need this release on every voter. */
 export const NEW_CALLS: readonly string[] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
+
+/** Those that need version 3. */
+export const WAIT_CALLS: readonly string[] = ['notify', 'select']
 
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
@@ -36,8 +42,28 @@ export const ID_BYTES = 128
 export const MAX_PROGRESS_BYTES = 64 * 2 ** 20
 /** The same for its steps. Each is charged `RECORD_OVERHEAD` more than its size. */
 export const MAX_STEP_BYTES = 64 * 2 ** 20
+
+/** An undo has room of its own, because the job may have failed at the limit. */
+export function maxStepBytes(isUndo: boolean): number {
+  return (isUndo ? 2 : 1) * MAX_STEP_BYTES
+}
+
 /** The most steps that a record names as not reached. */
 export const MAX_UNREACHED = 20
+
+/** The deadline of a wait without a timeout, in ms since 1970. */
+export const NEVER = 2 ** 48
+/** The most names in each list of what a job waits for. */
+export const MAX_AWAITED = 32
+export const MAX_NOTIFICATION_NAME_BYTES = 256
+export const MAX_NOTIFICATION_BYTES = 2 ** 20
+/** The notifications of one job that no wait has taken. Each is charged `RECORD_OVERHEAD` more than its size. */
+export const MAX_UNREAD = { count: 1_000, bytes: 16 * 2 ** 20 } as const
+/** The most failures that the record of an undo lists. */
+export const MAX_UNDO_FAILURES = 10
+
+/** The result of an update. `undoing`: the job has failed or was cancelled, but ends only after its undo. */
+export const UpdateResult = { ignored: 0, applied: 1, undoing: 2, duplicate: 3, full: 4 } as const
 
 /** The leader's answer for each job of a submission. */
 export const Admission = {

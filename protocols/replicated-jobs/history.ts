@@ -29,7 +29,7 @@ export interface JobAttempt {
   /**
    * `'crashed'` means that the worker died or that contact with it was lost, and `'blocked'` that the cause was a
    * blocked event loop. `'interrupted'` is a graceful stop. `'unfinished'` means that an exactly-once job has
-   * committed, but its handler did not return.
+   * committed, but its handler did not return. `'undone'` is the attempt that has completed the job's undo.
    */
   readonly outcome:
     | 'succeeded'
@@ -40,6 +40,7 @@ export interface JobAttempt {
     | 'crashed'
     | 'blocked'
     | 'cancelled'
+    | 'undone'
   readonly error?: AttemptError | undefined
   /** Set if the attempt has failed with a transient error. */
   readonly transient?: true | undefined

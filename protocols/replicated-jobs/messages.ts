@@ -8,7 +8,16 @@ import type { Extra } from '../envelope/header/outgoing.ts'
 import type { RemoteErrorShape } from '../errors.ts'
 import { ERROR } from '../paged-groups/fields.ts'
 import { type AnyCall, type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
-import { MAX_ITEMS, MAX_SCHEDULE_BYTES, MAX_TEXT_BYTES, MAX_UNREACHED } from './constants.ts'
+import {
+  MAX_AWAITED,
+  MAX_ITEMS,
+  MAX_NOTIFICATION_NAME_BYTES,
+  MAX_SCHEDULE_BYTES,
+  MAX_TEXT_BYTES,
+  MAX_UNDO_FAILURES,
+  MAX_UNREACHED,
+  NEVER
+} from './constants.ts'
 import { VALUE, type Value } from './fields.ts'
 import type { AttemptError, JobAttempt } from './history.ts'
 
@@ -56,6 +65,33 @@ export type Portable = readonly [key: string, lease: number]
 
 const PORTABLE: f.Field<Portable> = f.tuple(f.chars(64), f.count)
 
+/** How often a job has left its worker to wait, and the last attempt that did so. */
+export type Wakes = readonly [count: number, attempt: number]
+
+/** Each run has a number of its own, which fences it. Users see a run that resumes after a wait as the same attempt. */
+export function shownAttempt(attempt: number, wakes: Wakes | undefined): number {
+  return wakes === undefined ? attempt : attempt - wakes[0] + Number(attempt <= wakes[1])
+}
+
+/** A name has at most 300 characters. */
+const AWAITED_NAMES = b.list(b.text(1_024), MAX_AWAITED)
+
+/** What a run waits for. `until` is the earliest deadline by the leader's clock, or `NEVER`. */
+export const AWAITED = b.struct({ notifications: AWAITED_NAMES, sleeps: AWAITED_NAMES, until: b.integer(0, NEVER) })
+
+export type AwaitedEvents = Readonly<b.Infer<typeof AWAITED>>
+
+const UNDO = f.map({
+  outcome: f.oneOf(['failed', 'cancelled']),
+  /** The job's own error. */
+  error: f.optional(ERROR),
+  /** The number of steps whose `undo` was given up. They are the latest of those that are not undone. */
+  skipped: f.count,
+  failures: f.list(f.map({ step: f.optional(f.string), error: ERROR }), MAX_UNDO_FAILURES)
+})
+
+export type Undo = Readonly<f.Infer<typeof UNDO>>
+
 export const SETBACKS = {
   retries: optionalCount,
   crashes: optionalCount,
@@ -89,9 +125,33 @@ export const SETBACKS = {
   unreached: f.optional(f.list(f.count, MAX_UNREACHED)),
   /** For `requeued` in version 3: the job starts no earlier than this time. */
   dueAt: optionalCount,
-  /** For `progress`, which has no other setbacks: the members of its `Part`. */
+  wakes: f.optional<Wakes>(f.tuple(f.count, f.count)),
+  /**
+   * For a `delayed` that parks the job. `seen` is the number of notifications that its run knew of, if one would wake
+   * it. Unless it `expires`, its ttl starts again when it wakes.
+   */
+  parked: f.optional(
+    f.map({
+      notifications: f.list(f.string),
+      sleeps: f.list(f.string),
+      until: f.count,
+      seen: optionalCount,
+      expires: f.flag
+    })
+  ),
+  /** Set from the first update of an undo on. While a job is being undone, it takes no update without it. */
+  undo: f.optional(UNDO),
+  // `progress`, `step` and `notified` have only setbacks of their own.
+  /** For `progress`: the members of its `Part`. */
   step: optionalText,
-  repeated: optionalCount
+  repeated: optionalCount,
+  /** For `progress` and `step`, if it differs from the update's attempt. */
+  shownAttempt: optionalCount,
+  /** For `step`: the number of the notification that it takes, and whether it has an `undo` or is one. */
+  takes: optionalCount,
+  undoing: f.optional(f.oneOf(['has', 'is'])),
+  /** For `notified`: the `name`, `key` and `nonce` of its call. */
+  notification: f.optional(f.tuple(f.string, f.string, f.count))
 }
 
 /** What earlier attempts have left behind. Each update other than progress repeats it in full. */
@@ -109,7 +169,9 @@ export const UPDATE_KINDS = [
   // Only version 2 has the following. `cleared` discards the steps of a finished job, and `purged` deletes the job.
   'step',
   'cleared',
-  'purged'
+  'purged',
+  // Only version 3 has this.
+  'notified'
 ] as const
 
 export type UpdateKind = (typeof UPDATE_KINDS)[number]
@@ -256,6 +318,8 @@ export interface RunFailure extends Pick<RunSuccess, 'trace'> {
   readonly isHome?: boolean | undefined
   /** A retry would meet the same error: that of a finished child, or of a step that cannot be stored. */
   readonly isFinal?: boolean | undefined
+  /** The run has ended to wait for its `steps.awaited`. This is the number of notifications that it knew of. */
+  readonly parked?: number | undefined
 }
 
 /** One part of a job's progress. */
@@ -291,8 +355,10 @@ export interface ReportedSteps {
   readonly first: number
   /** From `encodeStep`. */
   readonly unsaved: readonly Uint8Array[]
-  /** The run only waits for its children. */
+  /** The run has only waited for a while. */
   readonly isWaiting: boolean
+  /** Only version 3 has it. */
+  readonly awaited?: AwaitedEvents | undefined
   /** The report has the `step` and `repeated` of each part. Only version 3 has them. */
   readonly labelsParts?: boolean | undefined
 }
@@ -312,9 +378,10 @@ export const STEP = b.struct({
 export const STEP_DETAILS = b.struct({
   /**
    * A call's outcome is a `value`, an `error`, or a `reference` to the result in the child's record. A `race` is a call
-   * that began while others were open. A `retry` is the handler's request for another attempt.
+   * that began while others were open. A `retry` is the handler's request for another attempt. A `timer` begins a
+   * wait, and has its start in place of a duration.
    */
-  kind: b.indexed(['value', 'error', 'reference', 'race', 'retry'] as const),
+  kind: b.indexed(['value', 'error', 'reference', 'race', 'retry', 'timer'] as const),
   /** When the call began, its caller had seen the positions below this one. */
   seen: b.count,
   /** The classes of the value's byte arrays. */
@@ -327,7 +394,10 @@ export const STEP_DETAILS = b.struct({
   isFinal: b.flag,
   /** When the child failed, by the leader's clock. */
   failedAt: b.count,
-  /** For a `retry`, or the `error` of an outer step: the positions of the errors and races that no longer count. */
+  /**
+   * For a `retry`, or the `error` of an outer step: the positions of the errors and races that no longer count. For the
+   * `value` of an undo: those of the undone step and of its outer steps.
+   */
   retried: b.list(b.count),
   /** The errors among them whose calls the next attempt is certain to make. */
   wanted: b.list(b.count),
@@ -337,7 +407,11 @@ export const STEP_DETAILS = b.struct({
   lateMs: b.count,
   /** For the `error` of a step with `retries`: how often it has failed in a row, and when it runs again, or 0. */
   failures: b.count,
-  dueAt: b.count
+  /** Also the deadline of a `timer`. */
+  dueAt: b.count,
+  /** For the `value` of a wait: the number of the notification that it has taken, from 1. */
+  notification: b.count,
+  hasUndo: b.flag
 })
 
 export type StepDetails = Readonly<b.Infer<typeof STEP_DETAILS>>
@@ -377,6 +451,24 @@ export interface StepsReply {
   readonly steps: readonly Uint8Array[]
   /** The version of the group. 0.3.0 leaves it out. */
   readonly version?: number | undefined
+  /** 0.3.0 leaves it out. It has no `unread`. */
+  readonly inbox?: InboxReply | undefined
+}
+
+/** A job's notifications are numbered from 1 in the order of the log. `time` is that of their command. */
+export interface StoredNotification extends Value {
+  readonly number: number
+  readonly name: string
+  readonly time: number
+}
+
+export interface InboxReply {
+  /** The leader's clock. It will store no further notification with an earlier time. */
+  readonly time: number
+  readonly count: number
+  /** The next unread notifications. They are all there are up to the number `through`. */
+  readonly unread: readonly StoredNotification[]
+  readonly through: number
 }
 
 const REPORT_HEADER = {
@@ -393,6 +485,8 @@ const REPORT_HEADER = {
   stateful: f.optional(f.list(f.count, MAX_ITEMS)),
   /** The worker knows `Verdict.recall`. 0.2.0 takes it for `drop`. */
   recalls: optionalFlag,
+  /** The positions of the runs that undo their job. */
+  undoes: f.optional(f.list(f.count, MAX_ITEMS)),
   /** One entry for each run. */
   portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS)),
   /**
@@ -413,6 +507,8 @@ export interface ReportReply {
   readonly verdicts?: Uint8Array | undefined
   /** The leader has recorded the report's `portables`. 0.2.0 ignores them. */
   readonly portables?: boolean | undefined
+  /** For the runs that await notifications: how many their jobs have. */
+  readonly notified?: readonly (readonly [position: number, count: number])[] | undefined
 }
 
 /** `run` is set if the caller has become the holder. */
@@ -427,6 +523,7 @@ export interface MovedRun extends Pick<RunReport, 'time' | 'attempt'> {
   readonly deadline: number | undefined
   readonly lease: number
   readonly nextPart: number
+  readonly wakes?: Wakes | undefined
   /** The latest parts of the attempt, oldest first. Undefined if the job has no steps, and from 0.3.0. */
   readonly parts?: readonly Part[] | undefined
 }
@@ -489,6 +586,8 @@ const FILTER = {
   state,
   errorCode: optionalText,
   idPrefix: optionalText,
+  /** Only in a `select`. */
+  waitingFor: optionalText,
   /** An agent and an id. */
   parent: f.optional(f.tuple(TEXT, TEXT)),
   since: optionalCount,
@@ -529,6 +628,18 @@ export const OPERATIONS = {
   get: { ...ADDRESS, data: f.flag, steps: optionalFlag, outcomes: optionalFlag },
   /** A worker loads the steps of its run, from this position on. It reads those of this `version`, by default 2. */
   steps: { ...ADDRESS, attempt: f.count, from: f.count, version: optionalCount },
+  /** A worker reads the unread notifications of its run that follow the number `after`. */
+  inbox: { ...ADDRESS, attempt: f.count, after: f.count },
+  /** The body is the data, as a `value`. `key` is the notification's id, and `nonce` identifies the call. */
+  notify: {
+    ...ADDRESS,
+    ...CALLERS,
+    name: f.name(MAX_NOTIFICATION_NAME_BYTES),
+    key: f.name(MAX_ID_BYTES),
+    nonce: f.count
+  },
+  /** The leader tells a worker how many notifications the job of its run has now. */
+  notified: { agent: TEXT, id: TEXT, time: f.count, count: f.count },
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
   takeover: { ...ADDRESS, key: TEXT, from: optionalText },
   cancel: ADDRESS,
@@ -551,6 +662,8 @@ export const OPERATIONS = {
   /** `turnsOf` lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
   list: { ...ACTOR, agent: optionalText, state, before, turnsOf: optionalText },
   scan: { ...ACTOR, ...SCAN },
+  /** A `scan` with `waitingFor`, which an older leader would ignore. */
+  select: { ...ACTOR, ...SCAN },
   counts: ACTOR,
   /** The body is the schedule's job. */
   schedule: { ...CALLERS, name: TEXT, cron: TEXT, timezone: TEXT, overlap: f.oneOf(OVERLAPS) },
@@ -575,6 +688,9 @@ export interface WireRecord extends JobAddress {
   readonly state: WireState
   readonly paused?: true
   readonly poolFailing?: true
+  readonly waitingFor?: Omit<AwaitedEvents, 'until'> & { readonly until: number | undefined }
+  readonly unreadNotifications?: number
+  readonly undo?: Pick<Undo, 'outcome' | 'failures'> & { readonly state: 'running' | 'succeeded' | 'failed' }
   readonly attempts: number
   readonly priority: string
   readonly key: string | undefined

@@ -1,7 +1,7 @@
 /** Encodes and decodes the runs in a worker's report. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
-import { parse } from '../envelope/control/fields.ts'
+import { count as COUNT, parse } from '../envelope/control/fields.ts'
 import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { MAX_RETRY_AFTER } from '../jobs/constants.ts'
@@ -9,12 +9,12 @@ import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
-import type { Part, RunOutcome, RunReport, Value } from './messages.ts'
+import { AWAITED, type Part, type RunOutcome, type RunReport, type Value } from './messages.ts'
 import { decodeStep } from './step-codec.ts'
 
 const PHASES = ['queued', 'claiming', 'running', 'ended'] as const
 const NO_PARTS: readonly Value[] = []
-const StepFlag = { isWaiting: 1, labelsParts: 2 } as const
+const StepFlag = { isWaiting: 1, labelsParts: 2, awaits: 4 } as const
 
 export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
   const out = new ByteWriter(64 * runs.length + 16).number(runs.length)
@@ -29,8 +29,10 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
   for (const [position, { steps, parts }] of runs.entries()) {
     if (steps === undefined) continue
     const flags = (steps.isWaiting ? StepFlag.isWaiting : 0) | (steps.labelsParts ? StepFlag.labelsParts : 0)
-    out.number(position).number(flags).number(steps.first).number(steps.unsaved.length)
+    out.number(position).number(flags | (steps.awaited ? StepFlag.awaits : 0))
+    out.number(steps.first).number(steps.unsaved.length)
     for (const step of steps.unsaved) out.bytes(step)
+    if (steps.awaited) AWAITED.write(out, steps.awaited)
     if (steps.labelsParts) for (const { step = '', repeated = 0 } of parts) out.text(step).number(repeated)
   }
   return out.view()
@@ -44,7 +46,8 @@ function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
     ...shape,
     ...(advice && { advice: RETRY_ADVICE.encode(advice) }),
     ...(trace && { trace }),
-    ...flags
+    ...flags,
+    ...(!ok && outcome.parked !== undefined && { parked: outcome.parked })
   }
   out.number(Number(ok)).bytes(error === undefined ? EMPTY : pack(members))
   if (outcome.ok) writeValue(out, outcome.result)
@@ -80,12 +83,13 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
   }
   for (let position = -1; !input.done; ) {
     position = input.number(runs.length - 1, position + 1)
-    const [flags, first, length] = [input.number(3), input.number(2 ** 32), input.number(partsLeft)]
+    const [flags, first, length] = [input.number(7), input.number(2 ** 32), input.number(partsLeft)]
     const unsaved = Array.from({ length }, () => input.bytes(input.left))
     partsLeft -= length
     for (const step of unsaved) decodeStep(step)
     const run = runs[position]!
-    const steps = { first, unsaved, isWaiting: (flags & StepFlag.isWaiting) !== 0 }
+    const awaited = flags & StepFlag.awaits ? { awaited: AWAITED.read(input) } : undefined
+    const steps = { first, unsaved, isWaiting: (flags & StepFlag.isWaiting) !== 0, ...awaited }
     runs[position] =
       flags & StepFlag.labelsParts
         ? { ...run, steps: { ...steps, labelsParts: true }, parts: run.parts.map((part) => readLabel(input, part)) }
@@ -114,6 +118,7 @@ function readOutcome(input: ByteReader): RunOutcome {
     ...trace,
     ...(map!.isHome === true && { isHome: true }),
     ...(map!.isFinal === true && { isFinal: true }),
+    ...(map!.parked !== undefined && { parked: parse(COUNT, map!.parked, 'wait of a run') }),
     delay: delay === 0 ? undefined : delay - 1
   }
 }

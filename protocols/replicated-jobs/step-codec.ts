@@ -18,7 +18,14 @@ export const NO_DETAILS: StepDetails = {
   ordinal: 0,
   lateMs: 0,
   failures: 0,
-  dueAt: 0
+  dueAt: 0,
+  notification: 0,
+  hasUndo: false
+}
+
+/** Whether the step is the success of an `undo`. The first of its `retried` is the step that it has undone. */
+export function isUndoStep({ kind, retried }: StepDetails): boolean {
+  return kind === 'value' && retried.length > 0
 }
 
 /** The value may be large, so the buffer has its size from the start. */

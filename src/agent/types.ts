@@ -4,6 +4,7 @@ import type { Message, Payload } from '../../protocols/envelope/message/message.
 import type { RetryOptions } from '../../protocols/errors.ts'
 import type { StepContext, StepOptions } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
+import type { JobNotification, WaitForOptions } from '../messaging/wait-options.ts'
 import type { SubscribeOptions, Subscription } from '../pubsub/common/types.ts'
 import type { Stored } from './stored.ts'
 
@@ -20,7 +21,7 @@ export interface Context {
    * stopped.
    */
   readonly signal: AbortSignal
-  /** The number of this delivery attempt, starting at 1. */
+  /** The number of this delivery attempt, starting at 1. A job that resumes after a wait continues its attempt. */
   readonly attempt: number
   /** The peer ID of the sending node and the name of the sending agent. */
   readonly sender: { readonly peer: string; readonly agent: string }
@@ -72,12 +73,16 @@ export interface Context {
         ? never
         : string,
     fn: (context: StepContext) => T,
-    options?: StepOptions
+    options?: StepOptions<NoInfer<Stored<Awaited<T>>>>
   ): Promise<Stored<Awaited<T>>>
   // No name fits the overload above if the type stays the same or is still generic. One must fit for `unknown`, because
   // the compiler checks the name once before it has inferred `T`.
   /** Plain data keeps its type, and so does a type that is still generic. */
-  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>>
+  step<T>(
+    name: string,
+    fn: (context: StepContext) => T,
+    options?: StepOptions<NoInfer<Awaited<T>>>
+  ): Promise<Awaited<T>>
   /**
    * Submits a replicated job, and resolves with its result or rejects with its error. A later attempt finds the same
    * child. A replicated job that only awaits children gives up its slot meanwhile.
@@ -86,6 +91,29 @@ export interface Context {
    * const pages = await Promise.all(urls.map((url) => ctx.child('read', 'reader', url, { type: 'read' })))
    */
   child<T = Payload>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<NoInfer<T>>
+  /**
+   * Waits for `time` ms, or until that date. A replicated job stores the deadline like a step, and leaves its worker
+   * meanwhile. Outside a replicated job, it just sleeps.
+   *
+   * @example
+   * await ctx.sleep('cool-off', 3 * 86_400_000)
+   */
+  sleep(name: string, time: number | Date): Promise<void>
+  /**
+   * Takes the job's oldest unread notification with one of these names, and waits for one like `sleep()`. Resolves with
+   * undefined if none was stored by the `timeout`. Outside a replicated job, it rejects with `ERR_UNSUPPORTED`.
+   *
+   * @example
+   * const answer = await ctx.waitFor(['approve', 'reject'], { timeout: 7 * 86_400_000 })
+   */
+  waitFor<Data = Payload, const Name extends string = string>(
+    names: Name | readonly Name[],
+    options: WaitForOptions
+  ): Promise<JobNotification<Name, NoInfer<Data>> | undefined>
+  /** Without a `timeout`, only a notification ends the wait. */
+  waitFor<Data = Payload, const Name extends string = string>(
+    names: Name | readonly Name[]
+  ): Promise<JobNotification<Name, NoInfer<Data>>>
   /** The agent's state. `commit()` checks that the values read here have not changed. */
   readonly state: AgentState
   /**

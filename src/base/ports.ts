@@ -14,6 +14,9 @@ export interface Timer {
   cancel(): void
 }
 
+/** The longest delay of one timer. */
+export const MAX_TIMER_MS = 2 ** 31 - 1
+
 export interface Clock {
   /** Wall-clock ms since the Unix epoch. Use it for timestamps that users or peers see. */
   now(): number

@@ -102,7 +102,9 @@ export class JobAccess {
     const from = { peer: self, zone: authority.zoneOf(self) }
     const isAdmin = (except: NameTest): boolean =>
       policy.decideForHost('admin', from, CONTROL_PLANE, (name) => except(name) || !policy.binds(name, from)).allowed
-    const callers = ['schedule', 'pause', 'pauses'].includes(op) ? policy.namesOf(from).filter(isCallers) : undefined
+    const callers = ['schedule', 'pause', 'pauses', 'notify'].includes(op)
+      ? policy.namesOf(from).filter(isCallers)
+      : undefined
     return { callers, noAdmin: (isAdmin(() => false) && !isAdmin(isCallers)) || undefined }
   }
 
@@ -155,14 +157,20 @@ export class JobAccess {
 
   /** A pause holds the jobs of all owners. Without rules, an outside caller has no right to other callers' turns. */
   mayPause(peer: string, actor: Actor, agent: string): boolean {
+    return this.reader(peer, actor) === READS_ALL || this.#hasRule('admin', peer, actor, agent)
+  }
+
+  /** Whether the client may notify the agent's jobs of all owners. */
+  mayNotify(peer: string, actor: Actor, agent: string): boolean {
+    return this.#hasRule('notify', peer, actor, agent)
+  }
+
+  #hasRule(action: 'admin' | 'notify', peer: string, { caller, callers }: Actor, agent: string): boolean {
     const { authority } = this.#components
-    const { caller, callers } = actor
-    if (this.reader(peer, actor) === READS_ALL) return true
     if (!this.hasRules || authority.isRevoked(peer)) return false
-    if (caller !== undefined)
-      return authority.check('admin', { peer, certificate: caller }, agent).refusal === undefined
+    if (caller !== undefined) return authority.check(action, { peer, certificate: caller }, agent).refusal === undefined
     const isCallers = (name: string): boolean => isOAuthName(name) || callers?.includes(name) === true
-    return authority.policy.decideForHost('admin', { peer, zone: authority.zoneOf(peer) }, agent, isCallers).allowed
+    return authority.policy.decideForHost(action, { peer, zone: authority.zoneOf(peer) }, agent, isCallers).allowed
   }
 
   /** Returns the owner that pays for a pause. Reports and throws `ERR_FORBIDDEN`. */

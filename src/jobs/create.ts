@@ -89,7 +89,10 @@ export class ReplicatedJobs implements JobSubmissions {
           member
         )
       },
-      serveOutside: (peer, call) => (call.op === 'resync' ? this.#worker.resync(peer, call.epoch) : undefined)
+      serveOutside: (peer, call) => {
+        if (call.op === 'resync') this.#worker.resync(peer, call.epoch)
+        else if (call.op === 'notified') this.#worker.notified(call)
+      }
     })
     const { leader: client, locator } = this.#group
     this.#clock = clock

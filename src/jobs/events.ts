@@ -21,6 +21,10 @@ export type JobEvent =
   | { kind: 'job-child-mismatch'; agent: string; id: string; step: string }
   /** Raised on the leader when a job has succeeded without reaching these stored steps. It names up to 20. */
   | { kind: 'job-steps-unreached'; agent: string; id: string; steps: string[] }
+  /** Raised on the leader when a job has succeeded without taking `count` of its notifications. */
+  | { kind: 'job-notifications-unread'; agent: string; id: string; count: number }
+  /** Raised on the leader when it gives up the `undo` of `step`, or of all remaining steps if that is undefined. */
+  | { kind: 'job-undo-failed'; agent: string; id: string; step: string | undefined; code: string; message: string }
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */
   | { kind: 'job-unreadable'; agent: string; code: string; message: string }
   /**

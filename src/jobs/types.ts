@@ -18,6 +18,26 @@ export interface JobError {
   readonly child?: { readonly agent: string; readonly id: string } | undefined
 }
 
+/** What a job waits for in `ctx.sleep()`, `ctx.waitFor()` or the delay of a step's own retry. */
+export interface JobWaitingFor {
+  /** The names of the notifications that it would take. Each list has up to 32 names. */
+  readonly notifications: readonly string[]
+  /** The names of its sleeps, and of its steps that wait for their own retry. */
+  readonly sleeps: readonly string[]
+  /** The earliest deadline. Undefined if only a notification ends the wait. */
+  readonly until: number | undefined
+}
+
+/** The run of the `undo` functions of a job that has failed or was cancelled. */
+export interface JobUndo {
+  /** While it is `'running'`, the job is unfinished. `'failed'` means that at least one step was not undone. */
+  readonly state: 'running' | 'succeeded' | 'failed'
+  /** The job's state once the undo has ended. */
+  readonly outcome: 'failed' | 'cancelled'
+  /** The first 10 failures. One without a `step` has ended the undo early, for example at the job's `ttl`. */
+  readonly failures: readonly { readonly step: string | undefined; readonly error: JobError }[]
+}
+
 /** What the control plane knows about a replicated job. Times are ms since 1970, on the clock of the group's leader. */
 export interface JobRecord {
   readonly agent: string
@@ -28,7 +48,13 @@ export interface JobRecord {
   readonly paused?: true
   /** Set if the job is waiting because its pool fails every job. It runs as a probe, or once a probe has succeeded. */
   readonly poolFailing?: true
-  /** The attempts so far, including a running one. */
+  /** Set while the job waits. It is `'scheduled'` once it has left its worker, and `'running'` until then. */
+  readonly waitingFor?: JobWaitingFor
+  /** The number of notifications that no wait has taken. Absent if there are none. */
+  readonly unreadNotifications?: number
+  /** Set from when a job with `undo` steps has failed or was cancelled, until `retry()`. */
+  readonly undo?: JobUndo
+  /** The attempts so far, including a running one. A job that resumes after a wait continues its attempt. */
   readonly attempts: number
   readonly priority: Priority
   readonly key: string | undefined
@@ -109,6 +135,8 @@ export interface JobFilter extends WaitOptions {
   /** The `code` of the record's `error`. */
   errorCode?: string | undefined
   idPrefix?: string | undefined
+  /** Selects the jobs that wait for a notification or in a sleep with this name. `'*'` selects every job that waits. */
+  waitingFor?: string | undefined
   /** Selects the children of this job. */
   parent?: { readonly agent: string; readonly id: string } | undefined
   /** Compared with the end of a finished job, and with the submission of any other. `until` is exclusive. */
@@ -133,6 +161,14 @@ export interface RetryJobOptions extends WaitOptions {
   /** Discards the job's steps and cancels its unfinished children, so that it starts afresh. Default false. */
   discardSteps?: boolean | undefined
 }
+
+export interface NotifyOptions extends WaitOptions {
+  /** A notification with the same id as an earlier one of this job is a `'duplicate'`. */
+  id?: string | undefined
+}
+
+/** `'finished'` means that the job has ended or is being undone, so the notification was not stored. */
+export type NotifyStatus = 'stored' | 'duplicate' | 'finished'
 
 /** The failed jobs with one agent, type and error code. */
 export interface JobFailureGroup {
@@ -234,7 +270,13 @@ export interface Jobs {
   /** Counts the jobs of each agent that has any. */
   counts(options?: WaitOptions): Promise<JobCounts[]>
   /**
-   * Cancels an unfinished job and aborts its handler's signal. It cancels the job's unfinished descendants, even if the
+   * Stores a notification for the job's `ctx.waitFor(name)`, which may begin later. Rejects with `ERR_NO_JOB` if the
+   * job is unknown, with `ERR_MESSAGE_TOO_LARGE` beyond 1 MiB of data, and with `ERR_QUEUE_FULL` if the job has 1,000
+   * unread notifications or 16 MiB of them.
+   */
+  notify(agent: string, id: string, name: string, data?: unknown, options?: NotifyOptions): Promise<NotifyStatus>
+  /**
+   * Cancels an unfinished job and aborts its handler's signal. A job with `undo` steps ends once they are undone. It cancels the job's unfinished descendants, even if the
    * job has finished. Resolves with false if there was nothing to cancel.
    */
   cancel(agent: string, id: string, options?: WaitOptions): Promise<boolean>

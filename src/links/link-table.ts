@@ -12,7 +12,7 @@ import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
 import { HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
 import { COMPACT_FEATURE, LARGE_WINDOWS_FEATURE, RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
-import { REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
+import { JOB_WAITS_FEATURE, REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
 import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
@@ -109,6 +109,7 @@ export class LinkTable implements Links, LinkOwner {
         JOBS_FEATURE,
         INTERRUPTIONS_FEATURE,
         RETRY_ADVICE_FEATURE,
+        JOB_WAITS_FEATURE,
         ERROR_DETAILS_FEATURE,
         TYPED_ARRAYS_FEATURE,
         RUNS_FEATURE,

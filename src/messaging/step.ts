@@ -1,8 +1,9 @@
 /** Names the steps of a handler, and defines what a replicated job needs to run them. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { MeshError, propertyOf } from '../../protocols/errors.ts'
+import { MeshError, propertyOf, type RetryOptions } from '../../protocols/errors.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
+import type { WaitInterest } from './wait-interest.ts'
 
 /** The argument of a step's function. */
 export interface StepContext {
@@ -12,8 +13,8 @@ export interface StepContext {
   readonly idempotencyKey: string
 }
 
-/** Options of `ctx.step()`. */
-export interface StepOptions {
+/** Options of `ctx.step()`. `Value` is the type of its stored value. */
+export interface StepOptions<Value = never> {
   /**
    * How long one call of the function may take, in ms. Its `signal` is then aborted, and the call fails with
    * `ERR_TIMEOUT`, which is transient.
@@ -24,6 +25,11 @@ export interface StepOptions {
    * from 1 s to 45 s, and last at least as long as `Retry-After`. Default 0.
    */
   readonly retries?: number | undefined
+  /**
+   * Reverses the step if its replicated job fails for good or is cancelled. It runs as a step of its own, on any worker,
+   * after the `undo` of all later steps.
+   */
+  readonly undo?: ((value: Value, context: StepContext) => unknown) | undefined
 }
 
 /** The characters of a name that a job's record and a child's id show. */
@@ -51,15 +57,15 @@ interface Frame {
 const current = new AsyncLocalStorage<Frame>()
 
 /**
- * One call of `ctx.step()` or `ctx.child()`, or the handler itself as their root. Each step numbers the calls within it,
- * because a retry that finds the step stored does not make them.
+ * One call of `ctx.step()`, `ctx.child()` or a wait, or the handler itself as their root. Each step numbers the calls
+ * within it, because a retry that finds the step stored does not make them.
  */
 export class Step {
   readonly outer: Step | undefined
   /** Such as `outer/inner#2`. */
   readonly name: string
   /** Identifies the step within its job. */
-  readonly path: string
+  path: string
   /** An earlier call with this name was open when this one began. */
   readonly overlaps: boolean
   /**
@@ -67,6 +73,10 @@ export class Step {
    */
   forgetsErrors = false
   retries = 0
+  isWait = false
+  undo: ((value: unknown, context: StepContext) => unknown) | undefined
+  /** For an undo: the positions of its step, and of that step's outer steps. */
+  undoes: readonly number[] | undefined
   /** Aborted when the call of an outer step's function that began this step has timed out. */
   expiry: AbortSignal | undefined
   /** The calls of its function in this attempt that have failed and are followed by another. */
@@ -139,6 +149,16 @@ export class Step {
     this.#calls = undefined
   }
 
+  /** Whether it is an undo, or is nested in one. */
+  get isUndoing(): boolean {
+    return this.undoes !== undefined || this.outer?.isUndoing === true
+  }
+
+  /** The step that runs its `undo`. `key` is that of its stored value. */
+  undoStep(key: string, undoes: readonly number[]): Step {
+    return Object.assign(new Step(this.#root, `${this.name} (undo)`), { undoes, path: `undo ${key} ${undoes[0]}` })
+  }
+
   childId(parentId: string, key: string): string {
     return `${shown(`${parentId}/${this.name}`)}@${key.slice(-CHILD_KEY_CHARS)}`
   }
@@ -177,7 +197,15 @@ export interface SubmittedChild {
   result(): Promise<unknown>
 }
 
+export interface WaitCall {
+  /** The names of the notifications. A sleep has none. */
+  readonly names: readonly string[]
+  readonly time: number | Date | undefined
+  readonly interest: WaitInterest
+}
+
 export interface StepRunner {
+  wait(step: Step, wait: WaitCall): Promise<unknown>
   step(step: Step, work: (context: StepContext) => unknown): Promise<unknown>
   child(step: Step, child: ChildCall): Promise<unknown>
 }
@@ -186,6 +214,8 @@ export interface StepRunner {
 export interface RunSlot {
   /** The handler's option `maxDuration`. */
   readonly maxDuration: number | undefined
+  readonly retries: RetryOptions | undefined
+  readonly isReleased: boolean
   /** Lets another job use the slot, and suspends `maxDuration`. */
   release(): void
   /** Resolves once the run has its slot again. Undefined if it has it now. */

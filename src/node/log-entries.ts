@@ -96,7 +96,8 @@ export function messageOf(event: NodeEvent): string {
       return (
         `job-step-retried: job ${event.id} of agent "${event.agent}" asked for another attempt after "${event.step}" ` +
         `had failed. That call will run again, but "${event.later}", which followed it, is stored and stands. If it ` +
-        'is a clean-up, end the job with ctx.term(). If it is a fallback, put both calls into one outer step.'
+        'is a clean-up, make it the "undo" option of the step that it reverses, or end the job with ctx.term(). If it ' +
+        'is a fallback, put both calls into one outer step.'
       )
     case 'job-child-mismatch':
       return (
@@ -108,6 +109,16 @@ export function messageOf(event: NodeEvent): string {
       return (
         `job-steps-unreached: job ${event.id} of agent "${event.agent}" succeeded without reaching its stored steps ` +
         `${event.steps.map((step) => `"${step}"`).join(', ')}. Its code has changed, or it took another path.`
+      )
+    case 'job-notifications-unread':
+      return (
+        `job-notifications-unread: job ${event.id} of agent "${event.agent}" succeeded without taking ${event.count} ` +
+        'of its notifications. They came after its last wait, or it waits for other names.'
+      )
+    case 'job-undo-failed':
+      return (
+        `job-undo-failed: job ${event.id} of agent "${event.agent}" has given up ` +
+        `${event.step === undefined ? 'its undo' : `"${event.step}"`}, so that clean-up is left to you. ${event.message}`
       )
     case 'send-cycle':
       return cycleMessage(event)

@@ -22,6 +22,10 @@ export interface Extra {
   replayed?: boolean | undefined
   /** True if the message is a replicated job that has stored steps. */
   steps?: boolean | undefined
+  /** For a replicated job: how often it has left a worker to wait, and the last attempt that did so. */
+  wakes?: readonly [count: number, attempt: number] | undefined
+  /** Set if a replicated job is to be undone: the number of steps whose `undo` was given up. */
+  undo?: number | undefined
   /** Merged with the extensions of the attribute set. */
   extensions?: Message['extensions']
   /** Sequence number in the total order, starting at 1. */

@@ -19,6 +19,8 @@ import { type HandlerSend, type HandlerWait, type JobWait, longWaitsOf, SendTrac
 const CHECK_INTERVAL_MS = 500
 /** A run's younger waits are left out of the report until older ones end. */
 const MAX_WAITS_PER_RUN = 32
+/** The parents that have given up their slots. There may be thousands, and leaving one out cannot invent a deadlock. */
+const MAX_IDLE_RUNS = 64
 
 type Run = ReceiveContext | ActiveCall
 type LongWaits = ReadonlyMap<Run, readonly HandlerWait[]>
@@ -71,10 +73,12 @@ export class CycleMonitor {
     const hosted = new Map<string, boolean>()
     const isHosted = (agent: string): boolean =>
       hosted.get(agent) ?? hosted.set(agent, instancesOf(agent).length > 0).get(agent)!
+    let idleRuns = 0
     this.sends.refill()
     for (const run of runs) {
       if (!run.watched?.size && run.unwatched === undefined) continue
       this.#schedule()
+      if (run.job?.slot?.isReleased && ++idleRuns > MAX_IDLE_RUNS) continue
       // An agent without instances is in no cycle, and its name may be invalid.
       const long = longWaitsOf(run, now).filter((wait) => isHosted(wait.agent) && !isUnknownJob(wait))
       if (long.length > 0) waits.set(run, long.slice(0, MAX_WAITS_PER_RUN))

@@ -1,6 +1,7 @@
 /** Observes whether a promise is awaited. */
 
 import { inspect } from 'node:util'
+import { isResolver } from '../../messaging/wait-interest.ts'
 
 /** Shared by a watched promise and all promises that are derived from it. */
 export interface Interest {
@@ -39,10 +40,4 @@ export function watch<T>(promise: Promise<T>, interest: Interest): Promise<T> {
 export function isPending(promise: Promise<unknown>): boolean {
   const text = inspect(promise, { depth: 0, colors: false, customInspect: false, maxStringLength: 0 })
   return /^[^{]*\{\s*<pending>/.test(text)
-}
-
-/** The `resolve` and `reject` functions of a promise are anonymous built-ins. */
-function isResolver(callback: unknown): boolean {
-  if (typeof callback !== 'function' || callback.name !== '') return false
-  return Function.prototype.toString.call(callback).endsWith('{ [native code] }')
 }

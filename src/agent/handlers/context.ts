@@ -11,6 +11,8 @@ import { checkDelay } from '../../messaging/options/options.ts'
 import type { Inbound, JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import { agentOf, authorOf } from '../../messaging/source.ts'
 import type { StepContext, StepOptions } from '../../messaging/step.ts'
+import { promiseOfWait } from '../../messaging/wait-interest.ts'
+import type { WaitForOptions } from '../../messaging/wait-options.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { SendingRun } from '../cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
@@ -74,7 +76,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
 
   constructor(inbound: Inbound, host: ReceiveHost) {
     this.inbound = inbound
-    this.attempt = inbound.attempt
+    this.attempt = inbound.job?.shownAttempt ?? inbound.attempt
     this.#host = host
   }
 
@@ -198,6 +200,14 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return handled((this.#steps ??= this.newSteps()).child<T>(name, agent, data, options))
   }
 
+  sleep(name: string, time: number | Date): Promise<void> {
+    return promiseOfWait(() => (this.#steps ??= this.newSteps()).sleep(name, time))
+  }
+
+  waitFor<T>(names: string | readonly string[], options?: WaitForOptions): Promise<T> {
+    return promiseOfWait(() => (this.#steps ??= this.newSteps()).waitFor<T>(names, options))
+  }
+
   /** Each call of the handler numbers its steps from 1. */
   newSteps(): Steps {
     return new Steps(this.inbound, this, this.#host)
@@ -309,7 +319,7 @@ export class CallContext implements Context {
   }
 
   get attempt(): number {
-    const declared = this.call.job?.attempt ?? this.call.message.extensions?.['attempt']
+    const declared = this.call.job?.shownAttempt ?? this.call.message.extensions?.['attempt']
     return typeof declared === 'number' && declared >= 1 ? declared : 1
   }
 
@@ -355,6 +365,14 @@ export class CallContext implements Context {
 
   child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
     return handled((this.#steps ??= new Steps(this.call, this, this.#host)).child<T>(name, agent, data, options))
+  }
+
+  sleep(name: string, time: number | Date): Promise<void> {
+    return promiseOfWait(() => (this.#steps ??= new Steps(this.call, this, this.#host)).sleep(name, time))
+  }
+
+  waitFor<T>(names: string | readonly string[], options?: WaitForOptions): Promise<T> {
+    return promiseOfWait(() => (this.#steps ??= new Steps(this.call, this, this.#host)).waitFor<T>(names, options))
   }
 
   get state(): AgentState {

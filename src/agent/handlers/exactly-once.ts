@@ -7,6 +7,8 @@ import { backoff } from '../../base/core/retry.ts'
 import { handled, sleep } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { StepContext, StepOptions } from '../../messaging/step.ts'
+import { promiseOfWait } from '../../messaging/wait-interest.ts'
+import type { WaitForOptions } from '../../messaging/wait-options.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
 import { type DeliveryNamer, deliveryNames } from '../state/delivery-names.ts'
 import { type KeyLocks, keyLocksOf } from '../state/key-locks.ts'
@@ -188,6 +190,14 @@ class Run implements Context {
 
   child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
     return handled((this.#steps ??= this.#context.newSteps()).child<T>(name, agent, data, options))
+  }
+
+  sleep(name: string, time: number | Date): Promise<void> {
+    return promiseOfWait(() => (this.#steps ??= this.#context.newSteps()).sleep(name, time))
+  }
+
+  waitFor<T>(names: string | readonly string[], options?: WaitForOptions): Promise<T> {
+    return promiseOfWait(() => (this.#steps ??= this.#context.newSteps()).waitFor<T>(names, options))
   }
 
   commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {

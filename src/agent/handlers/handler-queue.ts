@@ -25,7 +25,7 @@ import {
   type WorkItem
 } from '../work-item.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
-import { Slot, type SlotQueue, type SlotRun } from './slot.ts'
+import { ReturningRuns, Slot, type SlotQueue, type SlotRun } from './slot.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
 /** The default of the handler option `maxDuration`. */
@@ -78,7 +78,7 @@ export interface HandlerQueueHost {
  * The slots and the pool behaviour of one handler. Subclasses store and run messages or requests.
  *
  * Invariant: a run holds its slot until the handler returns, even if it was cancelled or has timed out. Only a
- * replicated job that waits for its children gives it up meanwhile.
+ * replicated job that only waits gives it up meanwhile.
  */
 export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue, SlotQueue {
   readonly prefetch: Prefetch
@@ -90,7 +90,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   abandoned = 0
   /** The jobs that have left their slots with a commit. They go on until their handlers return. */
   committedJobs = 0
-  readonly returning: Set<Slot> = new Set()
+  readonly returning: ReturningRuns
   protected readonly concurrency: number
   protected readonly scope: AsyncScope
   /** No item starts while this is above zero. */
@@ -113,6 +113,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
 
   constructor(concurrency: number, retries: RetryOptions | undefined, host: HandlerQueueHost) {
     this.retries = retries
+    this.returning = new ReturningRuns(host.clock)
     this.concurrency = concurrency
     this.prefetch = new Prefetch(host.slots === undefined ? concurrency : 1)
     this.scope = scopeOf(host.clock)
@@ -287,8 +288,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   /** Fills free slots from the queue, then offers the remaining capacity. */
   advance(): void {
     // An outside worker keeps its place while it waits, so it needs no external slot.
-    if (this.returning.size > 0)
-      for (const slot of this.returning.values().take(Math.max(0, this.concurrency - this.running))) slot.take()
+    if (this.returning.slots.size > 0) this.returning.admit(this, this.concurrency)
     this.startQueued()
     if (this.reservations.length > 0) this.#host.offers.offer(this)
   }

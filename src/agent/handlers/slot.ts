@@ -1,13 +1,55 @@
-/** Lets a replicated job give up its handler's slot while it only waits for its children. */
+/** Lets a replicated job give up its handler's slot while it only waits. */
 
-import type { MeshError } from '../../../protocols/errors.ts'
+import type { MeshError, RetryOptions } from '../../../protocols/errors.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
 import type { RunSlot } from '../../messaging/step.ts'
+
+/** How long returning runs wait while no slot becomes free. */
+const STALL_MS = 3_000
 
 export interface SlotQueue {
   running: number
-  /** The runs that want their slots back. They go ahead of queued jobs. */
-  readonly returning: Set<Slot>
+  readonly retries: RetryOptions | undefined
+  readonly returning: ReturningRuns
   advance(): void
+}
+
+/**
+ * The runs that want their slots back. They go ahead of queued jobs. If the queue stalls, they get as many extra slots as
+ * it has regular ones, because the runs in those may be waiting for a permit that a returning run holds.
+ */
+export class ReturningRuns {
+  readonly slots: Set<Slot> = new Set()
+  readonly #clock: Clock
+  #timer: Timer | undefined
+  #isStalled = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  admit(queue: SlotQueue, concurrency: number): void {
+    for (const slot of this.slots) {
+      if (queue.running < concurrency) this.#reset()
+      else if (!this.#isStalled || queue.running >= 2 * concurrency) break
+      slot.take()
+    }
+    if (this.slots.size === 0 || this.#isStalled) return
+    this.#timer ??= this.#clock.after(STALL_MS, () => {
+      this.#isStalled = true
+      queue.advance()
+    })
+  }
+
+  delete(slot: Slot): void {
+    if (this.slots.delete(slot) && this.slots.size === 0) this.#reset()
+  }
+
+  #reset(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#isStalled = false
+  }
 }
 
 export interface SlotRun {
@@ -39,6 +81,10 @@ export class Slot implements RunSlot {
     return this.#run.maxDuration
   }
 
+  get retries(): RetryOptions | undefined {
+    return this.#queue.retries
+  }
+
   release(): void {
     if (this.isReleased || this.#isClosed) return
     this.isReleased = true
@@ -50,7 +96,7 @@ export class Slot implements RunSlot {
   reclaim(): Promise<void> | undefined {
     if (!this.isReleased) return undefined
     const { promise } = (this.#taken ??= Promise.withResolvers())
-    this.#queue.returning.add(this)
+    this.#queue.returning.slots.add(this)
     this.#queue.advance()
     return promise
   }

@@ -1,4 +1,4 @@
-/** The options `timeout` and `retries` of `ctx.step()`. */
+/** The options of `ctx.step()`. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Random } from '../../base/core/machine.ts'
@@ -14,9 +14,11 @@ import type { Step, StepContext, StepOptions } from '../../messaging/step.ts'
 export function checkStepOptions(options: StepOptions): void {
   if (typeof options !== 'object' || options === null)
     throw invalidOption('options', 'an object, such as { retries: 2 }')
-  const { timeout, retries, ...unknown } = options
+  const { timeout, retries, undo, ...unknown } = options
   const [key] = Object.keys(unknown)
   if (key !== undefined) throw unknownOption('ctx.step()', key)
+  if (undo !== undefined && typeof undo !== 'function')
+    throw invalidOption('undo', 'a function, such as (seat) => release(seat)')
   if (retries !== undefined && !isCount(retries)) throw invalidOption('retries', 'a non-negative integer')
   if (timeout !== undefined && !(isDuration(timeout) && timeout > 0 && timeout <= MAX_RETRY_AFTER))
     throw invalidOption('timeout', `a number of ms above 0 and at most ${MAX_RETRY_AFTER} (one day)`)

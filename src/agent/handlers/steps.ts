@@ -1,11 +1,12 @@
-/** Implements `ctx.step()` and `ctx.child()` for one call of a handler. */
+/** Implements `ctx.step()`, `ctx.child()`, `ctx.sleep()` and `ctx.waitFor()` for one call of a handler. */
 
 import type { Payload } from '../../../protocols/envelope/message/message.ts'
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { ExistingJob } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { NO_JITTER } from '../../base/core/retry.ts'
-import type { Clock } from '../../base/ports.ts'
+import { handled } from '../../base/deadline.ts'
+import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
@@ -17,9 +18,18 @@ import {
   type StepContext,
   type StepOptions,
   type StepRunner,
+  type WaitCall,
   withFailedAt
 } from '../../messaging/step.ts'
 import type { Receipt, WaitOptions } from '../../messaging/types.ts'
+import { type OpenWait, WaitInterest } from '../../messaging/wait-interest.ts'
+import {
+  checkWaitTime,
+  deadlineOf,
+  notificationNames,
+  timeoutOf,
+  type WaitForOptions
+} from '../../messaging/wait-options.ts'
 import type { ChildOptions, Context } from '../types.ts'
 import { isCall, isReplay, type WorkItem } from '../work-item.ts'
 import { callWithin, checkStepOptions, pause, stepDelay } from './step-options.ts'
@@ -33,6 +43,8 @@ export interface StepHost {
 
 const FIXED_OPTIONS = ['id', 'durable', 'rerun', 'to']
 const NO_LEADER: readonly unknown[] = ['ERR_NO_QUORUM', 'ERR_NO_CONSENSUS']
+const NO_NOTIFICATIONS =
+  "ctx.waitFor() works only in a replicated job, or in the task of an idempotent operation. Send the message with durable: 'replicated'."
 
 export class Steps {
   readonly #item: WorkItem
@@ -58,10 +70,31 @@ export class Steps {
     const step = this.#root.next(name)
     const timeout = options?.timeout
     step.retries = options?.retries ?? 0
+    step.undo = options?.undo as Step['undo']
     step.forgetsErrors = forgetsErrors
     const call = (context: StepContext): unknown =>
       timeout === undefined ? step.run(() => work(context)) : callWithin(step, work, context, timeout, this.#host.clock)
     return (await step.follow(this.#runner.step(step, call))) as Awaited<T>
+  }
+
+  /** Throws `ERR_CONFIG`. */
+  sleep(name: string, time: number | Date): OpenWait<void> {
+    checkName(name, "ctx.sleep('cool-off', 60_000)")
+    checkWaitTime('time', time, this.#host.clock.now())
+    return this.#wait(name, [], time)
+  }
+
+  /** The step is named after the first notification alone, so a deployment can add others. Throws `ERR_CONFIG`. */
+  waitFor<T>(given: string | readonly string[], options: WaitForOptions = {}, name?: string): OpenWait<T> {
+    const names = notificationNames(given)
+    return this.#wait(name ?? `wait for ${names[0]}`, names, timeoutOf(options, this.#host.clock.now()))
+  }
+
+  #wait<T>(name: string, names: readonly string[], time: WaitCall['time']): OpenWait<T> {
+    const step = this.#root.next(name)
+    const interest = new WaitInterest()
+    step.isWait = true
+    return { outcome: handled(step.follow(this.#runner.wait(step, { names, time, interest }))) as Promise<T>, interest }
   }
 
   async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
@@ -130,6 +163,12 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
         }
       }
     },
+    wait: async (step, { names, time }) => {
+      if (names.length > 0) throw new MeshError('ERR_UNSUPPORTED', NO_NOTIFICATIONS)
+      const end = clock.monotonic() + deadlineOf(time!, clock.now()) - clock.now()
+      do await pause(clock, Math.max(0, Math.min(end - clock.monotonic(), MAX_TIMER_MS)), contextOf(step).signal)
+      while (end - clock.monotonic() >= 1)
+    },
     child: async (step, { submit }) => (await submit(contextOf(step), undefined, failedBy)).result()
   }
 }
@@ -140,7 +179,6 @@ export function keyOf({ path }: Step, origin: string): string {
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
 }
 
-function checkName(name: unknown): void {
-  if (typeof name !== 'string' || name === '')
-    throw invalidOption('name', "a non-empty string, as in ctx.step('plan', fn) or ctx.child('read-1', 'reader', data)")
+function checkName(name: unknown, example = "ctx.step('plan', fn) or ctx.child('read-1', 'reader', data)"): void {
+  if (typeof name !== 'string' || name === '') throw invalidOption('name', `a non-empty string, as in ${example}`)
 }

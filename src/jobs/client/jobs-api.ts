@@ -1,12 +1,13 @@
 /** Implements `node.jobs`. */
 
+import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { readDataWithin } from '../../../protocols/envelope/header/read-data.ts'
 import type { Payload, Priority } from '../../../protocols/envelope/message/message.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { type ErrorCode, MeshError, RemoteError } from '../../../protocols/errors.ts'
-import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
-import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import { MAX_NOTIFICATION_BYTES, NEW_CALLS, WAIT_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
+import { NO_VALUE, writeValue } from '../../../protocols/replicated-jobs/fields.ts'
 import type {
   BulkReply,
   Call,
@@ -20,6 +21,7 @@ import type { AwaitedJob, JobWaits } from '../../agent/agent-port.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { sleep } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
+import { formatSize } from '../../base/units.ts'
 import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import { checkObject } from '../../consensus/options.ts'
 import { type CallOptions, DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
@@ -27,8 +29,10 @@ import { checkWait, checkWaitKeys, isCount } from '../../messaging/options/optio
 import type { Templates } from '../../messaging/options/templates.ts'
 import { withFailedAt } from '../../messaging/step.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
+import { checkNotificationName } from '../../messaging/wait-options.ts'
 import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/job-control.ts'
+import type { NotifyReply } from '../leader/notification-calls.ts'
 import type { FailuresReply } from '../leader/queries.ts'
 import { isFinished, needsNewLeader, noJob, seenOf } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
@@ -38,18 +42,22 @@ import type {
   BulkJobOptions,
   GetJobOptions,
   JobCounts,
+  JobError,
   JobFailureGroup,
   JobFilter,
   JobPause,
   JobRecord,
   JobUpdate,
   ListJobsOptions,
+  NotifyOptions,
+  NotifyStatus,
   PauseOptions,
   RetryJobOptions,
   ScheduleOptions,
   ScheduleRecord,
   WatchJobOptions
 } from '../types.ts'
+import { encodeValue } from '../values.ts'
 import { checkText, filterOf } from './filter.ts'
 import type { JobPoller, PollCall } from './job-poller.ts'
 
@@ -234,6 +242,34 @@ export class JobsApi implements TurnJobs {
     return this.#call({ op: 'counts' }, options)
   }
 
+  /** Without an `id` it makes one, so that repeating the call after a lost answer stores nothing twice. */
+  async notify(
+    agent: string,
+    id: string,
+    name: string,
+    data?: unknown,
+    options: NotifyOptions = {}
+  ): Promise<NotifyStatus> {
+    const { random, messageBytes } = this.#components
+    checkCall(agent, id, options, 'id')
+    checkNotificationName(name)
+    const nonce = Math.floor(random() * 2 ** 52)
+    const { id: key = `call ${nonce}` } = options
+    checkText('id', key)
+    const value = encodeValue(data, 'notification', messageBytes)
+    if (value.data.length > MAX_NOTIFICATION_BYTES) {
+      const summary = `The notification has ${value.data.length} bytes, more than ${formatSize(MAX_NOTIFICATION_BYTES)}.`
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Store its data elsewhere, and pass a reference.`)
+    }
+    const body = new ByteWriter(value.data.length + 8)
+    writeValue(body, value)
+    const call = { op: 'notify', agent, id, name, key, nonce } as const
+    const reply = await this.#call<NotifyReply>(call, options, { body: body.view() })
+    if (reply.status === 'unknown') throw noJob(agent, id)
+    if (reply.status === 'full') throw new MeshError('ERR_QUEUE_FULL', reply.why, { details: { agent, id } })
+    return reply.status
+  }
+
   cancel(agent: string, id: string, options: WaitOptions = {}): Promise<boolean> {
     return this.#control('cancel', agent, id, options, (state) => state === 'cancelled')
   }
@@ -392,9 +428,11 @@ export class JobsApi implements TurnJobs {
     return (await this.#call(call, options, { repeated })) === true || inDoubt
   }
 
-  #call<Reply>(call: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
+  #call<Reply>(given: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
+    const call: Call = given.op === 'scan' && given.waitingFor !== undefined ? { ...given, op: 'select' } : given
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const reply = this.#components.client.call<Reply>(this.#withActor(call), { timeout, signal, ...more })
+    if (WAIT_CALLS.includes(call.op)) return reply.catch(needsNewLeader('This call or option', '0.4.0'))
     return NEW_CALLS.includes(call.op) ? reply.catch(needsNewLeader('This call or option')) : reply
   }
 
@@ -413,20 +451,16 @@ export class JobsApi implements TurnJobs {
     return value && readDataWithin(new Uint8Array(value.data), value.code, this.#components.decoding)
   }
 
-  #recordOf({ data, truncated, progress, result, error, priority, steps, ...record }: WireRecord): JobRecord {
-    const details = decodeDetails(error?.detailsJson)
+  #recordOf({ data, truncated, progress, result, error, priority, steps, undo, ...record }: WireRecord): JobRecord {
     return {
       ...record,
       priority: priority as Priority,
       progress: this.#decode(progress),
       result: this.#decode(result),
-      error: error && {
-        name: error.name,
-        code: error.code,
-        message: error.message,
-        ...(details && { details }),
-        ...(error.child && { child: error.child })
-      },
+      error: error && errorOf(error),
+      ...(undo && {
+        undo: { ...undo, failures: undo.failures.map(({ step, error }) => ({ step, error: errorOf(error) })) }
+      }),
       ...(steps && { steps: steps.map((step) => (step.value ? { ...step, value: this.#decode(step.value) } : step)) }),
       ...(data !== undefined && { data: this.#decode(data) }),
       ...(truncated && { truncated })
@@ -438,6 +472,11 @@ export class JobsApi implements TurnJobs {
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
 
 type ListFilter = WireFilter & { readonly turnsOf?: string }
+
+function errorOf({ name, code, message, detailsJson, child }: NonNullable<WireRecord['error']>): JobError {
+  const details = decodeDetails(detailsJson)
+  return { name, code, message, ...(details && { details }), ...(child && { child }) }
+}
 
 function skipping(skipped: number): { skipped: number } | undefined {
   return skipped > 0 ? { skipped } : undefined

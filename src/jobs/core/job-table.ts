@@ -7,7 +7,8 @@ import {
   MAX_PROGRESS_BYTES,
   PAGE_OVERHEAD,
   PART_OVERHEAD,
-  RECORD_OVERHEAD
+  RECORD_OVERHEAD,
+  UpdateResult
 } from '../../../protocols/replicated-jobs/constants.ts'
 import {
   type Command,
@@ -21,6 +22,7 @@ import { DueHeap } from './due-heap.ts'
 import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'
 import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
+import { Inbox } from './inbox.ts'
 import { Owners } from './owners.ts'
 import { PauseTable } from './pause-table.ts'
 import { Progress } from './progress.ts'
@@ -76,6 +78,9 @@ export interface AgentUsage {
   progressBytes: number
 }
 
+/** The flags of a job that has left its worker to wait. */
+export const Parked = { wakesOnNotification: 1, expires: 2 } as const
+
 /** Lets the leader follow the table. It must not change it. */
 export interface TableObserver {
   queued(flow: Flow): void
@@ -92,9 +97,10 @@ function partOverhead(item: number): number {
  * Invariants:
  * - The state depends only on the commands. Row numbers and flow indexes are local, and never leave the replica.
  * - Of the due jobs with one key, only the oldest is queued or retrying.
- * - `pages` counts every reference from a row, a step or a part.
+ * - `pages` counts every reference from a row, a step, a notification or a part.
  * - Only finished jobs are evicted.
  * - The command that cancels a job also cancels its unfinished descendants. They get no update of their own.
+ * - A job with steps to undo does not end when it fails or is cancelled. It is queued again, and keeps its key.
  * - Until its first command of version 2, the table changes exactly like that of 0.2.0.
  */
 export class JobTable {
@@ -111,7 +117,15 @@ export class JobTable {
   finished: FinishedJobs = new FinishedJobs(this)
   readonly progress = new Map<number, Progress>()
   readonly steps = new Map<number, Steps>()
-  /** The steps of unfinished jobs, by agent. They are not part of the backlog, so a full one can still drain. */
+  readonly inboxes = new Map<number, Inbox>()
+  /** The `Parked` flags of the retrying jobs that wait in a sleep or for a notification. */
+  readonly parked = new Map<number, number>()
+  /** For the jobs that are being undone, the status with which they will end. */
+  readonly undoing = new Map<number, number>()
+  /**
+   * The steps and unread notifications of unfinished jobs, by agent. They are not part of the backlog, so a full one can
+   * still drain.
+   */
   readonly stepBytes = new Shares()
   readonly family = new Family()
   readonly pages = new Map<number, number>()
@@ -155,6 +169,11 @@ export class JobTable {
     return this.rows.status[row]! >= Status.succeeded
   }
 
+  /** Whether the job's outcome is decided. It may still be being undone. */
+  isDecided(row: number): boolean {
+    return this.isFinished(row) || this.undoing.has(row)
+  }
+
   isQueued(row: number): boolean {
     const status = this.rows.status[row]
     return status === Status.ready || status === Status.running
@@ -171,7 +190,7 @@ export class JobTable {
     return Math.min(this.due.next, this.finished.oldestEnd + retention)
   }
 
-  /** Applies the command at log index `page`. Returns an `Admission` for each job, and 1 for each effective update. */
+  /** Applies the command at log index `page`. Returns an `Admission` for each job, and an `UpdateResult` for each update. */
   apply(command: Command, page: number): Uint8Array {
     const { time, items } = command
     const results = new Uint8Array(items.length)
@@ -259,7 +278,7 @@ export class JobTable {
   /** Adds an unfinished job to the totals, or takes it out. */
   #account(row: number, sign: 1 | -1): void {
     const { bytes, endsAt } = this.rows
-    const stepBytes = this.steps.get(row)?.bytes ?? 0
+    const stepBytes = (this.steps.get(row)?.bytes ?? 0) + (this.inboxes.get(row)?.bytes ?? 0)
     if (stepBytes > 0) this.stepBytes.add(this.flowOf(row).agent, sign * stepBytes)
     this.#charge(row, sign, sign * (bytes[row]! - stepBytes), sign * (this.progress.get(row)?.bytes ?? 0))
     this.nextExpiry = Math.min(this.nextExpiry, endsAt[row]!)
@@ -327,13 +346,14 @@ export class JobTable {
   }
 
   /** The leader has decided that the update is current. This checks only that it is for this job and state. */
-  #update(update: Update, { time, limits }: Command, page: number, item: number): boolean {
+  #update(update: Update, { time, limits }: Command, page: number, item: number): boolean | number {
     const { rows } = this
     const { kind } = update
     const recent = this.#recent[update.sequence % RECENT_JOBS]!
     const row =
       update.sequence > 0 && rows.sequence[recent] === update.sequence ? recent : this.find(update.agent, update.id)
     if (row === NONE || rows.sequence[row] !== update.sequence) return false
+    if (kind === 'notified') return this.#notify(row, update, time, limits, page, item)
     const status = rows.status[row]
     const isRetry = kind === 'requeued' || kind === 'cleared'
     if (this.isFinished(row) !== (isRetry || kind === 'purged') || (isRetry && status === Status.succeeded))
@@ -343,6 +363,8 @@ export class JobTable {
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
     if (kind === 'step') return this.#addStep(row, update, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
+    // The update was decided before the cancellation of an ancestor was applied.
+    if (this.undoing.size > 0 && this.undoing.has(row) && update.setbacks?.undo === undefined) return false
     if (kind === 'purged' || rows.hasOnlyId(row)) {
       // A job without data to run with can only be submitted again.
       this.#delete(row)
@@ -356,26 +378,92 @@ export class JobTable {
       rows.endsAt[row] = Math.max(rows.endsAt[row]!, time + update.amount)
     if (kind === 'running' || kind === 'waiting')
       this.#setStatus(row, kind === 'running' ? Status.running : Status.ready)
-    else if (kind === 'delayed') {
-      this.#unlink(row)
-      this.#delay(row, time + update.amount, Status.retrying)
-    } else if (kind === 'requeued') this.#requeue(row, update, time)
+    else if (kind === 'delayed') this.#suspend(row, update, time, limits)
+    else if (kind === 'requeued') this.#requeue(row, update, time)
     else {
+      const wasUndone = this.undoing.size > 0 && this.undoing.delete(row)
+      const isUndoing = kind !== 'succeeded' && !wasUndone && this.#beginUndo(row, Status[kind], time + limits.ttl)
       const { history = '', error, isTurn } = (this.version > 1 && update.setbacks) || {}
-      if (isTurn && this.progress.has(row)) this.progress.get(row)!.next = 0
-      this.#finish(row, Status[kind], time, update.data.length + history.length + (error?.message.length ?? 0))
+      if (isTurn && !isUndoing && this.progress.has(row)) this.progress.get(row)!.next = 0
+      if (!isUndoing)
+        this.#finish(row, Status[kind], time, update.data.length + history.length + (error?.message.length ?? 0))
+      if (kind === 'cancelled' && !wasUndone) this.#cancelDescendants(row, time, limits)
+      if (isUndoing) return UpdateResult.undoing
     }
-    if (kind === 'cancelled')
-      for (const child of this.family.descendantsOf(row))
-        if (!this.isFinished(child)) this.#finish(child, Status.cancelled, time, 0)
     return true
+  }
+
+  #cancelDescendants(row: number, time: number, { ttl }: Command['limits']): void {
+    for (const child of this.family.descendantsOf(row))
+      if (!this.isDecided(child) && !this.#beginUndo(child, Status.cancelled, time + ttl))
+        this.#finish(child, Status.cancelled, time, 0)
+  }
+
+  /** Returns false if the job has nothing to undo. */
+  #beginUndo(row: number, status: number, expiry: number): boolean {
+    if (!this.steps.get(row)?.undoable) return false
+    const holdsKey = this.#holdsKey(row)
+    this.#unlink(row)
+    this.undoing.set(row, status)
+    this.rows.dueAt[row] = 0
+    this.#expireAt(row, expiry)
+    if (holdsKey) this.#queue(row)
+    else this.#enqueue(row)
+    return true
+  }
+
+  /** A job that parks is due at once if a notification has arrived that its run did not see. */
+  #suspend(row: number, { amount, setbacks }: Update, time: number, { ttl }: Command['limits']): void {
+    const parked = this.version > 2 ? setbacks?.parked : undefined
+    this.#unlink(row)
+    if (parked === undefined) {
+      this.#delay(row, time + amount, Status.retrying)
+      return
+    }
+    const { until, seen, expires } = parked
+    this.parked.set(row, (seen === undefined ? 0 : Parked.wakesOnNotification) | (expires ? Parked.expires : 0))
+    if (!expires) this.#expireAt(row, Math.max(time, until) + ttl)
+    this.#delay(row, until, Status.retrying)
+    if (seen !== undefined && seen < (this.inboxes.get(row)?.count ?? 0)) this.#wake(row, time + ttl)
+  }
+
+  #wake(row: number, expiry: number): void {
+    if (!(this.parked.get(row)! & Parked.expires)) this.#expireAt(row, expiry)
+    this.#becomeDue(row)
+  }
+
+  #expireAt(row: number, time: number): void {
+    this.rows.endsAt[row] = time
+    this.nextExpiry = Math.min(this.nextExpiry, time)
+  }
+
+  /** Any notification wakes a job that waits for one, because the table keeps no names. */
+  #notify(row: number, update: Update, time: number, { ttl }: Command['limits'], page: number, item: number): number {
+    const inbox = this.inboxes.get(row) ?? new Inbox()
+    const [, key = '', nonce = 0] = update.setbacks?.notification ?? []
+    const id = keyFingerprint(update.agent, key)
+    const bytes = update.data.length + RECORD_OVERHEAD
+    if (inbox.ids.has(id)) return inbox.resultOf(id, nonce)!
+    if (this.isDecided(row)) return UpdateResult.ignored
+    if (!inbox.fits(bytes)) return UpdateResult.full
+    inbox.put(inbox.ids.set(id, nonce).size, [page, item, bytes])
+    this.inboxes.set(row, inbox)
+    this.retain(page)
+    this.#chargeStep(row, bytes)
+    if ((this.parked.get(row) ?? 0) & Parked.wakesOnNotification) this.#wake(row, time + ttl)
+    return UpdateResult.applied
+  }
+
+  #chargeStep(row: number, bytes: number): void {
+    this.rows.bytes[row]! += bytes
+    this.stepBytes.add(this.flowOf(row).agent, bytes)
   }
 
   /**
    * A run numbers its steps from the count that it has loaded. A position that is taken is therefore a repeated report
    * if the same worker stored the latest step. Otherwise the run has missed a step of another, and is refused.
    */
-  #addStep(row: number, { agent, worker, amount, data }: Update, page: number, item: number): boolean {
+  #addStep(row: number, { agent, worker, amount, data, setbacks }: Update, page: number, item: number): boolean {
     const steps = this.steps.get(row) ?? new Steps()
     const writer = keyFingerprint(agent, worker)
     if (amount !== steps.length) return amount < steps.length && writer === steps.writer
@@ -385,9 +473,15 @@ export class JobTable {
     steps.pages.push(page)
     steps.items.push(item)
     this.retain(page)
-    this.rows.bytes[row]! += bytes
-    this.stepBytes.add(agent, bytes)
+    this.#chargeStep(row, bytes)
     this.steps.set(row, steps)
+    if (setbacks === undefined) return true
+    if (setbacks.undoing) steps.undoable = Math.max(0, steps.undoable + (setbacks.undoing === 'has' ? 1 : -1))
+    // The step has a copy of the notification.
+    const taken = this.inboxes.get(row)?.take(setbacks.takes ?? 0)
+    if (taken === undefined) return true
+    this.#release(taken[0])
+    this.#chargeStep(row, -taken[2])
     return true
   }
 
@@ -409,9 +503,13 @@ export class JobTable {
     this.steps.delete(row)
   }
 
+  #holdsKey(row: number): boolean {
+    return this.rows.key[row] !== 0 && (this.isQueued(row) || this.rows.status[row] === Status.retrying)
+  }
+
   #finish(row: number, status: number, time: number, resultBytes: number): void {
     const { rows } = this
-    const holdsKey = rows.key[row] !== 0 && (this.isQueued(row) || rows.status[row] === Status.retrying)
+    const holdsKey = this.#holdsKey(row)
     this.#unlink(row)
     this.#account(row, -1)
     rows.bytes[row]! += resultBytes
@@ -438,7 +536,7 @@ export class JobTable {
   }
 
   #becomeDue(row: number): void {
-    this.due.remove(row)
+    this.#unlink(row)
     this.rows.dueAt[row] = 0
     if (this.rows.status[row] === Status.retrying) this.#queue(row)
     else this.#enqueue(row)
@@ -478,8 +576,10 @@ export class JobTable {
   #unlink(row: number): void {
     const { rows } = this
     const status = rows.status[row]!
-    if (status <= Status.retrying) this.due.remove(row)
-    else if (status === Status.blocked) this.keys.get(rows.key[row]!)!.remove(rows, row)
+    if (status <= Status.retrying) {
+      this.due.remove(row)
+      this.parked.delete(row)
+    } else if (status === Status.blocked) this.keys.get(rows.key[row]!)!.remove(rows, row)
     else {
       const flow = this.flowOf(row)
       this.observer?.leaving(flow, row)
@@ -575,6 +675,8 @@ export class JobTable {
     this.#dropProgress(row)
     this.progress.delete(row)
     this.#dropSteps(row)
+    for (const [page] of this.inboxes.get(row)?.unread.values() ?? []) this.#release(page)
+    this.inboxes.delete(row)
     this.#release(rows.page[row]!)
     if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
     this.flowOf(row).counts[rows.status[row]!]!--

@@ -8,6 +8,8 @@ export class Steps {
   writer = 0
   /** The charged size. */
   bytes = 0
+  /** The steps that have an `undo`, and are not undone. */
+  undoable = 0
   /** Where each step is stored. */
   readonly pages: number[] = []
   readonly items: number[] = []

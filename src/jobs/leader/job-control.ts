@@ -1,5 +1,6 @@
 /** Cancels, retries and deletes jobs for clients. */
 
+import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { BulkReply, Call, Position, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import { handled } from '../../base/deadline.ts'
@@ -10,7 +11,7 @@ import { type JobScan, pacer } from './job-scan.ts'
 import type { Serving } from './queries.ts'
 import { WantedChildren } from './wanted-children.ts'
 
-/** The answer to `cancel` and `retry`. `state` is the job's state afterwards. */
+/** The answer to `cancel` and `retry`. `state` is the job's state afterwards, and for `cancel` that after its undo. */
 export interface ControlReply {
   readonly changed: boolean
   readonly state: WireState | undefined
@@ -50,7 +51,8 @@ export class JobControl {
     else await this.#retry(row, { id, discardSteps: op === 'restart' }, mayRetry, effects, new WantedChildren(state))
     const changed = (await Promise.all(effects)).includes(true)
     const current = table.find(agent, id)
-    return { changed, state: current === NONE ? undefined : STATE_OF[table.rows.status[current]!] }
+    const status = (op === 'cancel' && table.undoing.get(current)) || table.rows.status[current]!
+    return { changed, state: current === NONE ? undefined : STATE_OF[status] }
   }
 
   /** Serves one page. It waits for commits and workers only after the scan, so that other scans need not. */
@@ -86,7 +88,7 @@ export class JobControl {
       await pace()
       const visit = (stored: StoredJob): void => {
         if (rows.sequence[at] !== sequence || (at === row && stored.job.id !== id)) return
-        if (!state.table.isFinished(at)) effects.push(this.#abort(at, stored))
+        if (!state.table.isDecided(at)) effects.push(this.#abort(at, stored))
         else for (const child of family.childrenOf(at)) positions.push([child, rows.sequence[child]])
       }
       await this.#read(at, visit, at === row ? id : undefined)
@@ -150,7 +152,7 @@ export class JobControl {
 
   #cancel(row: number, stored: StoredJob): Effect {
     const { state, dispatcher } = this.#components
-    if (state.table.isFinished(row)) return false
+    if (state.table.isDecided(row)) return false
     return this.#effectOf(dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored)))
   }
 
@@ -237,11 +239,8 @@ export class JobControl {
     const isGone = sending.router.group(send.template.name)?.targets.has(send.worker) !== true
     const isLost =
       send.bound === 'ephemeral' || send.error?.code === 'ERR_WORKER_LOST' || send.error?.code === 'ERR_TTL'
-    if (send.startsOnce || (isLost && isGone && !send.coordinated)) send.bound = undefined
-    send.history.charges.restore()
-    send.error = undefined
-    // A job that was cancelled with its parent has no update that closes its attempt.
-    send.closed = Math.max(send.closed, send.attempts)
+    if (isLost && isGone && !send.coordinated) send.bound = undefined
+    send.restart(undefined)
     if (discardSteps) {
       proposer.requireUpgrade('discardSteps')
       dispatcher.record(send, 'cleared')
@@ -249,7 +248,7 @@ export class JobControl {
     const { at, delay, ttl = proposer.limits.ttl } = stored.job
     const dueAt = at > 0 ? Math.ceil(at) : stored.submittedAt + delay
     const isEarly = at + delay > 0 && dueAt > sending.clock.now() && proposer.upgrade(3) > 2
-    return this.#effectOf(dispatcher.record(send, 'requeued', ttl, isEarly ? dueAt : undefined))
+    return this.#effectOf(dispatcher.record(send, 'requeued', ttl, isEarly ? { dueAt } : undefined))
   }
 
   #hasFailed(row: number): boolean {
@@ -265,7 +264,7 @@ export class JobControl {
   }
 
   #effectOf(index: number): Effect {
-    return handled(this.#components.proposer.committed.then(({ results }) => results[index] === 1))
+    return handled(this.#components.proposer.committed.then(({ results }) => results[index] !== UpdateResult.ignored))
   }
 }
 

@@ -3,12 +3,15 @@
 import { toAnswerShape } from '../../../protocols/error-details.ts'
 import { adviceOf, MeshError, toRemoteShape, wasThrown } from '../../../protocols/errors.ts'
 import { boundedError, EMPTY } from '../../../protocols/paged-groups/fields.ts'
+import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import type {
+  AwaitedEvents,
   BlockedRun,
   Portable,
   RunFailure,
+  Setbacks,
   UpdateKind,
   Value
 } from '../../../protocols/replicated-jobs/messages.ts'
@@ -27,6 +30,7 @@ import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, JobTemplates, type Occupancy } from './job-send.ts'
 import { KeyAffinity } from './key-affinity.ts'
 import type { Term } from './term.ts'
+import { undoOf, withFailure } from './undo-log.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 /** A leadership with the parts that hand out jobs. */
@@ -38,6 +42,10 @@ export interface Dispatching extends Term {
 const OLD_WORKER = new MeshError(
   'ERR_UNSUPPORTED',
   'An exactly-once replicated job, or the turn of a task, needs a worker in the mesh whose release has replicated jobs.'
+)
+const CANNOT_RESUME = new MeshError(
+  'ERR_UNSUPPORTED',
+  'A job that has waited or is being undone needs a worker of phoenix-mesh 0.4.0 or later.'
 )
 const LEASE_EXPIRED = new MeshError('ERR_WORKER_LOST', 'The worker stopped reporting the job.')
 /** After these outcomes, a job runs again whatever its `maxRetries`. */
@@ -70,6 +78,8 @@ const TURN_LOST = new MeshError(
  */
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keys: KeyAffinity
+  /** The running jobs that only wait. */
+  readonly idle: Set<JobSend> = new Set()
   readonly #components: Omit<Dispatching, 'dispatcher'>
   readonly #templates: JobTemplates
   readonly #runner: AttemptRunner<JobSend>
@@ -120,6 +130,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const send = new JobSend(template, draft, row, sequence[row]!, job.time, recorded)
     if (update?.kind === 'running') send.startedAt = updatedAt
     if (state.table.steps.has(row)) send.announceSteps()
+    if (send.undo === undefined && state.table.undoing.has(row)) send.restart(undoOf(state.table, row, update))
+    send.announceRun()
     send.isAlias = unreadable !== undefined && job.id === aliasOf(state.table.rows, row)
     return send
   }
@@ -222,15 +234,16 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** The worker still has an attempt that the history may show as crashed. */
   found(send: JobSend, worker: string, attempt: number): void {
-    const entry = send.log === undefined ? undefined : findAttempt(send.log, { attempt, worker })
+    const entry = send.log === undefined ? undefined : findAttempt(send.log, { attempt: send.shown(attempt), worker })
     if (entry?.outcome !== 'crashed') return
     send.log = withoutAttempt(send.log, entry)
     send.startedAt = entry.startedAt
   }
 
   /** An attempt was given up because its worker's event loop was blocked. A repeated report is charged once. */
-  chargeBlock(send: JobSend, worker: string, attempt: number, [, ms, isCause]: BlockedRun): void {
+  chargeBlock(send: JobSend, worker: string, run: number, [, ms, isCause]: BlockedRun): void {
     const { sending, proposer } = this.#components
+    const attempt = send.shown(run)
     const entry = findAttempt(send.log, { attempt, worker })
     if (entry?.outcome === 'blocked') return
     const { charges } = send.history
@@ -271,6 +284,13 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       if ((details?.kind ?? 'value') === 'value') outliers.stepSucceeded(seriesOf(name), attempt.began)
   }
 
+  /** What the holder's latest report says about the run's waits. */
+  waits(send: JobSend, isIdle: boolean, awaited: AwaitedEvents | undefined): void {
+    send.awaited = awaited
+    if (isIdle) this.idle.add(send)
+    else if (this.idle.size > 0) this.idle.delete(send)
+  }
+
   /** The job has submitted a child. */
   awaitsChild(row: number): void {
     const attempt = this.#sends.get(row)?.attempt
@@ -289,23 +309,31 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { attempt, error } = send
     const unfinished = error?.code === 'ERR_UNFINISHED'
     if (send.attempts > 1 || (send.log ?? error) !== undefined)
-      this.#log(send, unfinished ? 'unfinished' : 'succeeded', error, trace)
+      this.#log(send, send.undo ? 'undone' : unfinished ? 'unfinished' : 'succeeded', error, trace)
     // A handler that throws after its commit is as broken as one that throws before it.
     if (unfinished && trace !== undefined && attempt?.ended === false) this.#runner.end(attempt, error)
     if (attempt?.ended === false) this.#runner.acknowledged(attempt)
     else this.#runner.traceOutcome(send, undefined)
     this.#settle(send)
+    if (send.undo !== undefined) {
+      this.#endUndo(send)
+      return
+    }
     const index = this.#record(send, 'succeeded', send.attempts, result)
     if (unfinished) this.#announce('job-unfinished', send, index)
   }
 
   /** The holder has reported that its attempt failed or never started. */
-  refused(send: JobSend, error: unknown, { delay, trace, isFinal }: RunFailure): void {
-    const { attempt, recorded, aborting } = send
+  refused(send: JobSend, error: unknown, { delay, trace, isFinal, parked }: RunFailure): void {
+    const { attempt, recorded, aborting, awaited } = send
     send.portable = undefined
     if (aborting !== undefined) {
       aborting.resolve(true)
       this.cancel(send)
+      return
+    }
+    if (parked !== undefined && awaited !== undefined) {
+      this.#parkInTable(send, error, awaited, parked)
       return
     }
     const outcome = outcomeOfError(error)
@@ -319,6 +347,19 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
+  /** The run has ended to wait. That costs the job nothing, and is no entry of its history. */
+  #parkInTable(send: JobSend, error: unknown, awaited: AwaitedEvents, seen: number): void {
+    const { attempt, attempts, wakes, draft } = send
+    if (attempt?.ended === false) this.#runner.end(attempt, error)
+    send.wakes = [(wakes?.[0] ?? 0) + 1, attempts]
+    send.closed = attempts
+    send.error = undefined
+    const expires = draft!.extra?.deadline !== undefined
+    const parked = { ...awaited, expires, ...(awaited.notifications.length > 0 && { seen }) }
+    this.record(send, 'delayed', 0, { parked })
+    this.#settle(send)
+  }
+
   /**
    * A running job outlasts its ttl, so it must also outlast its move to the next worker. A turn's ttl bounds its run.
    */
@@ -327,7 +368,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { steps, family } = state.table
     const { extra } = send.draft!
     if (send.template.attributes.guarantee!.job!.turn && !steps.has(send.row) && !family.hasChildren(send.row)) return
-    send.resumeBy = Math.floor(sending.clock.now()) + MOVE_MS
+    // A job may have waited on its worker for longer than the default ttl, which must not end it.
+    const hasWaited = extra?.deadline === undefined && (family.hasChildren(send.row) || send.awaited !== undefined)
+    send.resumeBy = Math.floor(sending.clock.now()) + Math.max(MOVE_MS, hasWaited ? sending.limits.durableTtl : 0)
     if (extra?.deadline !== undefined && extra.deadline < send.resumeBy)
       send.draft!.extra = { ...extra, deadline: send.resumeBy }
   }
@@ -348,7 +391,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const endedAt = Math.floor(clock.now())
     // Most starts are not reported, so the time at which the job was sent stands in.
     const sentAt = send.attempt && endedAt - Math.floor(clock.monotonic() - send.attempt.began)
-    const { attempts: attempt, worker, startedAt = sentAt } = send
+    const { worker, startedAt = sentAt } = send
+    const attempt = send.shown(send.attempts)
     const traced =
       error === undefined ? undefined : (decodeTrace(trace) ?? decodeTrace(encodeTrace(toRemoteShape(error))))
     const failure = traced && { error: { ...traced, step: undefined }, step: traced.step }
@@ -357,7 +401,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (outcome === 'failed' && traced?.step !== undefined)
       router.outliersOf(send.template)?.stepFailed(seriesOf(traced.step))
     send.startedAt = undefined
+    send.failedStep = outcome === 'failed' ? traced?.step : undefined
     if (outcome === 'interrupted' || outcome === 'crashed') this.#allowResuming(send)
+    this.waits(send, false, undefined)
   }
 
   /** The leader's clock decides. If the worker's is ahead, another worker may still take the job. */
@@ -370,12 +416,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   // ---- recording ---------------------------------------------------------------------------------------------------
 
-  /** `dueAt` is for `requeued`. */
-  record(send: JobSend, kind: UpdateKind, amount = 0, dueAt?: number): number {
+  /** `own` has the setbacks that later updates do not repeat. */
+  record(send: JobSend, kind: UpdateKind, amount = 0, own?: Setbacks): number {
     const { sending, state } = this.#components
     const extendsTtl = kind === 'waiting' && send.resumeBy > state.table.rows.endsAt[send.row]!
     const given = extendsTtl ? Math.max(0, send.resumeBy - Math.floor(sending.clock.now())) : amount
-    return this.#record(send, kind, Math.max(send.closed, send.attemptsMade), NO_VALUE, given, dueAt)
+    return this.#record(send, kind, Math.max(send.closed, send.attemptsMade), NO_VALUE, given, own)
   }
 
   /** Returns the update's index in its command. */
@@ -385,12 +431,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     attempt: number,
     { code, data } = NO_VALUE,
     amount = 0,
-    dueAt?: number
+    own?: Setbacks
   ): number {
     const { template, id, isAlias, sequence, worker } = send
     let setbacks = send.storedSetbacks
     if (template.attributes.guarantee!.job!.turn) setbacks = { ...setbacks, isTurn: true }
-    if (dueAt !== undefined) setbacks = { ...setbacks, dueAt }
+    if (own !== undefined) setbacks = { ...setbacks, ...own }
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
     const update = { kind, agent, id, isAlias, sequence, attempt, worker, amount, setbacks, code, data }
@@ -449,6 +495,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#runner.settle(send)
     if (send.adoptedAt !== undefined) this.#adopted.delete(send)
     send.adoptedAt = send.portable = undefined
+    this.waits(send, false, undefined)
     this.#leaveWindow(send)
   }
 
@@ -552,12 +599,20 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { send, peer } = attempt
     if (this.#components.state.table.isPaused(send.row)) {
       if (this.#runner.end(attempt, undefined, 'neutral')) this.#park(send)
-    } else if (reports || !(attempt.exclusive || send.template.attributes.guarantee!.job!.turn))
-      this.#runner.sender.transmit(attempt)
+      return
+    }
+    const refusal = this.#whyTooOld(attempt, reports)
+    if (refusal === undefined) this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
       send.history.charges.avoid(peer)
-      this.#runner.judge(send, 'not-started', OLD_WORKER)
+      this.#runner.judge(send, 'not-started', refusal)
     }
+  }
+
+  /** A worker that knows no undo would run the job forwards. */
+  #whyTooOld({ send, peer, exclusive }: Attempt<JobSend>, reports: boolean): MeshError | undefined {
+    if (!reports && (exclusive || send.template.attributes.guarantee!.job!.turn)) return OLD_WORKER
+    return (send.wakes ?? send.undo) && !this.#components.roster.resumes(peer) ? CANNOT_RESUME : undefined
   }
 
   progress(attempt: Attempt<JobSend>, running: boolean): Promise<unknown> | undefined {
@@ -628,14 +683,37 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#settle(send)
     send.error = shape
     send.closed = attempts
-    this.#announce('job-failed', send, this.#record(send, 'failed', attempts))
+    if (send.undo === undefined) this.#announce('job-failed', send, this.#record(send, 'failed', attempts))
+    else this.#undoFailed(send, send.answered ? send.failedStep : undefined)
+  }
+
+  /** The undo goes on with the next step, which gets retries of its own. An error of no step ends it. */
+  #undoFailed(send: JobSend, step: string | undefined): void {
+    const { proposer, emit } = this.#components
+    const { code, message } = send.error!
+    const event = { kind: 'job-undo-failed', agent: send.template.name, id: send.id, step, code, message } as const
+    send.restart(withFailure(send.undo!, step, send.error!))
+    const index = step === undefined ? this.#endUndo(send) : this.#record(send, 'delayed', send.attempts)
+    proposer.onApplied(index, (result) => result === UpdateResult.applied && emit(event))
+  }
+
+  /** Ends the job with the outcome that has led to its undo. */
+  #endUndo(send: JobSend): number {
+    const { outcome, error } = send.undo!
+    send.error = error
+    send.closed = send.attempts
+    const index = this.#record(send, outcome, send.attempts)
+    if (outcome === 'failed' && error !== undefined) this.#announce('job-failed', send, index)
+    return index
   }
 
   /** Raises the event once the update at `index` has taken effect. */
-  #announce(kind: 'job-failed' | 'job-unfinished', { template, id, attempts, error }: JobSend, index: number): void {
+  #announce(kind: 'job-failed' | 'job-unfinished', send: JobSend, index: number): void {
     const { proposer, emit } = this.#components
+    const { template, id, error } = send
+    const attempts = send.shown(send.attempts)
     const event = { kind, agent: template.name, id, attempts, code: error!.code, message: error!.message }
-    proposer.onApplied(index, (result) => result === 1 && emit(event))
+    proposer.onApplied(index, (result) => result === UpdateResult.applied && emit(event))
   }
 }
 

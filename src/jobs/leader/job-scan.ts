@@ -1,10 +1,18 @@
 /** Goes through one page of the jobs that match a filter. */
 
-import { type Position, SCAN_STATES, type Scan, type WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import {
+  type AwaitedEvents,
+  type Position,
+  SCAN_STATES,
+  type Scan,
+  type WireState
+} from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobOrigin } from '../access.ts'
+import { seriesOf } from '../core/retry-plan.ts'
 import { NONE } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
+import type { JobDispatcher } from './job-dispatcher.ts'
 import type { JobRights } from './job-rights.ts'
 
 /** A page ends after this many rows or ms, and yields to the event loop after each slice. */
@@ -20,6 +28,7 @@ export interface JobSummary extends JobOrigin {
   readonly id: string
   readonly code: string | undefined
   readonly submittedAt: number
+  readonly awaited: AwaitedEvents | undefined
 }
 
 export interface JobScanComponents {
@@ -27,7 +36,9 @@ export interface JobScanComponents {
   readonly state: JobState
   /** Caches the summaries of failed jobs by row, because dashboards group them every few seconds. */
   readonly summaries: Map<number, JobSummary>
+  readonly dispatcher: Pick<JobDispatcher, 'get'>
   stateOf(row: number): WireState
+  awaitedBy(row: number, stored: StoredJob): AwaitedEvents | undefined
 }
 
 /** Returns a function to await between the steps of long work. */
@@ -96,12 +107,14 @@ export class JobScan {
 
   /** Tests the conditions that need no page. Of an evicted job only these are known, and only `purge` selects it. */
   matchesRow(row: number): boolean {
-    const { state, stateOf } = this.#components
+    const { state, stateOf, dispatcher } = this.#components
     const { table } = state
     const { page, updatePage, endsAt } = table.rows
     const { action, agent, type, state: wanted, errorCode, idPrefix, index = Number.POSITIVE_INFINITY } = this.#call
     const flow = table.flowOf(row)
     if (agent !== undefined && flow.agent !== agent) return false
+    if (action === 'cancel' && table.undoing.has(row)) return false
+    if (this.#call.waitingFor !== undefined && !table.parked.has(row) && !dispatcher.get(row)?.awaited) return false
     const found = stateOf(row)
     if (!SCAN_STATES[action].includes(found) || found !== (wanted ?? (action === 'retry' ? 'failed' : found)))
       return false
@@ -114,11 +127,12 @@ export class JobScan {
   /** Tests the other conditions and the client's rights. Resolves with undefined unless the job matches. */
   async match(row: number): Promise<JobSummary | undefined> {
     const { state, summaries } = this.#components
-    const { errorCode, idPrefix = '', parent } = this.#call
+    const { errorCode, idPrefix = '', waitingFor = '*', parent } = this.#call
     const { table } = state
     const sequence = table.rows.sequence[row]
     const job = summaries.get(row) ?? (await state.readPartly(row, undefined, (stored) => this.#summarize(row, stored)))
     if (job === undefined || (errorCode ?? job.code) !== job.code || !job.id.startsWith(idPrefix)) return undefined
+    if (waitingFor !== '*' && !isAwaited(waitingFor, job.awaited)) return undefined
     if (!table.isFinished(row) && !this.#isInPeriod(job.submittedAt || Number.NaN)) return undefined
     if (parent !== undefined && table.family.parentOf(row) !== table.find(...parent)) return undefined
     const isAllowed = this.#rights.allowsAll || (await this.#rights.allows(row, job))
@@ -126,10 +140,11 @@ export class JobScan {
   }
 
   #summarize(row: number, stored: StoredJob): JobSummary {
-    const { state, summaries, stateOf } = this.#components
+    const { state, summaries, stateOf, awaitedBy } = this.#components
     const { job, attributes, tick, submittedAt, unreadable } = stored
     const code = state.errorOf(row, stored)?.code
-    const summary = { id: job.id, code, submittedAt, attributes: { source: attributes.source }, tick: tick && true }
+    const origin = { attributes: { source: attributes.source }, tick: tick && true }
+    const summary = { id: job.id, code, submittedAt, awaited: awaitedBy(row, stored), ...origin }
     const fits = summaries.size < MAX_SUMMARIES && (job.id + code + attributes.source).length <= MAX_SUMMARY_LENGTH
     if (fits && unreadable === undefined && stateOf(row) === 'failed') summaries.set(row, summary)
     return summary
@@ -140,4 +155,10 @@ export class JobScan {
     const { since, until } = this.#call
     return (since === undefined || time >= since) && (until === undefined || time < until)
   }
+}
+
+/** A sleep in a loop matches without its number. */
+function isAwaited(name: string, awaited: AwaitedEvents | undefined): boolean {
+  const { notifications = [], sleeps = [] } = awaited ?? {}
+  return notifications.includes(name) || sleeps.some((sleep) => sleep === name || seriesOf(sleep) === name)
 }

@@ -5,12 +5,16 @@ import { isoTime } from '../../../protocols/envelope/message/iso-time.ts'
 import { traceOf } from '../../../protocols/envelope/message/message-trace.ts'
 import type { RemoteErrorShape } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
-import type {
-  Portable,
-  Setbacks as StoredSetbacks,
-  Submission,
-  Submitter,
-  Update
+import {
+  type AwaitedEvents,
+  type Portable,
+  type Setbacks as StoredSetbacks,
+  type Submission,
+  type Submitter,
+  shownAttempt,
+  type Undo,
+  type Update,
+  type Wakes
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -58,6 +62,13 @@ export class JobSend extends PendingSend {
   startedAt: number | undefined
   /** Stored with a success: the positions of the steps that its handler did not reach. */
   unreached: readonly number[] | undefined
+  wakes: Wakes | undefined
+  /** Set while the job is being undone. */
+  undo: Undo | undefined
+  /** The step that has failed the last attempt. */
+  failedStep: string | undefined
+  /** What its run waits for, as the holder has last reported. */
+  awaited: AwaitedEvents | undefined
   /** After an interruption, the job may start again until this time, even beyond its ttl. In ms since 1970. */
   resumeBy = 0
   /** Set while `worker` holds the job without an attempt of this leader: when it last said so, in monotonic ms. */
@@ -99,6 +110,8 @@ export class JobSend extends PendingSend {
     this.error = setbacks?.error
     this.log = setbacks?.history
     if (setbacks === undefined) return
+    this.wakes = setbacks.wakes
+    this.undo = setbacks.undo
     const { retries, crashes, failedOn = [], blocks = 0, steps = 0, lastOn, maxRetries, outage } = setbacks
     const charges = { failedOn, blocks, steps, lastOn, maxRetries, outage }
     this.setbacks = new Setbacks(Object.assign(new Charges(retries, crashes), charges))
@@ -120,12 +133,41 @@ export class JobSend extends PendingSend {
     if (draft.extra?.steps !== true) draft.extra = { ...draft.extra, steps: true }
   }
 
+  /** Tells the next worker whether it resumes or undoes the job. */
+  announceRun(): void {
+    const { draft, wakes, undo } = this
+    if ((wakes ?? undo) !== undefined) draft!.extra = { ...draft!.extra, steps: true, wakes, undo: undo?.skipped }
+  }
+
+  /** Gives the job the retries of a new one. Its next run begins a new attempt, even if the job was parked. */
+  restart(undo: Undo | undefined): void {
+    const { wakes, attempts, recorded } = this
+    this.history.charges.restore()
+    this.error = this.portable = undefined
+    this.undo = undo
+    // A job that was cancelled with its parent has no update that closes its attempt.
+    this.closed = Math.max(this.closed, attempts)
+    if (recorded.kind === 'running') this.recorded = { ...recorded, kind: 'waiting' }
+    if (wakes?.[1] === attempts) this.wakes = [wakes[0] - 1, 0]
+    if (this.startsOnce) this.bound = undefined
+  }
+
+  shown(attempt: number): number {
+    return shownAttempt(attempt, this.wakes)
+  }
+
   /** A copy that is in none of the runner's queues. */
   detached(): JobSend {
     const copy = new JobSend(this.template, this.draft!, this.row, this.sequence, this.time, this.recorded)
     const { worker, closed, bound, coordinated, home, portable, error, log, startedAt, hasData, setbacks } = this
     const attempts = { worker, closed, bound, coordinated, home, portable, error, log, startedAt }
-    return Object.assign(copy, attempts, { hasData, setbacks, resumeBy: this.resumeBy })
+    return Object.assign(copy, attempts, {
+      hasData,
+      setbacks,
+      resumeBy: this.resumeBy,
+      wakes: this.wakes,
+      undo: this.undo
+    })
   }
 
   /** The worker that has the job now, as far as this leader knows. */
@@ -175,7 +217,7 @@ export class JobSend extends PendingSend {
 
   /** Undefined if there are none, which is the common case. */
   get storedSetbacks(): StoredSetbacks | undefined {
-    const { closed, error, bound, coordinated, home, portable, log, unreached } = this
+    const { closed, error, bound, coordinated, home, portable, log, unreached, wakes, undo } = this
     if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable ?? unreached) === undefined)
       return undefined
     const { retries, crashes, blocks, failedOn, steps, lastOn, maxRetries, outage } = this.history.charges
@@ -189,7 +231,9 @@ export class JobSend extends PendingSend {
       home,
       portable,
       history: log,
-      ...(unreached && { unreached })
+      ...(unreached && { unreached }),
+      ...(wakes && { wakes }),
+      ...(undo && { undo })
     }
   }
 }

@@ -5,6 +5,7 @@ import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Flow, TableObserver } from '../core/job-table.ts'
+import { Status } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { ScheduleCalls } from '../schedules/schedule-calls.ts'
 import { Ticker } from '../schedules/ticker.ts'
@@ -12,6 +13,7 @@ import { Feeder } from './feeder.ts'
 import { Intake } from './intake.ts'
 import { JobControl } from './job-control.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
+import { notify, readInbox } from './notification-calls.ts'
 import { listPauses, setPause } from './pause-calls.ts'
 import type { JobProposer } from './proposer.ts'
 import { Queries, type Serving } from './queries.ts'
@@ -22,7 +24,7 @@ import type { Term } from './term.ts'
 import { WorkerRoster } from './worker-roster.ts'
 
 /** The calls that an overloaded leader refuses. */
-const ADDING_CALLS: ReadonlySet<Call['op']> = new Set(['submit', 'report', 'schedule', 'run'])
+const ADDING_CALLS: ReadonlySet<Call['op']> = new Set(['submit', 'report', 'schedule', 'run', 'notify'])
 const TICK_MS = 100
 /** How often the table is searched for expired jobs, and how many are failed at a time. */
 const EXPIRY_MS = 500
@@ -88,6 +90,10 @@ export class Leadership implements TableObserver {
         return { epoch: leadershipIndex, serial: call.serial }
       case 'steps':
         return loadSteps(this.#term, peer, call)
+      case 'inbox':
+        return readInbox(this.#term, peer, call)
+      case 'notify':
+        return notify(this.#term, peer, call, body)
       case 'takeover':
         return takeOver(this.#term, peer, call)
       case 'get':
@@ -99,6 +105,7 @@ export class Leadership implements TableObserver {
       case 'list':
         return queries.scan(isWanted, () => queries.list(peer, { ...call, action: 'list' }))
       case 'scan':
+      case 'select':
         if (call.action === 'list') return queries.scan(isWanted, () => queries.list(peer, call))
         if (call.action === 'failures') return queries.scan(isWanted, () => queries.failures(peer, call))
         if (call.index === undefined) await confirm()
@@ -232,6 +239,13 @@ export class Leadership implements TableObserver {
   }
 
   changed(row: number): void {
+    const { inboxes, rows } = this.#state.table
+    const count = inboxes.size > 0 && rows.status[row] === Status.succeeded && inboxes.get(row)?.unread.size
     this.queries.changed(row)
+    if (!count) return
+    const { agent } = this.#state.table.flowOf(row)
+    void this.#state.readPartly(row, undefined, ({ job: { id } }) =>
+      this.#term.emit({ kind: 'job-notifications-unread', agent, id, count })
+    )
   }
 }

@@ -70,6 +70,12 @@ export class JobProposer extends Proposer<Section> {
     if (this.version === 1) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what))
   }
 
+  /** Call before adding a change that only version 3 has. Throws `ERR_UNSUPPORTED` while a voter runs 0.3.0. */
+  requireWaits(what: string): void {
+    if (this.version < 3) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.4.0'))
+    this.upgrade(3)
+  }
+
   /** Call before adding a change that only version 2 has. Throws like `requireVoters`. */
   requireUpgrade(what: string): void {
     if (this.#wanted === 1) this.requireVoters(what)

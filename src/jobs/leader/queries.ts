@@ -4,16 +4,18 @@ import { rootTrace } from '../../../protocols/envelope/message/message-trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
-import { POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
+import { NEVER, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
   type Actor,
+  type AwaitedEvents,
   type CallOf,
   JOB_STATES,
   type ListReply,
   type PollReply,
   type Position,
   type Scan,
+  shownAttempt,
   type Update,
   type Value,
   type WireRecord,
@@ -29,7 +31,9 @@ import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
 import { describeSteps, nameSteps } from './step-reader.ts'
+import { describeUndo, undoOf } from './undo-log.ts'
 
+type JobCall = CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart' | 'notify'>
 type FlowCounts = Pick<Flow, 'agent' | 'type' | 'counts'>
 
 export interface FailuresReply extends Pick<ListReply, 'before'> {
@@ -87,7 +91,7 @@ export class Queries {
   }
 
   /** Resolves with the job's row, or `NONE`. Rejects with `ERR_FORBIDDEN` if it is another owner's. */
-  async ownRow(peer: string, call: CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart'>): Promise<number> {
+  async ownRow(peer: string, call: JobCall): Promise<number> {
     const { state, access } = this.#components
     const row = state.table.find(call.agent, call.id)
     const sequence = state.table.rows.sequence[row]
@@ -99,7 +103,9 @@ export class Queries {
 
   select(peer: string, call: Scan & Actor): JobScan {
     const stateOf = (row: number): WireState => this.#stateOf(row)
-    return new JobScan({ ...this.#components, summaries: this.#summaries, stateOf }, call, this.rights(peer, call))
+    const awaitedBy = (row: number, stored: StoredJob): AwaitedEvents | undefined => this.#awaitedBy(row, stored)
+    const components = { ...this.#components, summaries: this.#summaries, stateOf, awaitedBy }
+    return new JobScan(components, call, this.rights(peer, call))
   }
 
   /**
@@ -274,8 +280,28 @@ export class Queries {
   }
 
   #countsByFlow(rights: JobRights | undefined): Iterable<FlowCounts> {
+    const { state, dispatcher } = this.#components
+    const { table } = state
+    const found = rights === undefined || rights.allowsAll ? this.#allCounts() : this.#countsFor(rights)
+    for (const { row } of table.pauses.size > 0 ? dispatcher.idle : []) {
+      if (!this.#restsInPause(row) || rights?.mayAllow(row) === false) continue
+      const { counts } = found[table.rows.flow[row]!]!
+      counts[Status.running]!--
+      counts[Status.ready]!++
+    }
+    return Object.values(found)
+  }
+
+  /** Copies, by the index of their flow. */
+  #allCounts(): FlowCounts[] {
+    const found: FlowCounts[] = []
+    for (const { index, agent, type, counts } of this.#components.state.table.flows.values())
+      found[index] = { agent, type, counts: [...counts] }
+    return found
+  }
+
+  #countsFor(rights: JobRights): FlowCounts[] {
     const { table } = this.#components.state
-    if (rights === undefined || rights.allowsAll) return table.flows.values()
     const { status, owner, flow, end } = table.rows
     const isReadable: boolean[] = []
     const found: FlowCounts[] = []
@@ -286,7 +312,7 @@ export class Queries {
       const { counts } = (found[flow[row]!] ??= { ...table.flowOf(row), counts: STATE_OF.map(() => 0) })
       counts[status[row]!]!++
     }
-    return Object.values(found)
+    return found
   }
 
   async #find(
@@ -351,10 +377,18 @@ export class Queries {
     }
   }
 
+  /** A paused job that only waits does not count as running, because it may wait for a child that is paused too. */
+  #restsInPause(row: number): boolean {
+    const { state, dispatcher } = this.#components
+    const { table } = state
+    return table.rows.status[row] === Status.running && table.isPaused(row) && dispatcher.idle.has(dispatcher.get(row)!)
+  }
+
   /** A start is committed a moment after the leader hears of it. */
   #stateOf(row: number): WireState {
     const { state, dispatcher } = this.#components
     const status = state.table.rows.status[row]!
+    if (this.#restsInPause(row)) return 'waiting'
     return status === Status.ready && dispatcher.get(row)?.attempt?.running && dispatcher.get(row)?.holder
       ? 'running'
       : STATE_OF[status]!
@@ -372,10 +406,19 @@ export class Queries {
     return sending.router.isFailing({ name: agent, operation: jobOperationOf(type) }, sending.clock.monotonic())
   }
 
+  #awaitedBy(row: number, { update }: StoredJob): AwaitedEvents | undefined {
+    const { state, dispatcher } = this.#components
+    return state.table.parked.has(row) ? update?.setbacks?.parked : dispatcher.get(row)?.awaited
+  }
+
   #recordOf(row: number, stored: StoredJob, data: boolean): WireRecord {
     const { attributes, owner, job, submittedAt, update, unreadable } = stored
     const { state, dispatcher } = this.#components
-    const { dueAt, endsAt } = state.table.rows
+    const { table } = state
+    const { dueAt, endsAt } = table.rows
+    const awaited = this.#awaitedBy(row, stored)
+    const unread = table.inboxes.get(row)?.unread.size
+    const undo = undoOf(table, row, update)
     const name = this.#stateOf(row)
     const send = name === 'running' ? dispatcher.get(row) : undefined
     const { traceparent = rootTrace(job.id, false).traceparent } = job.extra ?? {}
@@ -385,13 +428,18 @@ export class Queries {
       type: attributes.type,
       ...this.#statusOf(row),
       ...(name === 'waiting' && this.#isPoolFailing(row) && { poolFailing: true }),
-      attempts: send?.attemptsMade ?? update?.attempt ?? 0,
+      ...(awaited && {
+        waitingFor: { notifications: awaited.notifications, sleeps: awaited.sleeps, until: timeOf(awaited.until) }
+      }),
+      ...(unread && { unreadNotifications: unread }),
+      ...(undo && { undo: describeUndo(undo, table.isFinished(row)) }),
+      attempts: send?.shown(send.attemptsMade) ?? shownAttempt(update?.attempt ?? 0, update?.setbacks?.wakes),
       priority: attributes.routing!.priority ?? 'normal',
       key: job.key,
       source: attributes.source,
       owner,
       submittedAt,
-      dueAt: name === 'scheduled' ? dueAt[row] : undefined,
+      dueAt: name === 'scheduled' ? timeOf(dueAt[row]!) : undefined,
       finishedAt: state.table.isFinished(row) ? endsAt[row] : undefined,
       worker: (send ?? update)?.worker || undefined,
       progress: undefined,
@@ -423,7 +471,8 @@ export class Queries {
     for (let at = 0, bytes = 0; at < wanted.length && bytes < POLL_BYTES; at += 3) {
       const part = await this.#part(wanted[at]!, wanted[at + 1]!)
       if (part === undefined) break
-      found.push({ sequence: first + at / 3 + 1, attempt: part.attempt, step: part.setbacks?.step, ...copied(part) })
+      const { step, shownAttempt: attempt = part.attempt } = part.setbacks ?? {}
+      found.push({ sequence: first + at / 3 + 1, attempt, step, ...copied(part) })
       bytes += part.data.length
     }
     return found
@@ -431,7 +480,7 @@ export class Queries {
 }
 
 /** The calls that a parent's worker makes about a child. */
-function isForParent(call: CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart'>): boolean {
+function isForParent(call: JobCall): boolean {
   return call.op === 'poll' || (call.op === 'retry' && call.finishedAt !== undefined)
 }
 
@@ -446,6 +495,10 @@ function historyOf(
     return [...history, { attempt: attempts, worker, startedAt: updatedAt, endedAt: finishedAt!, outcome: 'cancelled' }]
   if (state !== 'succeeded' || update === undefined || history.length > 0) return history
   return [{ attempt: attempts, worker, endedAt: finishedAt!, outcome: 'succeeded' }]
+}
+
+function timeOf(deadline: number): number | undefined {
+  return deadline < NEVER ? deadline : undefined
 }
 
 /** A view would keep its page in memory. */

@@ -5,12 +5,19 @@ import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import {
   MAX_STEP_BYTES,
   MAX_UNREACHED,
+  maxStepBytes,
   RECORD_OVERHEAD,
   Verdict
 } from '../../../protocols/replicated-jobs/constants.ts'
-import type { ReportHeader, ReportReply, RunOutcome, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  ReportHeader,
+  ReportReply,
+  RunOutcome,
+  RunReport,
+  Setbacks
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
-import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep, isUndoStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
@@ -72,7 +79,7 @@ export class ReportHandler {
               if (send !== undefined || stored.unreadable === undefined)
                 return this.#apply(send ?? dispatcher.create(row, stored), peer, run, header, i, proposed)
               // A job that cannot be read is not loaded. Its run may go on, and only a success is recorded.
-              if (!run.outcome?.ok)
+              if (!run.outcome?.ok || table.undoing.has(row))
                 return run.outcome || run.phase === 'claiming' || run.steps?.unsaved.length
                   ? Verdict.drop
                   : Verdict.keep
@@ -89,6 +96,7 @@ export class ReportHandler {
     for (const { position, applied, index } of proposed)
       if ((await applied).results[index] === 0) verdicts[position] = Verdict.drop
     checkLeading()
+    const notified: [number, number][] = []
     for (const [i, row] of rows.entries()) {
       if (row === FORBIDDEN) continue
       if (row === NONE || table.rows.sequence[row] !== sequences[i] || table.rows.status[row] === Status.succeeded) {
@@ -96,8 +104,11 @@ export class ReportHandler {
       } else if (verdicts[i] === Verdict.keep && !table.isQueued(row)) verdicts[i] = Verdict.drop
       if (verdicts[i] === Verdict.drop && runs[i]!.phase === 'running' && goesOn(state, row))
         verdicts[i] = Verdict.moved
+      const inbox = runs[i]!.steps?.awaited && table.inboxes.get(row)
+      if (inbox) notified.push([i, inbox.count])
     }
-    return { epoch: leadershipIndex, serial, verdicts, ...(header.portables && { portables: true }) }
+    const news = { ...(header.portables && { portables: true }), ...(notified.length > 0 && { notified }) }
+    return { epoch: leadershipIndex, serial, verdicts, ...news }
   }
 
   #apply(
@@ -113,6 +124,8 @@ export class ReportHandler {
     const { agent, id, attempt, phase, firstPart, parts, outcome } = run
     if (known.time !== run.time) return Verdict.done
     if (known.gone) return Verdict.drop
+    // The log may lack the last attempt of a job that was cancelled with its parent.
+    if (known.undo !== undefined && !header.undoes?.includes(position)) return Verdict.drop
     if (!known.accepts(peer, attempt)) {
       const block = blocked?.find(([at]) => at === position)
       if (block !== undefined && attempt > known.closed) dispatcher.chargeBlock(known, peer, attempt, block)
@@ -134,6 +147,7 @@ export class ReportHandler {
     else if (phase === 'running') dispatcher.running(send, portable)
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send
+    dispatcher.waits(send, run.steps?.isWaiting === true, verdict === Verdict.keep ? run.steps?.awaited : undefined)
     const stored = state.table.progress.get(send.row)
     // Version 1 cannot record that the worker has dropped parts.
     if (parts.length > 0 && firstPart > (stored?.attempt === attempt ? stored.next : 0)) proposer.upgrade()
@@ -147,8 +161,10 @@ export class ReportHandler {
         attempt,
         worker: peer,
         amount,
-        setbacks:
-          (step ?? repeated) === undefined ? undefined : { ...(step && { step }), ...(repeated && { repeated }) },
+        setbacks: withShownAttempt(
+          send,
+          (step ?? repeated) === undefined ? undefined : { ...(step && { step }), ...(repeated && { repeated }) }
+        ),
         code,
         data
       })
@@ -185,7 +201,10 @@ export class ReportHandler {
     const bytes = unsaved
       .slice(Math.max(0, length - first))
       .reduce((sum, step) => sum + step.length + RECORD_OVERHEAD, 0)
-    const hasRoom = bytes === 0 || (stored + bytes <= MAX_STEP_BYTES && proposer.hasRoomForSteps(agent, bytes))
+    const hasRoom =
+      bytes === 0 ||
+      (stored + bytes <= maxStepBytes(send.undo !== undefined) &&
+        (send.undo !== undefined || proposer.hasRoomForSteps(agent, bytes)))
     // A job that could not store its request for a retry would meet the same stored error for good.
     const fits =
       hasRoom || (stored <= MAX_STEP_BYTES && unsaved.length === 1 && decodeStep(unsaved[0]!).details?.kind === 'retry')
@@ -196,7 +215,8 @@ export class ReportHandler {
     }
     const update = { kind: 'step', agent, id, sequence: send.sequence, attempt, worker: send.worker } as const
     for (const [i, data] of unsaved.entries()) {
-      const index = proposer.add({ ...update, amount: first + i, setbacks: undefined, code: DataCode.bytes, data })
+      const setbacks = withShownAttempt(send, factsOf(data))
+      const index = proposer.add({ ...update, amount: first + i, setbacks, code: DataCode.bytes, data })
       proposed.push({ position, applied: proposer.committed, index })
     }
     // The job has got further than the point at which its workers died, so it did not kill them.
@@ -219,4 +239,16 @@ export class ReportHandler {
     send.home = outcome.isHome ? send.worker : undefined
     dispatcher.refused(send, error, outcome)
   }
+}
+
+/** What the table must know about a step, which it does not decode. */
+function factsOf(step: Uint8Array): Setbacks | undefined {
+  const { details } = decodeStep(step)
+  if (details === undefined) return undefined
+  if (details.notification > 0) return { takes: details.notification }
+  return details.hasUndo ? { undoing: 'has' } : isUndoStep(details) ? { undoing: 'is' } : undefined
+}
+
+function withShownAttempt(send: JobSend, setbacks: Setbacks | undefined): Setbacks | undefined {
+  return send.wakes === undefined ? setbacks : { ...setbacks, shownAttempt: send.shown(send.attempts) }
 }

@@ -35,7 +35,7 @@ const READ_AHEAD = 16
  * cancelled.
  */
 export function goesOn({ table }: JobState, row: number): boolean {
-  return table.rows.status[row]! < Status.failed
+  return table.rows.status[row]! < Status.failed && !table.undoing.has(row)
 }
 
 /**
@@ -70,7 +70,9 @@ export async function loadSteps(
   // The previous attempt may have steps on their way into the log.
   await Promise.all([upgrades ? proposer.tick() : proposer.committed, confirm()])
   const row = checkAttempt(components, peer, call)
-  const isFull = !proposer.hasRoomForSteps(agent, RECORD_OVERHEAD)
+  const isFull = !state.table.undoing.has(row) && !proposer.hasRoomForSteps(agent, RECORD_OVERHEAD)
+  const { count: notified = 0, unread } = state.table.inboxes.get(row) ?? {}
+  const through = (unread?.keys().next().value ?? notified + 1) - 1
   const steps = state.table.steps.get(row) ?? new Steps()
   const { generation, bytes, length: count } = steps
   const reply = {
@@ -91,7 +93,7 @@ export async function loadSteps(
     size += reply.steps.at(-1)!.length
     if (size >= REPLY_BYTES) break
   }
-  return reply
+  return { ...reply, inbox: { time: Math.floor(components.clock.now()), count: notified, unread: [], through } }
 }
 
 /** Describes the last readable steps, without children. Without `outcomes`, it omits failed steps and all values. */
@@ -152,7 +154,8 @@ export async function* storedSteps(
   for await (const found of read(state, steps, from, Math.min(to, steps.length))) {
     position++
     if (found === undefined || found instanceof MeshError) continue
-    yield { ...decodeStep(found.update.data), position, attempt: found.update.attempt, time: found.time }
+    const { data, attempt, setbacks } = found.update
+    yield { ...decodeStep(data), position, attempt: setbacks?.shownAttempt ?? attempt, time: found.time }
   }
 }
 

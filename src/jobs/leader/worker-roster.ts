@@ -1,7 +1,7 @@
 /** Tracks which workers may hold jobs, so that a new leader knows whose reports to wait for. */
 
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import { REPLICATED_JOBS_FEATURE } from '../../../protocols/replicated-jobs/constants.ts'
+import { JOB_WAITS_FEATURE, REPLICATED_JOBS_FEATURE } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Term } from './term.ts'
 
 /** How often silent workers are asked again. */
@@ -73,12 +73,17 @@ export class WorkerRoster {
     return joined
   }
 
+  /** Whether an enlisted worker can resume and undo jobs. */
+  resumes(peer: string): boolean {
+    return this.#isCapable(peer, JOB_WAITS_FEATURE) === true
+  }
+
   /** Undefined until the peer's hello is known. */
-  #isCapable(peer: string): boolean | undefined {
+  #isCapable(peer: string, feature: string = REPLICATED_JOBS_FEATURE): boolean | undefined {
     const { self, links, foreign } = this.#components.sending
     if (peer === self || foreign.at(peer) !== undefined) return peer === self
     const hello = links.helloOf(peer)
-    return hello && Array.isArray(hello.features) && hello.features.includes(REPLICATED_JOBS_FEATURE)
+    return hello && Array.isArray(hello.features) && hello.features.includes(feature)
   }
 
   async #join(agent: string, peer: string): Promise<boolean> {

@@ -163,6 +163,7 @@ export class JobState extends PagedState<Command> {
   errorOf(row: number, { update, unreadable }: StoredJob): RemoteErrorShape | undefined {
     const problem = unreadable?.update ?? (this.table.isFinished(row) ? undefined : unreadable?.submission)
     if (problem !== undefined) return toRemoteShape(problem)
+    if (update?.setbacks?.undo !== undefined) return update.setbacks.undo.error
     // The worker of an exactly-once job that was cancelled with its parent was not asked whether it had committed.
     const isInDoubt = this.table.rows.status[row] === Status.cancelled && update?.kind !== 'cancelled'
     return isInDoubt && update?.setbacks?.bound ? MAY_HAVE_COMMITTED : update?.setbacks?.error

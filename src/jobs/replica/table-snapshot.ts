@@ -11,6 +11,7 @@ import {
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
 import { RESERVE } from '../../base/core/flow/fair-share.ts'
 import { readOrFail, type TableSnapshot } from '../../consensus/paged/paged-state.ts'
+import { Inbox } from '../core/inbox.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
 import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
@@ -31,7 +32,8 @@ const HAS_KEY = 16
  * Layout, in varints: version, sequence number, fragments, workers, flows, the rows in order of submission, the order
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
  * owner is its position among the owners so far, followed by its name if it is new. Version 2
- * continues with the steps, the parent of each child, and the pauses.
+ * continues with the steps, the parent of each child, and the pauses. Version 3 continues with the inboxes, and with one
+ * number for each job that is parked, is being undone, or has steps to undo.
  */
 export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint8Array {
   const { rows } = table
@@ -79,7 +81,24 @@ export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint
   out.number(table.pauses.size)
   for (const { agent, type, owner, since } of table.pauses.values())
     out.text(agent).text(type).text(owner).number(since)
+  if (table.version > 2) writeWaits(out, table, positions)
   return out.view()
+}
+
+function writeWaits(out: ByteWriter, { inboxes, parked, undoing, steps }: JobTable, positions: Int32Array): void {
+  out.number(inboxes.size)
+  for (const [row, { ids, unread }] of inboxes) {
+    out.number(positions[row]!).number(ids.size)
+    for (const [id, nonce] of ids) out.number(id).number(nonce)
+    out.number(unread.size)
+    for (const [number, [page, item, bytes]] of unread) out.number(number).number(page).number(item).number(bytes)
+  }
+  const undoable = new Map<number, number>()
+  for (const [row, own] of steps) if (own.undoable > 0) undoable.set(row, own.undoable)
+  for (const numbers of [parked, undoing, undoable]) {
+    out.number(numbers.size)
+    for (const [row, number] of numbers) out.number(positions[row]!).number(number)
+  }
 }
 
 /** Returns each row's position in the snapshot. It fills a chunk directly, because the event loop waits meanwhile. */
@@ -165,6 +184,13 @@ function readTable(input: ByteReader): TableSnapshot<JobTable> {
     })
     times(input.left, () => table.pauses.put({ agent: text(), type: text(), owner: text(), since: input.number() }))
   }
+  if (table.version > 2) {
+    const row = (): number => input.number(rows.size - 1)
+    times(rows.size, () => table.inboxes.set(row(), readInbox(input, table)))
+    times(rows.size, () => table.parked.set(row(), input.number()))
+    times(rows.size, () => table.undoing.set(row(), input.number(Status.cancelled, Status.failed)))
+    times(rows.size, () => Object.assign(table.steps.get(row())!, { undoable: input.number() }))
+  }
   for (let row = 0; row < rows.size; row++) table.register(row)
   for (const { head, size } of finished) {
     for (let row = head, left = size; left > 0; left--) {
@@ -237,6 +263,17 @@ function readSteps(input: ByteReader, table: JobTable): void {
     table.retain(page)
   }
   table.steps.set(row, steps)
+}
+
+function readInbox(input: ByteReader, table: JobTable): Inbox {
+  const inbox = new Inbox()
+  for (let count = input.number(input.left); count > 0; count--) inbox.ids.set(input.number(), input.number())
+  for (let count = input.number(inbox.count); count > 0; count--) {
+    const [number, page] = [input.number(inbox.count, 1), input.number()]
+    inbox.put(number, [page, input.number(), input.number()])
+    table.retain(page)
+  }
+  return inbox
 }
 
 function zigzag(value: number): number {

@@ -111,14 +111,15 @@ export class Ticker {
       if (stored.job.id !== id || stored.job.time !== last.at) return
       if (isSameJob({ ...stored.job, attributes: stored.attributes }, decodeScheduledJob(definition.job))) return
       const index = dispatcher.cancel(dispatcher.get(row) ?? dispatcher.create(row, stored))
-      proposer.onApplied(index, (result) => result === 1 && emit({ kind: 'schedule-job-replaced', name, agent, id }))
+      proposer.onApplied(index, (result) => result > 0 && emit({ kind: 'schedule-job-replaced', name, agent, id }))
     })
   }
 
-  /** Whether a job is unfinished, and no worker is known to run it or may yet report that it does. */
+  /** Whether a job is unfinished and in no wait or undo, and no worker is known to run it or may yet report that it does. */
   #isIdle(row: number, agent: string): boolean {
     const { state, dispatcher, roster } = this.#components
     if (state.table.rows.status[row]! >= Status.running || roster.awaits(agent)) return false
+    if (state.table.parked.has(row) || state.table.undoing.has(row)) return false
     const send = dispatcher.get(row)
     return send?.holder === undefined || (send.attempt?.running === false && send.bound === undefined)
   }

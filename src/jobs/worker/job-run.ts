@@ -8,13 +8,14 @@ import { boundedError } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_PROGRESS_BYTES, PART_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import { encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import type {
-  MovedRun,
-  Part,
-  Portable,
-  RunOutcome,
-  RunReport,
-  RunSuccess
+import {
+  type MovedRun,
+  type Part,
+  type Portable,
+  type RunOutcome,
+  type RunReport,
+  type RunSuccess,
+  shownAttempt
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import { ATTEMPT_OVER, INTERRUPTED, RETURNED } from '../../agent/work-item.ts'
@@ -41,6 +42,12 @@ const MAX_OPEN_PARTS = 256
 const MAX_OPEN_BYTES = 1_048_576
 
 const SUCCESS: RunSuccess = { ok: true, result: NO_VALUE, error: undefined }
+const COMMITTED: RunOutcome = {
+  ok: false,
+  error: toRemoteShape(new MeshError('ERR_SETTLED', 'The exactly-once job has committed, so it is not undone.')),
+  delay: undefined,
+  isFinal: true
+}
 
 /** The outcome of a job that has succeeded, but whose result cannot be stored. */
 export function withoutResult(cause: unknown): RunSuccess {
@@ -85,7 +92,8 @@ export interface ReportedRun extends RunAddress {
   /** For a success: the stored steps that were not reached, as in a report's header. */
   readonly unreached?: readonly number[] | undefined
   readonly portable?: Portable | undefined
-  readonly steps?: Pick<JobSteps<JobRun>, 'store' | 'isWaiting'> | undefined
+  readonly steps?: Pick<JobSteps<JobRun>, 'store' | 'isWaiting' | 'awaited' | 'notified'> | undefined
+  readonly isUndo?: boolean
 }
 
 /**
@@ -106,6 +114,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** The job is one turn of a task. Its progress is what a stream request would receive, and nothing else. */
   readonly isTurn: boolean
   readonly commitsOnce: boolean
+  readonly shownAttempt: number
+  readonly skippedUndos: number | undefined
   readonly instance = undefined
   readonly position = undefined
   readonly bounded = true
@@ -145,6 +155,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   #isLeaving = false
   /** The attempt began on another gateway. */
   #isResumed = false
+  /** Clients have the progress of the stored steps: the run continues its attempt after a wait, or undoes the job. */
+  readonly #continues: boolean
   /** The parts of this attempt that repeat those of stored steps. */
   #repeatedParts = 0
   #stranded: PromiseWithResolvers<never> | undefined
@@ -179,6 +191,14 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     this.suspect = inbound.lease?.suspect === true
     this.commitsOnce = inbound.message.guarantee!.mode === 'exactly-once'
     this.isTurn = inbound.message.guarantee!.job!.turn === true
+    const { wakes, undo } = this.message.extra ?? {}
+    this.shownAttempt = shownAttempt(this.attempt, wakes)
+    this.skippedUndos = undo
+    this.#continues = undo !== undefined || wakes?.[1] === this.attempt - 1
+  }
+
+  get isUndo(): boolean {
+    return this.skippedUndos !== undefined
   }
 
   get target(): string {
@@ -270,7 +290,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** An earlier attempt has committed on this node, with this outcome. */
   recover(outcome: RunOutcome): void {
     this.recordedIn = 'store'
-    this.#end(outcome)
+    this.#end(this.isUndo ? COMMITTED : outcome)
   }
 
   // ---- Lease -------------------------------------------------------------------------------------------------------
@@ -291,7 +311,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   loadSteps(): Promise<void> | undefined {
     if (this.message.extra?.steps !== true) return undefined
-    const start = (): Promise<void> | undefined => {
+    const start = (error?: unknown): Promise<void> | undefined => {
+      // Without its steps, the handler would run forwards.
+      if (this.isUndo && error !== undefined) this.refuse(error)
+      if (this.isUndo && this.phase !== 'ended') this.steps!.prepareUndo()
       if (this.phase !== 'ended') return undefined
       this.strand(ATTEMPT_OVER)
       return new Promise(() => {})
@@ -364,14 +387,22 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
           'ERR_LIMIT',
           `The output of task "${this.id}" exceeds its limit of ${formatSize(MAX_PROGRESS_BYTES)}.`
         )
-      this.#pushPart(this.isTurn ? part : (this.steps?.label(part) ?? part))
+      const labelled = this.isTurn ? part : (this.steps?.label(part) ?? part)
+      if (!this.#isReplaying) this.#pushPart(labelled)
     } catch (error) {
       if (this.isTurn) throw error
       this.dropPart(this.firstPart + this.parts.length, error)
     }
   }
 
+  /** Whether the handler is repeating code whose progress is stored. */
+  get #isReplaying(): boolean {
+    if (this.isUndo) return Step.current?.isUndoing !== true
+    return this.#continues && !this.#isResumed && this.steps?.hasAdvanced !== true
+  }
+
   repeatPart(part: Part): void {
+    if (this.#continues) return
     this.#repeatedParts++
     this.#pushPart(part)
   }
@@ -422,14 +453,16 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     coordinator: Coordinator | undefined,
     result: unknown
   ): Promise<void> {
+    // The handler is only replayed, so it must not change the state.
+    if (this.isUndo && Step.current?.isUndoing !== true) return Promise.resolve()
     const kept = result === undefined ? this.#result.result : encodeValue(result, 'result', this.#host.messageBytes)
     // The group's delivery log shows the commit, so a record there is needed only for a result.
-    const needsRecord = this.commitsOnce && (coordinator === undefined || kept !== NO_VALUE)
+    const needsRecord = this.commitsOnce && !this.isUndo && (coordinator === undefined || kept !== NO_VALUE)
     const stored = write(needsRecord ? [recordOf(this, { ...UNFINISHED, result: kept }, coordinator ?? 'store')] : [])
     this.#commits++
     stored.then(
       () => {
-        this.#hasCommitted = true
+        this.#hasCommitted = !this.isUndo
         if (needsRecord) this.recordedIn = coordinator ?? 'store'
         if (!this.commitsOnce && coordinator === undefined) this.isHome = true
         if (kept !== NO_VALUE && !this.#hasOwnResult) this.#result = { ...SUCCESS, result: kept }
@@ -454,7 +487,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   async committedBefore(coordinator: Coordinator): Promise<void> {
     const outcome = await this.#host.records.readShared(this, coordinator)
     if (outcome !== undefined) this.recordedIn = coordinator
-    this.#end(outcome ?? UNFINISHED)
+    this.#end(this.isUndo ? COMMITTED : (outcome ?? UNFINISHED))
   }
 
   // ---- Inbound -----------------------------------------------------------------------------------------------------
@@ -473,7 +506,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   done(): void {
     if (this.steps?.defers(() => this.done(), 'succeeded')) return
-    if (this.attempt > 1 && !this.#isResumed && this.phase === 'running') {
+    if (this.attempt > 1 && !this.#isResumed && !this.isUndo && this.phase === 'running') {
       const unreached = this.steps?.unreached()
       // In a report, an empty list stands for a handler that has made no call.
       this.unreached = unreached === undefined ? [] : unreached.length > 0 ? unreached : undefined
@@ -496,7 +529,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (this.steps?.defers(again, end, reason, advice?.transient)) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= again
-    else if (this.isTurn && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
+    else if (this.isTurn && !this.isUndo && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
     else if (this.commitsOnce && this.#hasCommitted) this.#succeed(unfinished(this.#result.result, error, thrown))
     else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
@@ -512,7 +545,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
         delay,
         trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,
-        isFinal: this.steps?.isFinal(reason)
+        isFinal: this.steps?.isFinal(reason),
+        parked: this.steps?.parked?.seen
       })
     } else {
       this.phase = 'ended'

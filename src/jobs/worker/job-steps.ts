@@ -1,4 +1,4 @@
-/** Runs the steps of one attempt, waits for its children, and ends their calls with the attempt. */
+/** Runs the steps, children and waits of one attempt, and ends their calls with the attempt. */
 
 import {
   MeshError,
@@ -8,7 +8,13 @@ import {
   type RetryAdvice,
   toRemoteShape
 } from '../../../protocols/errors.ts'
-import type { Part, Portable, StepsReply } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  AwaitedEvents,
+  InboxReply,
+  Part,
+  Portable,
+  StepsReply
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
 import { pause, stepDelay } from '../../agent/handlers/step-options.ts'
@@ -16,22 +22,33 @@ import { ATTEMPT_OVER, INTERRUPTED } from '../../agent/work-item.ts'
 import type { Random } from '../../base/core/machine.ts'
 import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
-import { transientOf } from '../../delivery/transient-error.ts'
-import { type ChildCall, type RunSlot, Step, type StepContext, type StepRunner } from '../../messaging/step.ts'
+import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
+import { adviceFor, transientOf } from '../../delivery/transient-error.ts'
+import {
+  type ChildCall,
+  type RunSlot,
+  Step,
+  type StepContext,
+  type StepRunner,
+  type WaitCall
+} from '../../messaging/step.ts'
+import { WaitInterest } from '../../messaging/wait-interest.ts'
+import { olderVoter } from '../records.ts'
 import type { RunAddress } from './commit-records.ts'
+import { JobWaits, type JobWaitsHost, type Waiter } from './job-waits.ts'
 import { decodeStepError } from './step-error.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
 import { StepReplay, type StepWarning } from './step-replay.ts'
 import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
+import { StepUndo } from './step-undo.ts'
 
 /** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
 const PARENT_BYTES = 65_536
 /** Beyond that limit a parent goes back to the voters for this long. */
 const POSTPONE_MS = 10_000
-/** A parent that has waited this long has shown that it does not crash its worker. */
+/** A run that has waited this long has shown that it does not crash its worker, and is parked if it can be. */
 const WAITING_MS = 1_000
 /** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
 const OWN_WORK_MS = 100
@@ -45,6 +62,8 @@ const LONG_ERROR_DELAY_MS = 10_000
 
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
+const PARKED = new MeshError('ERR_POSTPONED', 'The job has left this worker to wait, and continues later.')
+const UNDONE = new MeshError('ERR_POSTPONED', 'The handler was replayed only to undo its steps.')
 const RESTARTED = new MeshError(
   'ERR_POSTPONED',
   'A step has failed after reporting progress, so its retry gets a new attempt.'
@@ -62,9 +81,12 @@ export interface StepsRun extends RunAddress {
   readonly portable: Portable | undefined
   /** False once an exactly-once job has begun to commit. */
   readonly mayRestart: boolean
+  /** Set if the run undoes its job: the number of steps that the leader has given up. */
+  readonly skippedUndos: number | undefined
   /** Called when the run gives up its slot. */
   readonly onWaiting: (() => void) | undefined
-  refuse(reason: unknown, delay?: number): void
+  done(): void
+  refuse(reason: unknown, delay?: number, thrown?: boolean, advice?: RetryAdvice): void
   repeatPart(part: Part): void
   /** The handler waits for a call that will never settle. */
   strand(reason: MeshError): void
@@ -80,6 +102,8 @@ export interface StepsHost<Run> {
    * Asks the leader until it answers or `signal` aborts. If the attempt is over, it aborts the run before it rejects.
    */
   readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
+  /** Like `readSteps`. */
+  readInbox(run: Run, after: number, signal: AbortSignal): Promise<InboxReply>
   changed(run: Run, urgent: boolean): void
   resultDropped(run: Run, error: RemoteErrorShape): void
   warn(run: Run, warning: StepWarning): void
@@ -89,11 +113,15 @@ export interface StepsHost<Run> {
 export type AttemptEnd = 'succeeded' | 'failed' | 'postponed' | 'timeout' | 'cut'
 
 /**
- * Each open call is *active*, or waits for a child, a nested call, its place in the order or the handover. Without an
- * active call, the run loses nothing by ending, moving or giving up its slot.
+ * Each open call is *active*, or waits for a child, an event, a nested call, its place in the order or the handover.
+ * Without an active call, the run loses nothing by ending, moving or giving up its slot.
  */
-export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost {
+export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost, JobWaitsHost {
   readonly clock: Clock
+  /** Set once the run has ended to wait at the voters. `seen` is the number of notifications that it knew of. */
+  parked: { readonly awaited: AwaitedEvents; readonly seen: number } | undefined
+  /** The handler has had an outcome that no earlier attempt had. */
+  hasAdvanced = false
   /** The call to which the attempt's failure is due. */
   failedCall: FailedCall | undefined
   readonly #run: Run
@@ -103,6 +131,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #abort = new AbortController()
   readonly #open = new Map<Step, OpenCall>()
   readonly #active = new Set<OpenCall | StepOrder>()
+  readonly #waits = new JobWaits(this)
+  #undo: StepUndo | undefined
+  /** Parks the run, or ends an undo whose handler has ended. */
+  #timer: Timer | undefined
   #loaded: Promise<void> | undefined
   #signal: AbortSignal | undefined
   /** The failed call that an HTTP worker has named. */
@@ -133,6 +165,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       warn: (warning) => host.warn(run, warning),
       dropped: (error) => host.resultDropped(run, toRemoteShape(error))
     })
+    this.store.isUndo = run.skippedUndos !== undefined
   }
 
   /** `signal` is that of the handler. */
@@ -153,14 +186,23 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#replay.store
   }
 
-  /** Whether the run has only waited for its children for a while. */
+  get awaited(): AwaitedEvents | undefined {
+    return this.parked?.awaited ?? (this.#waits.isOpen ? this.#waits.awaited : undefined)
+  }
+
+  /** The job has this many notifications. */
+  notified(count: number): void {
+    this.#waits.notified(count)
+  }
+
+  /** Whether the run has only waited for a while. */
   get isWaiting(): boolean {
     return this.#waiting !== undefined && this.clock.monotonic() - this.#waiting.since >= WAITING_MS
   }
 
   /** Whether the run has its slot, but gives it up once its active calls have ended. */
   get willWait(): boolean {
-    return this.#waiting === undefined && this.#open.values().some(({ isChild }) => isChild)
+    return this.#waiting === undefined && this.#open.values().some(({ isChild, mayPark }) => isChild || mayPark)
   }
 
   /** Whether the handler has ended before its steps. */
@@ -221,6 +263,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     })
   }
 
+  wait(step: Step, wait: WaitCall): Promise<unknown> {
+    return this.#call(step, undefined, wait)
+  }
+
   child(step: Step, child: ChildCall): Promise<unknown> {
     return this.#call(step, child, async (call, context) => {
       try {
@@ -228,6 +274,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         const { result, hasOtherData, finishedAt } = await child.submit(context, this.#replay.parent, failedAt)
         if (hasOtherData) this.#host.warn(this.#run, { kind: 'job-child-mismatch', step: step.name })
         const outcome = handled(result())
+        call.finishedAt = finishedAt
+        this.#waits.review()
+        if (finishedAt > 0 && this.#waits.isOpen) await this.#wait(call, this.#waits.before(finishedAt))
         if (finishedAt > 0)
           await this.#wait(call, (this.#finishedChildren ??= new StepOrder(this)).wait(finishedAt, false, outcome))
         return await this.#wait(call, outcome)
@@ -244,48 +293,62 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     })
   }
 
-  async #call(step: Step, child: ChildCall | undefined, work: Work): Promise<unknown> {
+  async #call(step: Step, child: ChildCall | undefined, work: Work | WaitCall): Promise<unknown> {
     const outer = this.#open.get(step.outer!)
     if (this.#abort.signal.aborted) return this.#fail(this.#abort.signal.reason)
     if (this.#end?.isSuccess === false && !this.#hasOwnWork(outer)) {
       for (let at = outer; at !== undefined; at = at.outer) at.isVoid = true
       return this.#fail(ATTEMPT_OVER)
     }
-    const scope = outer === undefined ? this.#scope : (outer.inner ??= new StepScope(this))
+    const scope = this.#scopeOf(step, outer)
+    const isReplayOnly = this.store.isUndo && !step.isUndoing
     const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic())
     const { signal } = call.controller
     const { isTimed } = call
-    const rival = isTimed && !this.#isFrozen(call) ? scope.oldest : undefined
+    const rival = isTimed && !isReplayOnly && !this.#isFrozen(call) ? scope.rival : undefined
     const racedMs = rival && call.beganAt - Math.max(scope.beganAt, rival.beganAt - TIMER_LEAD_MS)
-    if (isTimed && step.overlaps) this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
+    if (isTimed && step.overlaps && !step.isWait)
+      this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     const expire = step.expiry && ((): void => call.controller.abort(step.expiry!.reason))
     if (expire !== undefined) step.expiry!.addEventListener('abort', expire)
     this.#opened(call)
     try {
       await this.load()
+      if ((step.isWait || step.undo) && !this.store.keepsDetails) throw needsWaits(step)
       const digest = child && this.#replay.digestOf(child)
-      let { key, known } = this.#replay.begin(call, racedMs)
-      const run = (): Promise<unknown> => work(call, { signal, idempotencyKey: key })
-      if (known === undefined) return await this.#execute(call, key, digest, run)
-      if (known.details.lateMs > 0 && this.#run.portable === undefined) {
+      let { key, idempotencyKey, known } = this.#replay.begin(call, racedMs)
+      const wait = typeof work === 'function' ? undefined : work
+      const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey })
+      if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined
+      if (known === undefined)
+        return await (wait ? this.#awaitEvent(call, key, wait) : this.#execute(call, key, digest, run))
+      if (known.details.lateMs > 0 && this.#run.portable === undefined && !isReplayOnly) {
         // The error came before the calls that the handover held back, so those first get the time that they lost.
         await abortable(sleep(this.clock, Math.min(known.details.lateMs, LONG_ERROR_DELAY_MS)), signal)
         known = this.#replay.saveAgain(known, this.#lateMsOf(call))
       }
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
       await this.#awaitTurn(call, known, false, fetched ?? this.#delayOf(call, known))
+      if (isReplayOnly && this.#undo!.hasBegun) await this.#wait(call, this.#undo!.hold(call, false))
+      wait?.interest.claim()
       this.#replay.replayed(call, known, digest)
       return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
     } catch (error) {
       // A handler that has succeeded must not go on with the loser of a race while its last steps finish.
       if (call.isDropped) await abortable(new Promise(() => {}), this.#abort.signal).catch(() => {})
-      if (signal.aborted) return await this.#fail(signal.reason)
+      if (signal.aborted) return await this.#fail(signal.reason, step.isWait)
       throw error
     } finally {
       if (expire !== undefined) step.expiry!.removeEventListener('abort', expire)
       await this.#reclaim()
       this.#closed(call)
     }
+  }
+
+  #scopeOf(step: Step, outer: OpenCall | undefined): StepScope {
+    if (outer !== undefined) return (outer.inner ??= new StepScope(this))
+    // An undo must not wait for the outcomes and races of a handler that stands still.
+    return step.undoes === undefined ? this.#scope : Object.assign(new StepScope(this), { key: step.path })
   }
 
   /**
@@ -295,7 +358,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
    */
   #delayOf({ scope, beganAt }: OpenCall, { details, ms }: KnownStep): Promise<void> | undefined {
     const { portable, suspect } = this.#run
-    if (details.kind !== 'error' || portable !== undefined || scope.open.size > 1) return undefined
+    if (details.kind !== 'error' || portable !== undefined || scope.open.size + scope.waits.size > 1) return undefined
     const left = beganAt + Math.min(ms, suspect ? LONG_ERROR_DELAY_MS : ERROR_DELAY_MS) - this.clock.monotonic()
     return left > 0 ? sleep(this.clock, left) : undefined
   }
@@ -303,7 +366,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   load(): Promise<void> {
     const { signal } = this.#abort
     const read = (from: number): Promise<StepsReply> => this.#host.readSteps(this.#run, from, signal)
-    return (this.#loaded ??= abortable(this.#replay.load(read), signal))
+    const loaded = (inbox: InboxReply | undefined): void => inbox && this.#waits.read(inbox)
+    return (this.#loaded ??= abortable(this.#replay.load(read).then(loaded), signal))
   }
 
   /** Runs a call that has no stored outcome, and stores its outcome. */
@@ -319,7 +383,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const earlier = call.step.retries > 0 ? replay.store.outcomeOf(key)?.details : undefined
     let { failures, dueAt } = earlier?.dueAt ? earlier : NO_DETAILS
     for (;;) {
-      if (dueAt > 0) await this.#awaitRetry(call, dueAt)
+      if (dueAt > 0) await this.#awaitRetry(call, dueAt, replay.store.outcomeOf(key)?.details.dueAt === dueAt)
       await this.#reclaim()
       if (this.#mustMove() && this.#mayMove(call)) await this.#awaitMove(call)
       await replay.whenDecided()
@@ -384,12 +448,22 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       await this.#wait(call, new Promise<void>((resolve) => (call.onNestedClosed = resolve)))
   }
 
-  async #awaitRetry(call: OpenCall, dueAt: number): Promise<void> {
+  async #awaitRetry(call: OpenCall, dueAt: number, isStored: boolean): Promise<void> {
     const ms = Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER)
     // Giving up the slot suspends the handler's own time limit, which the delay must not use up.
     call.keepsSlot = ms <= TRANSIENT_RETRY_MAX && this.#run.slot?.maxDuration === undefined
-    if (ms > 0) await this.#wait(call, pause(this.clock, ms, call.controller.signal))
+    if (ms > TRANSIENT_RETRY_MAX && isStored) {
+      const waiter = {
+        name: call.step.name,
+        names: [],
+        dueAt: Math.ceil(this.#waits.now + ms),
+        interest: new WaitInterest()
+      }
+      waiter.interest.hold()
+      await this.#waitAs(call, waiter, pause(this.clock, ms, call.controller.signal))
+    } else if (ms > 0) await this.#wait(call, pause(this.clock, ms, call.controller.signal))
     call.keepsSlot = call.wantsNewAttempt = false
+    this.hasAdvanced = true
   }
 
   #throwIfVoid({ controller, isVoid }: OpenCall): void {
@@ -450,6 +524,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   async #settle(call: OpenCall, known: KnownStep, read: () => unknown): Promise<unknown> {
+    this.hasAdvanced ||= known.position >= this.store.loaded
     // An HTTP worker may repeat a request, and its call would then seem to follow itself.
     if (this.#run.portable !== undefined && call.scope.hasSettled(known)) return read()
     // A replay repeats the handler's delays, so it restarts the time limit where the first attempt did.
@@ -466,14 +541,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /**
    * Ends a call of an attempt that is over. If the job goes on, the handler must not notice, so the call never settles.
+   * Neither does a wait that the handler has left open, whose rejection would often be unhandled.
    */
-  #fail(reason: MeshError): Promise<never> {
+  #fail(reason: MeshError, isWait = false): Promise<never> {
     const goesOn =
       reason.code === 'ERR_STOPPED' ||
-      reason === POSTPONED ||
-      reason === RESTARTED ||
+      [POSTPONED, RESTARTED, PARKED, UNDONE].includes(reason) ||
       this.#run.hasMoved ||
-      (this.#isMoving && reason === ATTEMPT_OVER)
+      ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
     if (!goesOn || this.#run.portable !== undefined) return Promise.reject(reason)
     this.#run.strand(reason)
@@ -486,12 +561,126 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return ms >= OWN_WORK_MS || this.#hasOwnWork(call.outer)
   }
 
+  // ---- waits -------------------------------------------------------------------------------------------------------
+
+  /** Runs a wait that has no stored outcome. */
+  async #awaitEvent(call: OpenCall, key: string, wait: WaitCall): Promise<unknown> {
+    const replay = this.#replay
+    const { ms: startedAt, details, position } = replay.timerOf(call, key, wait, this.#waits.now)
+    const { promise, resolve, reject: fail } = Promise.withResolvers<KnownStep>()
+    const take: NonNullable<Waiter['end']>['take'] = (notification) => {
+      const ms = Math.max(0, Math.round(this.#waits.now - startedAt))
+      try {
+        resolve(replay.saveEvent(call, key, ms, notification))
+      } catch (error) {
+        fail(error)
+      }
+    }
+    const end = { awaitTurn: () => call.scope.order.whenEmpty(), take, fail }
+    replay.store.whenSaved(position)?.catch(fail)
+    const known = await this.#waitAs(call, { ...wait, name: call.step.name, dueAt: details.dueAt, end }, promise)
+    await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
+    return this.#settle(call, known, () => replay.read(known))
+  }
+
+  async #waitAs<T>(call: OpenCall, waiter: Waiter, promise: Promise<T>): Promise<T> {
+    // The timeout of an outer step is not stored.
+    call.mayPark = call.step.expiry === undefined
+    this.#waits.add(waiter)
+    try {
+      return await this.#wait(call, promise)
+    } finally {
+      call.mayPark = false
+      this.#waits.delete(waiter)
+    }
+  }
+
+  readInbox(after: number): Promise<InboxReply> {
+    return this.#host.readInbox(this.#run, after, this.#abort.signal)
+  }
+
+  mayEndWait(at: number): boolean {
+    const mayBeFirst = ({ isChild, outcome, finishedAt }: OpenCall): boolean =>
+      isChild && outcome === undefined && finishedAt !== 0 && (finishedAt ?? at) <= at
+    return this.#end === undefined && !this.#isMoving && !this.#open.values().some(mayBeFirst)
+  }
+
+  waitsRest(): void {
+    this.#host.changed(this.#run, false)
+    this.review()
+  }
+
+  /** Ends the run if it only waits for events that the voters can wait for, and would lose no paid work. */
+  #park(): boolean {
+    const waits = this.#waits
+    const mayPark = (call: OpenCall): boolean =>
+      call.mayPark || (call.nested > 0 && !call.isWaiting && !this.#hasOwnWork(call))
+    if (!waits.isOpen || !this.#run.mayRestart || this.store.isUndo || !this.#open.values().every(mayPark)) return false
+    if (!waits.park(this.#run.isLeaving ? Number.NEGATIVE_INFINITY : WAITING_MS)) return false
+    this.parked = { awaited: waits.awaited!, seen: waits.seen }
+    this.#postpone(PARKED, POSTPONE_MS)
+    return true
+  }
+
+  // ---- undo --------------------------------------------------------------------------------------------------------
+
+  /** Call after the load. If there is nothing to undo, it ends the attempt. */
+  prepareUndo(): void {
+    const undo = (this.#undo = new StepUndo(this.#run.skippedUndos!, {
+      clock: this.clock,
+      store: this.store,
+      read: (known) => this.#replay.read(known),
+      call: (step, work) => this.step(step, work),
+      end: (failure) => this.#endUndo(failure)
+    }))
+    if (undo.isEmpty) undo.begin()
+  }
+
+  /** Resolves with whether the caller gets the stored outcome, or else nothing. Most calls without one never settle. */
+  async #replayForUndo(
+    call: OpenCall,
+    known: KnownStep | undefined,
+    wait: WaitCall | undefined,
+    run: () => Promise<unknown>
+  ): Promise<boolean> {
+    const undo = this.#undo!
+    const isStep = !call.isChild && wait === undefined
+    call.ownSince = this.clock.monotonic()
+    if (undo.reach(call, known) && isStep)
+      await abortable(
+        run().catch(() => {}),
+        call.controller.signal
+      )
+    if (known !== undefined && !undo.hasBegun) return true
+    await this.#wait(call, undo.hold(call, !undo.hasBegun && (isStep || wait?.names.length === 0)))
+    return false
+  }
+
+  #endUndo(failure?: { readonly step?: string; readonly error: unknown }): void {
+    const run = this.#run
+    if (this.#abort.signal.aborted) return
+    this.failedCall = failure?.step === undefined ? undefined : { step: failure.step }
+    this.abort(UNDONE)
+    if (failure === undefined) run.done()
+    else run.refuse(failure.error, undefined, true, adviceFor(failure.error, run.slot?.retries, this.clock.now()))
+    run.slot?.interrupt(UNDONE)
+  }
+
+  /** The handler's own end does not count. Its time limit ends with it, so the undo gets another. */
+  #outliveHandler(undo: StepUndo): void {
+    const limit = this.#run.slot?.maxDuration ?? DEFAULT_MAX_DURATION_MS
+    const error = new MeshError('ERR_TIMEOUT', `The undo took longer than ${limit} ms.`)
+    this.#timer ??= this.clock.after(Math.min(limit, MAX_TIMER_MS), () => this.#endUndo({ error }))
+    this.#abort.signal.addEventListener('abort', () => queueMicrotask(() => this.#run.refuse(INTERRUPTED)))
+    undo.begin()
+  }
+
   // ---- activity ----------------------------------------------------------------------------------------------------
 
   #opened(call: OpenCall): void {
     const { step, scope, outer } = call
     this.#open.set(step, call)
-    if (!step.forgetsErrors) scope.open.add(call)
+    if (!step.forgetsErrors) (step.isWait ? scope.waits : scope.open).add(call)
     if (outer !== undefined && outer.nested++ === 0) outer.ownMs += this.clock.monotonic() - outer.ownSince
     if (outer?.isDropped) this.#drop(call)
     this.#update(outer)
@@ -501,7 +690,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #closed(call: OpenCall): void {
     const { step, scope, outer } = call
     this.#open.delete(step)
-    scope.open.delete(call)
+    ;(step.isWait ? scope.waits : scope.open).delete(call)
+    if (call.isChild) this.#waits.review()
     if (outer !== undefined && --outer.nested === 0) outer.ownSince = this.clock.monotonic()
     for (let at = outer; at !== undefined; at = at.outer) at.onNestedClosed?.()
     this.#update(outer)
@@ -518,7 +708,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.review()
   }
 
-  async #wait(call: OpenCall, promise: Promise<unknown>): Promise<unknown> {
+  async #wait<T>(call: OpenCall, promise: Promise<T>): Promise<T> {
     call.isWaiting = true
     this.#update(call)
     try {
@@ -558,24 +748,45 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     })
   }
 
-  /** No call is active. Hands the job over if the worker is stopping, and otherwise gives up the slot. */
+  /** No call is active. Hands the job over if the worker is stopping. Otherwise gives up the slot, and later parks. */
   #idle(): void {
     const run = this.#run
     const host = this.#host
     const bytes = PARENT_BYTES + run.bytes + this.store.bytes
     if (run.isLeaving && run.mayRestart) {
       if (this.#open.values().some((call) => this.#hasOwnWork(call))) return
+      if (!this.#wantsNewAttempt() && this.#park()) return
       this.abort(HANDED_OVER)
       run.slot?.interrupt(HANDED_OVER)
     } else if (this.#wantsNewAttempt()) this.#postpone(RESTARTED, 0)
-    else if (this.#waiting !== undefined || this.#open.values().some(({ keepsSlot }) => keepsSlot)) return
-    else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) this.#postpone(POSTPONED, POSTPONE_MS)
-    else {
+    else if (this.#undo?.hasBegun === false) this.#undo.stalled()
+    else if (this.#keepsSlot()) return
+    else if (this.#waiting !== undefined) this.#parkLater(this.#waiting.since)
+    else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
+      if (!this.#waits.isBusy && !this.#park()) this.#postpone(POSTPONED, POSTPONE_MS)
+    } else {
       this.#waiting = { bytes, since: this.clock.monotonic() }
       host.waitingBytes += bytes
       run.onWaiting?.()
       run.slot?.release()
+      this.#parkLater(this.#waiting.since)
     }
+  }
+
+  /** A handler whose open calls are only waits that it does not want is busy with plain code. */
+  #keepsSlot(): boolean {
+    const calls = [...this.#open.values()]
+    if (calls.some(({ keepsSlot }) => keepsSlot)) return true
+    return calls.every(({ step, outcome }) => step.isWait && outcome === undefined) && this.awaited === undefined
+  }
+
+  /** A short wait is cheaper than a replay. */
+  #parkLater(since: number): void {
+    if (!this.#waits.isOpen || this.store.isUndo) return
+    const left = since + WAITING_MS - this.clock.monotonic()
+    this.#timer?.cancel()
+    if (left > 0) this.#timer = this.clock.after(Math.ceil(left), () => this.review())
+    else this.#park()
   }
 
   #wantsNewAttempt(): boolean {
@@ -597,6 +808,15 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   defers(finish: () => void, end: AttemptEnd, error?: unknown, isTransient = false): boolean {
     if (this.#abort.signal.aborted) return false
     if (this.#end !== undefined) return true
+    if (this.#undo !== undefined) {
+      if (end !== 'cut' && end !== 'timeout') this.#outliveHandler(this.#undo)
+      else {
+        this.#noteFailure([], end, error, false)
+        this.#retry = undefined
+        this.abort(UNDONE)
+      }
+      return !this.#abort.signal.aborted
+    }
     // The handler may have given up on a call only because the handover delays it.
     if (this.#isMoving && this.#run.mayRestart && end !== 'cut') {
       this.#run.refuse(INTERRUPTED)
@@ -637,7 +857,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   #drop(call: OpenCall): void {
-    if (call.isRunning || !(call.isChild || call.outcome !== undefined))
+    if (call.isRunning || !(call.isChild || call.step.isWait || call.outcome !== undefined))
       this.#report([call], 'was aborted, because its handler left it running. Await each step.')
     call.isDropped = true
     if (!call.isChild) call.controller.abort(ATTEMPT_OVER)
@@ -686,6 +906,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     else if (reason === ATTEMPT_OVER)
       this.#report(running, 'was aborted, because it was still running long after its handler had ended.')
     if (this.#retry !== undefined) this.#rerunErrors = this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
+    this.#waits.stop()
+    this.#undo?.stop()
+    this.#timer?.cancel()
     this.#run.slot?.close()
     void this.#reclaim()
     this.store.abort(reason)
@@ -697,3 +920,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 }
 
 type Work = (call: OpenCall, context: StepContext) => Promise<unknown>
+
+function needsWaits({ isWait }: Step): MeshError {
+  const what = isWait ? 'A job that calls ctx.sleep() or ctx.waitFor()' : 'A step with "undo"'
+  return new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.4.0'))
+}

@@ -9,6 +9,7 @@ import type {
   BlockedRun,
   Call,
   CallOf,
+  InboxReply,
   RunReport,
   StepsReply,
   TakeoverReply
@@ -131,6 +132,10 @@ export class JobWorker implements RunHost {
     }
   }
 
+  notified({ agent, id, time, count }: CallOf<'notified'>): void {
+    this.#runs.get(runKey(agent, id, time))?.steps?.notified(count)
+  }
+
   accept(inbound: Inbound): void {
     const { peer, target } = inbound
     const message = inbound.message as WireMessage
@@ -156,7 +161,8 @@ export class JobWorker implements RunHost {
     this.#reporter.keepLeases()
     if (known !== undefined || ((isExclusive || run.attempt > 1) && this.records.has(key))) void this.#repeat(run)
     else {
-      if (isExclusive || (run.isTurn && message.guarantee!.maxRetries === 0)) this.#claims.add(run)
+      const startsOnce = isExclusive || (run.isTurn && message.guarantee!.maxRetries === 0)
+      if (startsOnce && !run.isUndo) this.#claims.add(run)
       this.#deliver(run)
     }
   }
@@ -380,8 +386,16 @@ export class JobWorker implements RunHost {
 
   readSteps(run: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
     const { agent, id, attempt } = run
-    const call = { op: 'steps', agent, id, attempt, from, version: COMMAND_VERSION } as const
-    const reply = this.#components.client.call<StepsReply>(call, { isWanted: () => !signal.aborted })
+    return this.#read(run, { op: 'steps', agent, id, attempt, from, version: COMMAND_VERSION }, signal)
+  }
+
+  readInbox(run: JobRun, after: number, signal: AbortSignal): Promise<InboxReply> {
+    const { agent, id, attempt } = run
+    return this.#read(run, { op: 'inbox', agent, id, attempt, after }, signal)
+  }
+
+  #read<Reply>(run: JobRun, call: Call, signal: AbortSignal): Promise<Reply> {
+    const reply = this.#components.client.call<Reply>(call, { isWanted: () => !signal.aborted })
     return reply.catch((error: MeshError) => {
       const isOver = error.code === 'ERR_ABORTED' || error.code === 'ERR_FENCED'
       if (isOver && !signal.aborted) this.#drop(run, error.code === 'ERR_FENCED')

@@ -151,7 +151,8 @@ export class Reporter<R extends ReportedRun> {
       // The outcome follows the last step and part, and never shares a report with a large one.
       const isWhole =
         steps + count === unsaved.length + run.parts.length && (steps + count === 0 || bytes < REPORT_BYTES)
-      const isWaiting = run.steps?.isWaiting === true
+      const { isWaiting = false, awaited } = run.steps ?? {}
+      if (awaited !== undefined) bytes += awaited.notifications.join().length + awaited.sleeps.join().length
       const { agent, id, time, attempt, phase, firstPart, portable } = run
       const outcome = isWhole ? run.outcome : undefined
       const shown = phase === 'ended' && !isWhole ? 'running' : phase
@@ -166,8 +167,8 @@ export class Reporter<R extends ReportedRun> {
         outcome,
         portable,
         steps:
-          steps > 0 || isWaiting || labelsParts
-            ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts }
+          steps > 0 || isWaiting || labelsParts || awaited
+            ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts, awaited }
             : undefined
       })
       parts += run.unreached?.length ?? 0
@@ -190,8 +191,12 @@ export class Reporter<R extends ReportedRun> {
     const runs = [...taken.values()]
     const portables = runs.some(({ portable }) => portable) ? runs.map(({ portable }) => portable ?? null) : undefined
     const unreached: [number, readonly number[]][] = []
-    for (const [i, run] of [...taken.keys()].entries())
+    const undoes: number[] = []
+    const reported = [...taken.keys()]
+    for (const [i, run] of reported.entries()) {
       if (run.unreached !== undefined && runs[i]!.outcome?.ok) unreached.push([i, run.unreached])
+      if (run.isUndo) undoes.push(i)
+    }
     const header = {
       epoch: leadershipIndex,
       serial,
@@ -199,7 +204,8 @@ export class Reporter<R extends ReportedRun> {
       recalls: true,
       portables,
       ...(unreached.length > 0 && { unreached }),
-      ...describe([...taken.keys()])
+      ...(undoes.length > 0 && { undoes }),
+      ...describe(reported)
     }
     const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs))) as ReportReply
     this.#probing = false
@@ -209,6 +215,7 @@ export class Reporter<R extends ReportedRun> {
     if (reply.verdicts === undefined) return false
     if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
+    for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.notified(count)
     let i = 0
     for (const [run, report] of taken) {
       unknown?.delete(run)

@@ -1,11 +1,10 @@
 /** Keeps the order of a caller's outcomes the same in every attempt. */
 
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
 
 /** The timer that won a race starts again in a replay, so a hold must last slightly longer than that timer. */
 const HOLD_MARGIN_MS = 1_000
-const MAX_TIMER_MS = 2 ** 31 - 1
 
 export interface StepOrderHost {
   readonly clock: Clock
@@ -90,6 +89,11 @@ export class StepOrder {
     if (ready === undefined) this.#start(false)
     else ready.then(onReady, onReady)
     return promise
+  }
+
+  /** Resolves when the caller has had all outcomes so far. One that is stored right then is certain to be its next. */
+  whenEmpty(): Promise<void> {
+    return this.wait(Number.MAX_SAFE_INTEGER, false)
   }
 
   /** Ends every wait, because the attempt is over. */

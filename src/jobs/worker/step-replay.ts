@@ -1,16 +1,27 @@
 /** Stores the outcomes of one attempt's calls, and replays those of earlier attempts. */
 
+import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError, propertyOf, RemoteError } from '../../../protocols/errors.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
-import { MAX_STEP_BYTES, MAX_UNREACHED } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_STEP_BYTES, MAX_UNREACHED, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { Parent, Part, StepDetails, StepsReply, Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type {
+  InboxReply,
+  Parent,
+  Part,
+  StepDetails,
+  StepsReply,
+  StoredNotification,
+  StoredStep,
+  Value
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { keyOf } from '../../agent/handlers/steps.ts'
 import type { Clock } from '../../base/ports.ts'
 import { canonicalData } from '../../delivery/sender/ids/canonical-data.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
-import { type ChildCall, failedAtOf, Step } from '../../messaging/step.ts'
+import { type ChildCall, failedAtOf, Step, type WaitCall } from '../../messaging/step.ts'
+import { deadlineOf } from '../../messaging/wait-options.ts'
 import type { RetryPlan } from '../core/retry-plan.ts'
 import { childOf } from '../records.ts'
 import { encodeValue } from '../values.ts'
@@ -59,11 +70,12 @@ export class StepReplay {
     this.#components = components
   }
 
-  async load(read: (from: number) => Promise<StepsReply>): Promise<void> {
+  async load(read: (from: number) => Promise<StepsReply>): Promise<InboxReply | undefined> {
     const { agent, id, time, attempt } = this.#components.run
-    const { sequence, generation } = await this.store.load(read)
+    const { sequence, generation, inbox } = await this.store.load(read)
     this.#origin = JSON.stringify([agent, id, time, sequence, generation])
     this.parent = { agent, id, sequence, attempt }
+    return inbox
   }
 
   /** Continues an attempt of an HTTP worker. Only the steps show what it has seen, so all of them count as seen. */
@@ -93,7 +105,10 @@ export class StepReplay {
    * Returns the call's key, and its outcome unless it has to run. `racedMs` is set if timing has decided that the call
    * begins while others are open, and is how long a replay may hold their outcomes for it.
    */
-  begin(call: OpenCall, racedMs: number | undefined): { key: string; known: KnownStep | undefined } {
+  begin(
+    call: OpenCall,
+    racedMs: number | undefined
+  ): { key: string; idempotencyKey: string; known: KnownStep | undefined } {
     const { store } = this
     const { step, scope } = call
     const own = keyOf(step, this.#origin)
@@ -104,12 +119,17 @@ export class StepReplay {
     if (scope.key === undefined && (store.hasRaces || racedMs !== undefined)) this.#holdRaces(scope, call.outer?.step)
     if (known === undefined && racedMs !== undefined && call.ordinal > scope.racedUpTo) this.#saveRace(call, racedMs)
     if (known === undefined) for (const part of this.#earlierParts.get(step.name) ?? []) this.keepPart(call, part)
-    return { key, known }
+    const generation = store.generationOf(key)
+    // A step that was undone must take effect again, so it and its nested calls get new keys.
+    if (generation > 0) step.path += `@${generation}`
+    return { key, idempotencyKey: generation > 0 ? keyOf(step, this.#origin) : key, known }
   }
 
   /** A commit's conflict runs the whole handler again within its attempt, so that error must not be replayed to it. */
   #runsAgain({ step }: OpenCall, { details, value, isRetried, isReached }: KnownStep): boolean {
-    if (details.kind !== 'error') return false
+    if (this.store.isUndo && !step.isUndoing) return false
+    if (details.kind !== 'error') return isRetried
+    if (step.undoes !== undefined) return true
     return (
       isRetried || step.forgetsErrors || (isReached && propertyOf(decodeStepError(value), 'code') === 'ERR_CONFLICT')
     )
@@ -161,6 +181,14 @@ export class StepReplay {
     return this.store.outcomeOf(key)?.details.failedAt || undefined
   }
 
+  /** Returns the wait's timer, which it stores unless an earlier attempt has. `now` is the leader's time. Throws. */
+  timerOf({ step }: OpenCall, key: string, { time }: WaitCall, now: number): KnownStep {
+    const known = this.store.timerOf(key)
+    if (known !== undefined) return known
+    const details = { ...NO_DETAILS, kind: 'timer', dueAt: time === undefined ? NEVER : deadlineOf(time, now) } as const
+    return this.#add({ key, name: step.name, isChild: false, ms: Math.floor(now), value: NO_VALUE, details })
+  }
+
   /** Empty for data that cannot be sent. */
   digestOf({ agent, type, data }: ChildCall): Uint8Array {
     try {
@@ -188,7 +216,8 @@ export class StepReplay {
     key: string,
     ms: number,
     result: unknown,
-    digest: Uint8Array | undefined
+    digest: Uint8Array | undefined,
+    notification = 0
   ): KnownStep | undefined {
     const { store } = this
     const { step, isChild, scope } = call
@@ -203,17 +232,38 @@ export class StepReplay {
       const kind = isReference ? 'reference' : 'value'
       const parts = this.#partsOf(call, value)
       const seen = scope.hasError ? call.seen : 0
-      const isPlain = !isChild && seen === 0 && byteTypes === '' && parts.length === 0
+      const { undo, undoes: retried = NO_DETAILS.retried } = step
+      const isPlain = !isChild && !undo && byteTypes === '' && seen + parts.length + retried.length + notification === 0
       const details: StepDetails | undefined = isPlain
         ? undefined
-        : { ...NO_DETAILS, kind, seen, byteTypes, parts, digest: digest ?? EMPTY }
-      const known = store.add({ key, name: step.name, isChild, ms, value: isReference ? NO_VALUE : value, details })
-      this.#components.changed(true)
-      return known
+        : {
+            ...NO_DETAILS,
+            kind,
+            seen,
+            byteTypes,
+            parts,
+            digest: digest ?? EMPTY,
+            retried,
+            notification,
+            hasUndo: !!undo
+          }
+      return this.#add({ key, name: step.name, isChild, ms, value: isReference ? NO_VALUE : value, details })
     } catch (error) {
       if (error !== store.refusal) this.#final.add(error)
       throw error
     }
+  }
+
+  /** Stores the end of a wait, which takes its notification out of the job's inbox. Throws. */
+  saveEvent(call: OpenCall, key: string, ms: number, taken: StoredNotification | undefined): KnownStep {
+    const value = taken && { name: taken.name, data: readDataCopy(taken.data, 0, taken.code) }
+    return this.saveValue(call, key, ms, value, undefined, taken?.number)!
+  }
+
+  #add(step: StoredStep): KnownStep {
+    const known = this.store.add(step)
+    this.#components.changed(true)
+    return known
   }
 
   /**
@@ -337,7 +387,9 @@ export class StepReplay {
   /** How far the attempt has got: the stored values that it has reached, or whose outer step it has replayed. */
   reachedValues(isResumed: boolean): number {
     const { store } = this
-    const values = store.outcomes().reduce((count, { details }) => count + Number(details.kind !== 'error'), 0)
+    if (store.isUndo)
+      return store.outcomes().reduce((count, { details }) => count + Number(details.kind !== 'error'), 0)
+    const values = store.outcomes().reduce((count, known) => count + Number(isValue(known)), 0)
     // The calls that an HTTP worker has made at another gateway are unknown here.
     if (isResumed) return values
     return values - this.#valuesOutside(({ isReached, position }) => isReached && position < store.loaded).length
@@ -347,7 +399,7 @@ export class StepReplay {
   #valuesOutside(isOuter: (known: KnownStep) => boolean): number[] {
     const unreached = this.store
       .outcomes()
-      .filter(({ isReached, details }) => !isReached && details.kind !== 'error')
+      .filter((known) => !known.isReached && isValue(known))
       .toArray()
     if (unreached.length === 0) return []
     const outer = new Set(this.store.outcomes().flatMap((known) => (isOuter(known) ? [known.name] : [])))
@@ -355,4 +407,8 @@ export class StepReplay {
       outer.has(name) || name.matchAll(/\//g).some(({ index }) => outer.has(name.slice(0, index)))
     return unreached.flatMap(({ name, position }) => (isNested(name) ? [] : position))
   }
+}
+
+function isValue({ details, isRetried }: KnownStep): boolean {
+  return details.kind !== 'error' && !isRetried
 }

@@ -31,7 +31,7 @@ interface Stage {
   readonly after: string
 }
 
-/** One call of `ctx.step()` or `ctx.child()`, from its start until its caller has the outcome. */
+/** One call of `ctx.step()`, `ctx.child()` or a wait, from its start until its caller has the outcome. */
 export class OpenCall {
   readonly step: Step
   readonly isChild: boolean
@@ -71,6 +71,10 @@ export class OpenCall {
   keepsSlot = false
   /** It waits for a retry after it has reported progress, which a client discards only when the attempt changes. */
   wantsNewAttempt = false
+  /** It waits for an event that would also wake its job at the voters. */
+  mayPark = false
+  /** For a child, once the voters have it: when it ended before this attempt, or 0. */
+  finishedAt: number | undefined
   /** Called when a call within it has closed. */
   onNestedClosed: (() => void) | undefined
   /**
@@ -125,8 +129,9 @@ export class StepScope {
   readonly order: StepOrder
   /** When its caller began or made its first call, in monotonic ms. */
   readonly beganAt: number
-  /** Oldest first. */
+  /** Oldest first. Waits are apart, because the loser of a race may stay open for good. */
   readonly open: Set<OpenCall> = new Set()
+  readonly waits: Set<OpenCall> = new Set()
   /** The caller has had the outcomes below this position. */
   seen = 0
   /** The caller has had an error, so it matters what its later calls follow. */
@@ -148,6 +153,11 @@ export class StepScope {
 
   get oldest(): OpenCall | undefined {
     return this.open.size === 0 ? undefined : this.open.values().next().value
+  }
+
+  /** The oldest open call, or else the oldest open wait. */
+  get rival(): OpenCall | undefined {
+    return this.oldest ?? (this.waits.size === 0 ? undefined : this.waits.values().next().value)
   }
 
   /** The branch of a timed call is unknown, so it counts as later than all outcomes. */

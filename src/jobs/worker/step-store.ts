@@ -1,9 +1,9 @@
 /** A run's copy of its job's steps, and the new ones on their way to the voters. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_STEP_BYTES, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_STEP_BYTES, maxStepBytes, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import type { StepDetails, StepsReply, StoredStep } from '../../../protocols/replicated-jobs/messages.ts'
-import { decodeStep, encodeStep, NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep, encodeStep, isUndoStep, NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { handled } from '../../base/deadline.ts'
 import { formatSize } from '../../base/units.ts'
 import { SHOWN_CHARS } from '../../messaging/step.ts'
@@ -18,7 +18,8 @@ export interface KnownStep extends StoredStep {
   readonly position: number
   /** Its call had failed before. */
   readonly isRepeat: boolean
-  /** The error or race no longer counts, because a retry was asked for, or the step runs again by itself. */
+  /** The error or race no longer counts, because a retry was asked for, or the step runs again by itself. A
+   * value no longer counts once it is undone. */
   isRetried: boolean
   /** This attempt has made its call. */
   isReached: boolean
@@ -34,6 +35,8 @@ export class StepStore {
   bytes = 0
   /** False while a voter runs 0.3.0. Only values are stored then. */
   keepsDetails = false
+  /** The run undoes its job. */
+  isUndo = false
   /** Set once no further step can be stored in this run. */
   refusal: MeshError | undefined
   /** The number of steps that earlier attempts have stored. */
@@ -45,6 +48,9 @@ export class StepStore {
   /** The latest outcome of each call, and the races within each outer step, by key. */
   readonly #outcomes = new Map<string, KnownStep>()
   readonly #races = new Map<string, KnownStep[]>()
+  readonly #timers = new Map<string, KnownStep>()
+  /** How often each step was undone. */
+  readonly #undone = new Map<string, number>()
   readonly #earlierKeys = new Map<string, string>()
   readonly #saving: (PromiseWithResolvers<void> | undefined)[] = []
 
@@ -71,6 +77,17 @@ export class StepStore {
 
   outcomeOf(key: string): KnownStep | undefined {
     return this.#outcomes.get(key)
+  }
+
+  timerOf(key: string): KnownStep | undefined {
+    return this.#timers.get(key)
+  }
+
+  /** How often the step has run and been undone before its current run. An undo still sees the run that it undoes. */
+  generationOf(key: string): number {
+    const undone = this.#undone.size === 0 ? 0 : (this.#undone.get(key) ?? 0)
+    const latest = undone > 0 && this.isUndo ? this.#outcomes.get(key) : undefined
+    return latest?.details.hasUndo && latest.isRetried ? undone - 1 : undone
   }
 
   outcomes(): MapIterator<KnownStep> {
@@ -103,7 +120,7 @@ export class StepStore {
     const isExempt = step.details?.kind === 'retry'
     if (this.refusal !== undefined && !isExempt) throw this.refusal
     const bytes = encodeStep(this.keepsDetails ? step : { ...step, details: undefined })
-    if (this.bytes + bytes.length + RECORD_OVERHEAD > MAX_STEP_BYTES && !isExempt) {
+    if (this.bytes + bytes.length + RECORD_OVERHEAD > maxStepBytes(this.isUndo) && !isExempt) {
       const summary = `Step "${step.name}" takes the job's steps beyond their limit of ${formatSize(MAX_STEP_BYTES)}.`
       const remedy = 'Store large values elsewhere and return a reference, or move steps into children.'
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} ${remedy}`)
@@ -131,11 +148,14 @@ export class StepStore {
       position,
       isRepeat,
       isRetried: details.dueAt > 0,
-      isReached
+      isReached: isReached || isUndoStep(details)
     }
     this.#steps[position] = known
     for (const retried of details.retried) if (this.#steps[retried]) this.#steps[retried].isRetried = true
+    const undone = isUndoStep(details) ? this.#steps[details.retried[0]!]?.key : undefined
+    if (undone !== undefined) this.#undone.set(undone, (this.#undone.get(undone) ?? 0) + 1)
     if (details.kind === 'retry') this.retriedAt = position
+    else if (details.kind === 'timer') this.#timers.set(key, known)
     else if (details.kind === 'race') (this.#races.get(key) ?? this.#races.set(key, []).get(key)!).push(known)
     else {
       this.#outcomes.set(key, known)

@@ -51,6 +51,10 @@ interface RunSteps {
 /** Takes what a handler produces for a replicated job. */
 export interface JobOutput {
   readonly attempt: number
+  /** A run that resumes after a wait shows the attempt that began the wait. */
+  readonly shownAttempt: number
+  /** The run undoes the job's steps. */
+  readonly isUndo: boolean
   /** No local state ties the job's key to this node. */
   readonly mayLeave: boolean
   /** An earlier attempt has changed the local state of this node. */

@@ -33,7 +33,7 @@ export interface AccessQuery {
 /** Actions that are authorized per host instead of per agent. */
 const HOST_ACTIONS: ReadonlySet<Action> = new Set([
   ...(['subscribe', 'vote', 'propose', 'read', 'lock'] as const),
-  ...(['admin', 'gossip', 'state', 'limit'] as const)
+  ...(['admin', 'gossip', 'state', 'limit', 'notify'] as const)
 ])
 
 /** Placeholder PeerId of the local node, whose agent names need no binding. */

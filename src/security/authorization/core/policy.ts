@@ -44,7 +44,8 @@ const DEFAULT_DENY: Decision = { allowed: false, rule: undefined }
 /** The decisions for these actions until a rule names them, so that rules written without them keep their meaning. */
 const OPT_IN: readonly (readonly [Action, Decision])[] = [
   ['state', DEFAULT_DENY],
-  ['limit', OPEN]
+  ['limit', OPEN],
+  ['notify', DEFAULT_DENY]
 ]
 
 /**
@@ -100,7 +101,7 @@ export class Policy implements Authority {
     return this.rules.length === 0
   }
 
-  /** Whether the rules decide the action. For `state` and `limit` they do so only if one of them names it. */
+  /** Whether the rules decide the action. For `state`, `limit` and `notify` they do so only if one of them names it. */
   covers(action: Action): boolean {
     return !this.open && !this.#inactive.has(action)
   }

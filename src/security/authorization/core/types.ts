@@ -4,7 +4,7 @@ import type { MeshError } from '../../../../protocols/errors.ts'
 
 export const ACTIONS = [
   ...(['request', 'send', 'publish', 'subscribe', 'host', 'vote', 'propose'] as const),
-  ...(['read', 'lock', 'gossip', 'pipeline', 'admin', 'state', 'limit'] as const)
+  ...(['read', 'lock', 'gossip', 'pipeline', 'admin', 'state', 'limit', 'notify'] as const)
 ] as const
 
 export type Action = (typeof ACTIONS)[number]

@@ -1,0 +1,227 @@
+/** Decides which of a run's open waits ends next, and with which notification. */
+
+import { MAX_AWAITED, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
+import type { AwaitedEvents, InboxReply, StoredNotification } from '../../../protocols/replicated-jobs/messages.ts'
+import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
+import { WaitInterest } from '../../messaging/wait-interest.ts'
+
+export interface Waiter {
+  readonly name: string
+  /** The names of its notifications. A sleep has none. */
+  readonly names: readonly string[]
+  /** By the leader's clock, or `NEVER`. */
+  readonly dueAt: number
+  readonly interest: WaitInterest
+  /** Undefined for the delay of a step's own retry, which has its own timer. */
+  readonly end?: WaitEnd
+}
+
+export interface WaitEnd {
+  /** Resolves once the caller has had all earlier outcomes, and the run has its slot. */
+  awaitTurn(): Promise<void>
+  /** Stores the outcome. */
+  take(notification: StoredNotification | undefined): void
+  fail(error: unknown): void
+}
+
+export interface JobWaitsHost {
+  readonly clock: Clock
+  readInbox(after: number): Promise<InboxReply>
+  /** False while the attempt is ending, or while a child may turn out to have ended by this time. */
+  mayEndWait(at: number): boolean
+  /** No wait can end now. */
+  waitsRest(): void
+}
+
+/** A deadline, or a notification, that can end a wait. */
+interface WaitEvent {
+  readonly waiter: Waiter
+  readonly at: number
+  readonly notification: StoredNotification | undefined
+}
+
+/**
+ * Waits end one at a time, in the order of their events by the leader's clock. A race therefore has the same winner
+ * however late its job resumes.
+ *
+ * Invariant: a deadline ends a wait only once every earlier notification is known.
+ */
+export class JobWaits {
+  readonly #host: JobWaitsHost
+  /** In call order, each with the review in which the handler last began to await it. */
+  readonly #waiters = new Map<Waiter, number>()
+  readonly #unread = new Set<StoredNotification>()
+  /** The children that had ended before this attempt, and that let earlier events go first. */
+  readonly #children = new Map<() => void, number>()
+  /** The notifications up to `#through` are known here, and the job has at least `#count`. */
+  #through = 0
+  #count = 0
+  /** The leader's time at the last read, and its lead over the monotonic clock. */
+  #readAt = 0
+  #offset = 0
+  #reviews = 0
+  #state: 'resting' | 'busy' | 'stopped' = 'resting'
+  #timer: Timer | undefined
+
+  constructor(host: JobWaitsHost) {
+    this.#host = host
+  }
+
+  /** The leader's time, in ms since 1970. */
+  get now(): number {
+    return this.#host.clock.monotonic() + this.#offset
+  }
+
+  get isOpen(): boolean {
+    return this.#waiters.size > 0
+  }
+
+  /** Whether a wait may be about to end. */
+  get isBusy(): boolean {
+    return this.#state === 'busy'
+  }
+
+  /** The number of notifications that this run knows of. */
+  get seen(): number {
+    return this.#through
+  }
+
+  /** Undefined if the handler wants none of its waits. */
+  get awaited(): AwaitedEvents | undefined {
+    const wanted = this.#wanted()
+    if (wanted.length === 0) return undefined
+    const first = (names: string[]): string[] => [...new Set(names)].slice(0, MAX_AWAITED)
+    return {
+      notifications: first(wanted.flatMap(({ names }) => names)),
+      sleeps: first(wanted.flatMap(({ name, names }) => (names.length === 0 ? name : []))),
+      until: wanted.reduce((earliest, { dueAt }) => Math.min(earliest, dueAt), NEVER)
+    }
+  }
+
+  #wanted(): Waiter[] {
+    return [...this.#waiters.keys()].filter(({ interest }) => interest.isWanted)
+  }
+
+  read({ time, count, unread, through }: InboxReply): void {
+    for (const notification of unread) this.#unread.add(notification)
+    this.#offset = time - this.#host.clock.monotonic()
+    this.#readAt = time
+    this.#through = through
+    this.notified(count)
+  }
+
+  /** The job has this many notifications. */
+  notified(count: number): void {
+    if (count <= this.#count) return
+    this.#count = count
+    this.review()
+  }
+
+  add(waiter: Waiter): void {
+    waiter.interest.onChange = () => {
+      if (this.#waiters.has(waiter)) this.#waiters.set(waiter, this.#reviews)
+      this.review()
+    }
+    this.#waiters.set(waiter, this.#reviews)
+    this.review()
+  }
+
+  delete(waiter: Waiter): void {
+    this.#waiters.delete(waiter)
+  }
+
+  /** Resolves once no wait can end with an event before this time. */
+  before(time: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#children.set(resolve, time)
+    this.review()
+    return promise
+  }
+
+  /** Returns whether the run may end to wait at the voters, and then it must. It stays if a deadline is within `ms`. */
+  park(ms: number): boolean {
+    const wanted = this.#wanted()
+    if (this.#state !== 'resting' || wanted.some(({ dueAt }) => dueAt < this.now + ms)) return false
+    return WaitInterest.abandon(wanted.map(({ interest }) => interest))
+  }
+
+  /** Acts at the end of the event loop iteration, when the handler has begun to await its waits. */
+  review(): void {
+    if (this.#state !== 'resting' || this.#waiters.size + this.#children.size === 0) return
+    this.#state = 'busy'
+    this.#timer?.cancel()
+    this.#host.clock.endOfIteration(() => void this.#endWaits())
+  }
+
+  stop(): void {
+    this.#state = 'stopped'
+    this.#timer?.cancel()
+  }
+
+  async #endWaits(): Promise<void> {
+    let turnOf: Waiter | undefined
+    for (this.#reviews++; this.#state === 'busy'; ) {
+      const wanted = this.#wanted().filter(({ end }) => end !== undefined)
+      const listeners = wanted.filter(({ names }) => names.length > 0)
+      const event = this.#nextEvent(wanted)
+      const isDue = event !== undefined && (event.notification !== undefined || event.at <= this.now)
+      const isInDoubt = isDue && event.notification === undefined && event.at > this.#readAt
+      if (listeners.length > 0 && (this.#through < this.#count || isInDoubt)) {
+        turnOf = undefined
+        await this.#readInbox(listeners)
+        continue
+      }
+      for (const [resolve, time] of this.#children)
+        if ((!isDue || time <= event.at) && this.#children.delete(resolve)) resolve()
+      if (!isDue || !this.#host.mayEndWait(event.at)) return this.#rest(isDue ? undefined : event?.at)
+      if (turnOf !== event.waiter) await (turnOf = event.waiter).end!.awaitTurn()
+      else {
+        turnOf = undefined
+        this.#end(event)
+        await new Promise<void>((resolve) => this.#host.clock.endOfIteration(resolve))
+        this.#reviews++
+      }
+    }
+  }
+
+  async #readInbox(listeners: readonly Waiter[]): Promise<void> {
+    try {
+      this.read(await this.#host.readInbox(this.#through))
+    } catch (error) {
+      for (const waiter of listeners) if (this.#waiters.delete(waiter)) waiter.end!.fail(error)
+    }
+  }
+
+  /** Of several waits for one notification, the most recently awaited gets it. The others may have lost a race. */
+  #nextEvent(waiters: readonly Waiter[]): WaitEvent | undefined {
+    const oldest = new Map<string, StoredNotification>()
+    for (const notification of this.#unread)
+      if (!oldest.has(notification.name)) oldest.set(notification.name, notification)
+    const events = waiters.map((waiter): WaitEvent => {
+      const inTime = waiter.names.flatMap((name) => oldest.get(name) ?? []).filter(({ time }) => time <= waiter.dueAt)
+      const notification = inTime.sort((a, b) => a.number - b.number)[0]
+      return { waiter, at: notification?.time ?? waiter.dueAt, notification }
+    })
+    const precedes = (a: WaitEvent, b: WaitEvent): boolean => {
+      if (a.notification === undefined || b.notification === undefined)
+        return a.at < b.at || (a.at === b.at && a.notification !== undefined)
+      if (a.notification !== b.notification) return a.notification.number < b.notification.number
+      return this.#waiters.get(a.waiter)! > this.#waiters.get(b.waiter)!
+    }
+    return events.length === 0 ? undefined : events.reduce((first, event) => (precedes(event, first) ? event : first))
+  }
+
+  #end({ waiter, notification }: WaitEvent): void {
+    if (!waiter.interest.claim()) return
+    this.#waiters.delete(waiter)
+    this.#unread.delete(notification!)
+    waiter.end!.take(notification)
+  }
+
+  #rest(until = NEVER): void {
+    this.#state = 'resting'
+    if (until < NEVER)
+      this.#timer = this.#host.clock.after(Math.min(Math.ceil(until - this.now), MAX_TIMER_MS), () => this.review())
+    this.#host.waitsRest()
+  }
+}

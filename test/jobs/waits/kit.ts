@@ -1,0 +1,23 @@
+import { replayMesh } from '../replay/kit.ts'
+
+export const HOUR = 3_600_000
+
+/** `replayMesh`, with the calls that concern the waits of its job. */
+export async function waitsMesh(...args: Parameters<typeof replayMesh>) {
+  const kit = await replayMesh(...args)
+  const { jobs, until, record } = kit
+  return {
+    ...kit,
+    notify: (name: string, data?: unknown, options?) => jobs.notify('worker', 'job', name, data, options),
+    /** Resolves with the record once the job has left its worker to wait. */
+    async parked() {
+      await until(async () => {
+        const { state, waitingFor } = await record()
+        return state === 'scheduled' && waitingFor !== undefined
+      })
+      return record()
+    },
+    cancel: () => jobs.cancel('worker', 'job'),
+    failure: () => kit.result().then(JSON.stringify, ({ code, message }) => ({ code, message }))
+  }
+}

@@ -1,0 +1,207 @@
+import assert from 'node:assert/strict'
+import { jobsMesh, REPLICATED } from '../kit.ts'
+import { hang } from '../replay/kit.ts'
+import { HOUR, waitsMesh } from './kit.ts'
+
+/** A step that pays for `item`, and whose undo pays for `-item`. */
+function booking(kit, ctx, item: string, undoMs = 0) {
+  return ctx.step(item, () => kit.pay(item), { undo: (value) => kit.pay(`-${value}`, undoMs) })
+}
+
+describe('the undo of a step', () => {
+  for (const kind of ['receive', 'handle']) {
+    it(`runs in reverse order once the job has failed for good (${kind})`, async () => {
+      await using kit = await waitsMesh({ charge: 9 }, kind)
+      const handler = async (ctx, { step }) => {
+        await booking(kit, ctx, 'seat')
+        await booking(kit, ctx, 'hotel', 500)
+        await step('charge')
+      }
+      await kit.start(handler, { maxRetries: 1 })
+      await kit.until(() => kit.calls.includes('-hotel'))
+      const during = await kit.record()
+      assert.deepEqual(during.undo, { state: 'running', outcome: 'failed', failures: [] })
+      assert.deepEqual(
+        [during.error!.message, await kit.cancel(), await kit.notify('go')],
+        ['charge is down', false, 'finished']
+      )
+      assert.equal((await kit.failure()).message, 'charge is down')
+      assert.deepEqual(kit.calls, ['seat', 'hotel', 'charge', 'charge', '-hotel', '-seat'])
+      const { state, undo, history, steps } = await kit.record()
+      assert.deepEqual([state, undo!.state], ['failed', 'succeeded'])
+      assert.deepEqual(
+        history!.map(({ outcome }) => outcome),
+        ['failed', 'failed', 'undone']
+      )
+      assert.deepEqual(steps!.map(({ name }) => name).slice(-2), ['hotel (undo)', 'seat (undo)'])
+      assert.equal(kit.eventsOf('job-failed').length, 1)
+    })
+  }
+
+  it('does not run if a retry succeeds', async () => {
+    await using kit = await waitsMesh({ charge: 1 })
+    await kit.start((ctx, { step }) => booking(kit, ctx, 'seat').then(() => step('charge')))
+    await kit.result()
+    assert.deepEqual([kit.calls, (await kit.record()).undo], [['seat', 'charge', 'charge'], undefined])
+  })
+
+  const places = {
+    waits: (ctx) => ctx.waitFor('approve'),
+    sleeps: (ctx) => ctx.sleep('nap', HOUR),
+    'runs a step': (ctx) => ctx.step('work', ({ signal }) => hang(signal))
+  }
+  for (const [place, stay] of Object.entries(places)) {
+    it(`runs when a job is cancelled that ${place}`, async () => {
+      await using kit = await waitsMesh()
+      await kit.start((ctx, { step }) =>
+        booking(kit, ctx, 'seat')
+          .then(() => stay(ctx))
+          .finally(() => step('after'))
+      )
+      await kit.mesh.advance(5_000)
+      assert.equal(await kit.cancel(), true)
+      assert.equal((await kit.failure()).code, 'ERR_ABORTED')
+      assert.deepEqual(kit.calls, ['seat', '-seat'])
+      assert.deepEqual((await kit.record()).undo, { state: 'succeeded', outcome: 'cancelled', failures: [] })
+    })
+  }
+
+  it('runs when the ttl of a waiting job ends', async () => {
+    await using kit = await waitsMesh()
+    await kit.start((ctx) => booking(kit, ctx, 'seat').then(() => ctx.waitFor('approve')), { ttl: 10_000 })
+    assert.equal((await kit.failure()).code, 'ERR_TTL')
+    assert.deepEqual(kit.calls, ['seat', '-seat'])
+  })
+
+  it('is retried, and then given up for the next one', async () => {
+    await using kit = await waitsMesh({ '-car': 1, '-hotel': 9 })
+    const handler = async (ctx) => {
+      for (const item of ['seat', 'hotel', 'car']) await booking(kit, ctx, item)
+      ctx.term('sold out')
+    }
+    await kit.start(handler, { maxRetries: 1 })
+    assert.equal((await kit.failure()).message, 'sold out')
+    assert.deepEqual(kit.calls.slice(3), ['-car', '-car', '-hotel', '-hotel', '-seat'])
+    const { state, failures } = (await kit.record()).undo!
+    assert.deepEqual(
+      [state, failures.map(({ step, error }) => [step, error.message])],
+      ['failed', [['hotel (undo)', '-hotel is down']]]
+    )
+    assert.deepEqual(
+      kit.eventsOf('job-undo-failed').map(({ step }) => step),
+      ['hotel (undo)']
+    )
+  })
+
+  it('outlasts an outage', async () => {
+    await using kit = await waitsMesh()
+    const end = kit.mesh.now + 60_000
+    const undo = () => {
+      if (kit.mesh.now < end) throw Object.assign(new Error('down'), { status: 503 })
+    }
+    await kit.start((ctx) => ctx.step('seat', () => 1, { undo }).then(() => ctx.term('no')))
+    await kit.failure()
+    assert.equal((await kit.record()).undo!.state, 'succeeded')
+  })
+
+  it('repeats nothing after a deployment', async () => {
+    await using kit = await waitsMesh()
+    await kit.start(async (ctx) => {
+      for (const item of ['seat', 'hotel']) await booking(kit, ctx, item, 500)
+      ctx.term('no')
+    })
+    await kit.deployDuring('-hotel')
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['seat', 'hotel', '-hotel', '-seat'])
+  })
+
+  it('makes retry() run the step again, with a new key and its nested and outer steps', async () => {
+    await using kit = await waitsMesh({ charge: 2 })
+    const keys: string[] = []
+    const handler = async (ctx, { step }) => {
+      await step('plan')
+      const reserve = ({ idempotencyKey }) => keys.push(idempotencyKey) && step('seat')
+      const undo = (seat, { idempotencyKey }) => keys.push(idempotencyKey) && step(`-${seat}`)
+      await ctx.step('trip', () => ctx.step('reserve', reserve, { undo }))
+      return step('charge')
+    }
+    await kit.start(handler, { maxRetries: 0 })
+    for (let i = 0; i < 2; i++) {
+      await kit.failure()
+      assert.equal(await kit.jobs.retry('worker', 'job'), true)
+    }
+    assert.equal(await kit.result(), 'charge')
+    assert.deepEqual(kit.calls, ['plan', 'seat', 'charge', '-seat', 'seat', 'charge', '-seat', 'seat', 'charge'])
+    assert.equal(new Set(keys).size, 5)
+    const { undo, unreachedSteps } = await kit.record()
+    assert.deepEqual([undo, unreachedSteps], [undefined, undefined])
+  })
+
+  it('passes over a step that a deployment has added, without running it', async () => {
+    await using kit = await waitsMesh()
+    const handler =
+      (isNew) =>
+      async (ctx, { step }) => {
+        if (isNew) await step('moderate')
+        await booking(kit, ctx, 'seat')
+        await ctx.waitFor('approve')
+      }
+    await kit.start(handler(false))
+    await kit.parked()
+    await kit.deploy(handler(true))
+    await kit.cancel()
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['seat', '-seat'])
+  })
+
+  it('reports a step that a deployment has renamed, and never goes past the wait', async () => {
+    await using kit = await waitsMesh()
+    const handler = (name) => async (ctx) => {
+      await booking(kit, ctx, 'seat')
+      await booking(kit, ctx, name)
+      await ctx.sleep('nap', HOUR)
+      await kit.pay('publish')
+    }
+    await kit.start(handler('hotel'), { maxRetries: 0 })
+    await kit.parked()
+    await kit.deploy(handler('room'))
+    await kit.cancel()
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['seat', 'hotel', '-seat'])
+    assert.match((await kit.record()).undo!.failures[0]!.error.message, /"hotel" cannot be undone/)
+  })
+
+  it('does not change the state again while the handler is replayed', async () => {
+    await using kit = await waitsMesh()
+    const counts: number[] = []
+    await kit.start(async (ctx) => {
+      await ctx.commit([{ type: 'put', key: 'runs', value: ((await ctx.state.get('runs')) ?? 0) + 1 }])
+      await ctx.step('seat', () => {}, { undo: async () => counts.push(await ctx.state.get('runs')) })
+      ctx.term('no')
+    })
+    await kit.failure()
+    assert.deepEqual(counts, [1])
+  })
+
+  it('covers cancelled descendants, keeps the key, and survives its worker and its leader', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const effects: string[] = []
+    const work = async ({ data }, ctx) => {
+      if (data === 'next') return effects.push(data)
+      await ctx.step('book', () => data, { undo: (value) => effects.push(`-${value}`) })
+      return data === 'parent' ? ctx.child('part', 'worker', 'child', { type: 'work' }) : hang(ctx.signal)
+    }
+    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await kit.front.send('worker', 'parent', { ...REPLICATED, id: 'job', key: 'k' })
+    const next = await kit.front.send('worker', 'next', { ...REPLICATED, key: 'k' })
+    await kit.mesh.advance(3_000)
+    await kit.mesh.crash(4)
+    await kit.jobs.cancel('worker', 'job')
+    await kit.mesh.crash(await kit.leader())
+    await kit.mesh.nodes[5]!.agent('worker', { receive: { work } })
+    await next.settled
+    await kit.until(async () => (await kit.jobs.counts())[0]!.cancelled === 2)
+    assert.deepEqual(effects.toSorted(), ['-child', '-parent', 'next'])
+    assert.ok(effects.indexOf('-parent') < effects.indexOf('next'))
+  })
+})
