@@ -64,10 +64,11 @@ async function repeat(
     let result: unknown
     try {
       const returned = handler(context.message, run)
-      // A handler whose job has moved never returns, and must not keep its locks.
+      // A handler whose job has moved never returns, and must not keep its locks. A wait that the handler returns
+      // must not take this race for one of the handler's own, so it is wrapped.
       result = await (context.inbound.job === undefined
         ? returned
-        : Promise.race([returned, context.inbound.job.stranded]))
+        : Promise.race([Promise.resolve(returned), context.inbound.job.stranded]))
     } catch (error) {
       if (!(await run.end())) throw error
     }

@@ -663,6 +663,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   suspended(send: JobSend, delay: number | undefined): void {
     const { answered, recorded } = send
     send.answered = false
+    send.failedStep = undefined
     if (answered && delay !== undefined) {
       send.closed = send.attempts
       this.record(send, 'delayed', Math.ceil(delay))
@@ -684,7 +685,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.error = shape
     send.closed = attempts
     if (send.undo === undefined) this.#announce('job-failed', send, this.#record(send, 'failed', attempts))
-    else this.#undoFailed(send, send.answered ? send.failedStep : undefined)
+    else this.#undoFailed(send, send.failedStep)
   }
 
   /** The undo goes on with the next step, which gets retries of its own. An error of no step ends it. */

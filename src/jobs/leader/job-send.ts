@@ -65,7 +65,7 @@ export class JobSend extends PendingSend {
   wakes: Wakes | undefined
   /** Set while the job is being undone. */
   undo: Undo | undefined
-  /** The step that has failed the last attempt. */
+  /** The step that has failed the open attempt. */
   failedStep: string | undefined
   /** What its run waits for, as the holder has last reported. */
   awaited: AwaitedEvents | undefined

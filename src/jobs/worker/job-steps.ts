@@ -809,7 +809,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (this.#abort.signal.aborted) return false
     if (this.#end !== undefined) return true
     if (this.#undo !== undefined) {
-      if (end !== 'cut' && end !== 'timeout') this.#outliveHandler(this.#undo)
+      const isUndosOwn = end !== 'succeeded' && Step.current?.isUndoing === true
+      if (end !== 'cut' && end !== 'timeout' && !isUndosOwn) this.#outliveHandler(this.#undo)
       else {
         this.#noteFailure([], end, error, false)
         this.#retry = undefined

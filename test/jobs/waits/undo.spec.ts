@@ -79,9 +79,9 @@ describe('the undo of a step', () => {
       for (const item of ['seat', 'hotel', 'car']) await booking(kit, ctx, item)
       ctx.term('sold out')
     }
-    await kit.start(handler, { maxRetries: 1 })
+    await kit.start(handler)
     assert.equal((await kit.failure()).message, 'sold out')
-    assert.deepEqual(kit.calls.slice(3), ['-car', '-car', '-hotel', '-hotel', '-seat'])
+    assert.deepEqual(kit.calls.slice(3), ['-car', '-car', ...Array(4).fill('-hotel'), '-seat'])
     const { state, failures } = (await kit.record()).undo!
     assert.deepEqual(
       [state, failures.map(({ step, error }) => [step, error.message])],
@@ -91,6 +91,19 @@ describe('the undo of a step', () => {
       kit.eventsOf('job-undo-failed').map(({ step }) => step),
       ['hotel (undo)']
     )
+  })
+
+  it('is given up at once by ctx.term()', async () => {
+    await using kit = await waitsMesh()
+    await kit.start(async (ctx) => {
+      await booking(kit, ctx, 'seat')
+      await ctx.step('hotel', () => {}, { undo: () => kit.pay('-hotel').then(() => ctx.term('too late')) })
+      ctx.term('sold out')
+    })
+    assert.equal((await kit.failure()).message, 'sold out')
+    assert.deepEqual(kit.calls, ['seat', '-hotel', '-seat'])
+    const [{ step, error }] = (await kit.record()).undo!.failures
+    assert.deepEqual([step, error.message], ['hotel (undo)', 'too late'])
   })
 
   it('outlasts an outage', async () => {
