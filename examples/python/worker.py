@@ -26,7 +26,7 @@ def letter(data, job):
     text = job.step("draft", draft)
     greeting = job.child("greeting", "writer", {"name": data["name"]}, type="greet")
     if job.attempt == 1:
-        # As if the letter had not been approved yet.
+        # As if the printer were busy.
         raise hosting.Postpone(seconds=0.1)
     return f"{greeting}. {text}"
 

@@ -104,31 +104,53 @@ describe('the recipes under failures [slow]', () => {
   it('drafts and asks once while it waits for a verdict, and publishes with one key if its worker dies', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, jobs, until } = kit
-    const verdicts = new Map<string, string>()
     const calls: string[] = []
     const keys: string[] = []
     const post = recipeHandler('post', {
-      verdicts,
       model: (topic: string) => calls.push(`draft ${topic}`),
       askReviewer: (id: string) => void calls.push(`ask ${id}`),
       publish: (_: unknown, key: string) => (keys.push(key) === 1 ? never() : undefined)
     })
-    await mesh.nodes[4]!.agent('editor', { receive: { post } })
-    await front.send('editor', 'tea', { ...REPLICATED, type: 'post', id: 'post', ttl: 5_000, maxRetries: 0 })
-    await assert.rejects(jobs.result('editor', 'post'), { code: 'ERR_TTL' })
+    let runs = 0
+    const counted: Receiver = (message, ctx) => {
+      runs++
+      return post(message, ctx)
+    }
+    await mesh.nodes[4]!.agent('editor', { receive: { post: counted } })
+    await front.send('editor', 'tea', { ...REPLICATED, type: 'post', id: 'post' })
+    await mesh.advance(MINUTE)
+    const { state, waitingFor, submittedAt } = (await jobs.get('editor', 'post'))!
+    assert.deepEqual([state, waitingFor!.notifications, runs], ['scheduled', ['approve', 'reject'], 1])
+    assert.equal(Math.round((waitingFor!.until! - submittedAt) / (60 * MINUTE)), 3 * 24)
 
-    await jobs.retry('editor', 'post')
-    await mesh.advance(2_000)
-    assert.notEqual((await jobs.get('editor', 'post'))!.state, 'failed')
-    verdicts.set('post', 'approved')
+    await jobs.notify('editor', 'post', 'approve')
     await until(() => keys.length === 1)
     await mesh.nodes[5]!.agent('editor', { receive: { post } })
     mesh.crash(4)
-    await until(async () => (await jobs.get('editor', 'post'))!.state !== 'running')
-    await jobs.retry('editor', 'post')
-    assert.equal(await jobs.result('editor', 'post'), 'approved')
+    assert.equal(await jobs.result('editor', 'post'), 'approve')
     assert.deepEqual(calls, ['draft tea', 'ask post'])
     assert.deepEqual(keys, [keys[0], keys[0]])
+  })
+
+  it('publishes nothing after a rejection that arrives before the wait, or without a verdict', async () => {
+    await using kit = await jobsMesh()
+    const { mesh, front, jobs } = kit
+    const published: string[] = []
+    const post = recipeHandler('post', {
+      model: (topic: string) => topic,
+      askReviewer: (id: string) => id === 'rejected' && jobs.notify('editor', id, 'reject'),
+      publish: (text: string) => published.push(text)
+    })
+    // Simulating three days would take too long, so the timeout is a minute.
+    const impatient: Receiver = (message, ctx) => {
+      const waitFor = (names: string[]) => ctx.waitFor(names, { timeout: MINUTE })
+      return post(message, { step: ctx.step.bind(ctx), waitFor } as typeof ctx)
+    }
+    await mesh.nodes[4]!.agent('editor', { receive: { post: impatient } })
+    for (const id of ['rejected', 'ignored']) await front.send('editor', 'tea', { ...REPLICATED, type: 'post', id })
+    assert.equal(await jobs.result('editor', 'rejected'), 'reject')
+    assert.equal(await jobs.result('editor', 'ignored'), 'expired')
+    assert.deepEqual(published, [])
   })
 
   it('repeats only the digests in flight when a worker dies, and only the failed ones on a retry', async () => {
