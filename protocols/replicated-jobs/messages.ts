@@ -141,6 +141,8 @@ export const SETBACKS = {
   ),
   /** Set from the first update of an undo on. While a job is being undone, it takes no update without it. */
   undo: f.optional(UNDO),
+  /** When the job was last retried after an undo. */
+  redoneAt: optionalCount,
   // `progress`, `step` and `notified` have only setbacks of their own.
   /** For `progress`: the members of its `Part`. */
   step: optionalText,

@@ -110,6 +110,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
   it('refuses the steps of a job, its takeover and a child in its name to a node that may not host its agent', async () => {
     const parent = { agent: 'worker', id: 'a', sequence: 1, attempt: 1 }
     await assert.rejects(call({ op: 'steps', ...parent, from: 0 }), FORBIDDEN)
+    await assert.rejects(call({ op: 'inbox', ...parent, after: 0 }), FORBIDDEN)
     await assert.rejects(call({ op: 'takeover', ...parent, key: 'guess' }), FORBIDDEN)
     const [answer] = (await call({ op: 'submit' }, submission([attributes('public.a')], 1, parent))) as {
       code: string
@@ -126,6 +127,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
   it('ignores a request to resynchronize from a peer that may not vote', async () => {
     const before = voter.counters().forbidden
     await call({ op: 'resync', epoch: 1_000_000 })
+    await call({ op: 'notified', agent: 'worker', id: 'a', time: 0, count: 1_000_000 })
     assert.equal(voter.counters().forbidden, before + 1)
   })
 

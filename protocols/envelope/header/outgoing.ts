@@ -26,6 +26,8 @@ export interface Extra {
   wakes?: readonly [count: number, attempt: number] | undefined
   /** Set if a replicated job is to be undone: the number of steps whose `undo` was given up. */
   undo?: number | undefined
+  /** When a replicated job was retried after an undo. */
+  redoneAt?: number | undefined
   /** Merged with the extensions of the attribute set. */
   extensions?: Message['extensions']
   /** Sequence number in the total order, starting at 1. */

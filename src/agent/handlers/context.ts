@@ -149,7 +149,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
 
   nak(delay?: number): void {
     checkDelay(delay)
-    this.fail(redelivery(), delay, false)
+    if (!this.job?.isOnlyReplayed) this.fail(redelivery(), delay, false)
   }
 
   postpone(ms: number): void {
@@ -158,7 +158,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
       const message = 'An at-most-once message cannot be postponed. Send it with delivery: "at-least-once".'
       throw new MeshError('ERR_UNSUPPORTED', message)
     }
-    this.#reject(error, ms, false)
+    if (!this.job?.isOnlyReplayed) this.#reject(error, ms, false)
   }
 
   /** Reports a failure of the handler. After a stop has aborted its signal, the stop is to blame. */
@@ -177,7 +177,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   }
 
   term(reason?: string): void {
-    this.refuse(terminated(reason))
+    if (!this.job?.isOnlyReplayed) this.refuse(terminated(reason))
   }
 
   working(): void {
@@ -338,16 +338,21 @@ export class CallContext implements Context {
   }
   nak(delay?: number): void {
     checkDelay(delay)
-    this.#control.refuse(redelivery(), delay)
+    this.#refuse(redelivery(), delay)
   }
   postpone(ms: number): void {
-    this.#control.refuse(postponed(ms), ms)
+    this.#refuse(postponed(ms), ms)
   }
   term(reason?: string): void {
-    this.#control.refuse(terminated(reason), undefined)
+    this.#refuse(terminated(reason), undefined)
   }
   working(): void {
     this.#control.working()
+  }
+
+  #refuse(error: MeshError, delay: number | undefined): void {
+    const control = this.#control
+    if (!this.call.job?.isOnlyReplayed) control.refuse(error, delay)
   }
 
   get #control(): JobControl {

@@ -25,6 +25,7 @@ import {
   type WorkItem
 } from '../work-item.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
+import { streamOf } from './reply-stream.ts'
 import { ReturningRuns, Slot, type SlotQueue, type SlotRun } from './slot.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
@@ -376,6 +377,14 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   /** An external slot is taken by the call of the handler, so that call cannot wait. */
   protected loadSteps(job: JobOutput | undefined): Promise<void> | undefined {
     return job === undefined || this.#host.slots !== undefined ? undefined : job.loadSteps()
+  }
+
+  /** The end of a handler that is replayed for an undo does not count. The run keeps its slot until it is stranded. */
+  protected outcomeOf(job: JobOutput, result: Promise<unknown>): Promise<unknown> {
+    if (!job.isUndo) return result
+    const ended = (error?: unknown): void => job.steps!.replayEnded(error)
+    result.then((value) => Array.fromAsync(streamOf(value) ?? [], () => {})).then(() => ended(), ended)
+    return new Promise(() => {})
   }
 
   get runsJob(): boolean {

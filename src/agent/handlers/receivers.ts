@@ -302,7 +302,11 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     const { message } = context
     context.owner = this
     const loading = this.loadSteps(context.job)
-    if (loading !== undefined) return loading.then(() => within(context, () => this.#handler(message, context)))
+    if (loading !== undefined)
+      return this.outcomeOf(
+        context.job!,
+        loading.then(() => within(context, () => this.#handler(message, context)))
+      )
     const before = enter(context)
     try {
       const result = this.#asynchronous

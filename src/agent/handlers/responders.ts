@@ -217,7 +217,10 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       const result =
         loading === undefined
           ? this.#handler(call.message, context)
-          : loading.then(() => within(run, () => this.#handler(call.message, context)))
+          : this.outcomeOf(
+              call.job!,
+              loading.then(() => within(run, () => this.#handler(call.message, context)))
+            )
       if (isThenable(result)) {
         this.#asynchronous = true
         work = Promise.resolve(result).then((value) => this.#respond(run, value))

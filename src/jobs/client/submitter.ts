@@ -252,7 +252,9 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
 }
 
 function needsRerun({ rerun }: PendingJob, known: ExistingJob | undefined): boolean {
-  if (typeof rerun === 'number') return known?.[0] === 'failed' && known[1] <= rerun
+  // The replay of a dead letter has no time, and leaves a cancelled child alone.
+  const isCancelled = known?.[0] === 'cancelled' && Number.isFinite(rerun)
+  if (typeof rerun === 'number') return (known?.[0] === 'failed' || isCancelled) && known[1] <= rerun
   // A leader of an earlier release does not say the state, so the retry finds out.
   return rerun && (known === undefined || known[0] === 'failed' || known[0] === 'cancelled')
 }

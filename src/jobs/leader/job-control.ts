@@ -1,5 +1,6 @@
 /** Cancels, retries and deletes jobs for clients. */
 
+import { MeshError } from '../../../protocols/errors.ts'
 import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { BulkReply, Call, Position, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
@@ -41,6 +42,11 @@ export class JobControl {
       if (stored.job.id !== id || !this.#hasFailed(row)) return false
       if (finishedAt !== undefined && finishedAt !== table.rows.endsAt[row]) return false
       // The retry deletes the id of an evicted job, and the send with `rerun` then submits it again.
+      if (op === 'retry' && finishedAt === undefined && this.#awaitsUndo(row))
+        throw new MeshError(
+          'ERR_CONFLICT',
+          `A child of job "${id}" is being undone. Retry the job once that has ended.`
+        )
       const problem = finishedAt !== undefined && table.rows.hasOnlyId(row) ? undefined : problemOf(stored)
       if (problem !== undefined) throw problem
       return true
@@ -64,7 +70,7 @@ export class JobControl {
     /** The jobs of this page whose change covers their descendants. */
     const roots = new Set<number>()
     const visit = async (row: number): Promise<boolean> => {
-      const mayRetry = (job: StoredJob): boolean => scan.matchesRow(row) && !problemOf(job)
+      const mayRetry = (job: StoredJob): boolean => scan.matchesRow(row) && !problemOf(job) && !this.#awaitsUndo(row)
       if (call.action === 'cancel' && !call.dryRun) await this.#cancelFamily(row, scan, roots, effects)
       else if (call.action === 'purge' && (await this.#isNeeded(row, call.parent ? undefined : scan))) return false
       else if (call.action !== 'retry')
@@ -240,6 +246,7 @@ export class JobControl {
     const isLost =
       send.bound === 'ephemeral' || send.error?.code === 'ERR_WORKER_LOST' || send.error?.code === 'ERR_TTL'
     if (isLost && isGone && !send.coordinated) send.bound = undefined
+    if (send.undo !== undefined) send.redoneAt = Math.ceil(sending.clock.now())
     send.restart(undefined)
     if (discardSteps) {
       proposer.requireUpgrade('discardSteps')
@@ -249,6 +256,12 @@ export class JobControl {
     const dueAt = at > 0 ? Math.ceil(at) : stored.submittedAt + delay
     const isEarly = at + delay > 0 && dueAt > sending.clock.now() && proposer.upgrade(3) > 2
     return this.#effectOf(dispatcher.record(send, 'requeued', ttl, isEarly ? { dueAt } : undefined))
+  }
+
+  /** A retry would meet the outcome of a descendant that has not ended yet, and so cannot be retried with it. */
+  #awaitsUndo(row: number): boolean {
+    const { undoing, family } = this.#components.state.table
+    return undoing.size > 0 && family.descendantsOf(row).some((child) => undoing.has(child))
   }
 
   #hasFailed(row: number): boolean {

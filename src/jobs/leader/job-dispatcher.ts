@@ -612,7 +612,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** A worker that knows no undo would run the job forwards. */
   #whyTooOld({ send, peer, exclusive }: Attempt<JobSend>, reports: boolean): MeshError | undefined {
     if (!reports && (exclusive || send.template.attributes.guarantee!.job!.turn)) return OLD_WORKER
-    return (send.wakes ?? send.undo) && !this.#components.roster.resumes(peer) ? CANNOT_RESUME : undefined
+    return (send.wakes ?? send.undo ?? send.redoneAt) && !this.#components.roster.resumes(peer)
+      ? CANNOT_RESUME
+      : undefined
   }
 
   progress(attempt: Attempt<JobSend>, running: boolean): Promise<unknown> | undefined {

@@ -65,6 +65,7 @@ export class JobSend extends PendingSend {
   wakes: Wakes | undefined
   /** Set while the job is being undone. */
   undo: Undo | undefined
+  redoneAt: number | undefined
   /** The step that has failed the open attempt. */
   failedStep: string | undefined
   /** What its run waits for, as the holder has last reported. */
@@ -112,6 +113,7 @@ export class JobSend extends PendingSend {
     if (setbacks === undefined) return
     this.wakes = setbacks.wakes
     this.undo = setbacks.undo
+    this.redoneAt = setbacks.redoneAt
     const { retries, crashes, failedOn = [], blocks = 0, steps = 0, lastOn, maxRetries, outage } = setbacks
     const charges = { failedOn, blocks, steps, lastOn, maxRetries, outage }
     this.setbacks = new Setbacks(Object.assign(new Charges(retries, crashes), charges))
@@ -135,8 +137,9 @@ export class JobSend extends PendingSend {
 
   /** Tells the next worker whether it resumes or undoes the job. */
   announceRun(): void {
-    const { draft, wakes, undo } = this
-    if ((wakes ?? undo) !== undefined) draft!.extra = { ...draft!.extra, steps: true, wakes, undo: undo?.skipped }
+    const { draft, wakes, undo, redoneAt } = this
+    if ((wakes ?? undo ?? redoneAt) !== undefined)
+      draft!.extra = { ...draft!.extra, steps: true, wakes, undo: undo?.skipped, redoneAt }
   }
 
   /** Gives the job the retries of a new one. Its next run begins a new attempt, even if the job was parked. */
@@ -166,7 +169,8 @@ export class JobSend extends PendingSend {
       setbacks,
       resumeBy: this.resumeBy,
       wakes: this.wakes,
-      undo: this.undo
+      undo: this.undo,
+      redoneAt: this.redoneAt
     })
   }
 
@@ -217,7 +221,7 @@ export class JobSend extends PendingSend {
 
   /** Undefined if there are none, which is the common case. */
   get storedSetbacks(): StoredSetbacks | undefined {
-    const { closed, error, bound, coordinated, home, portable, log, unreached, wakes, undo } = this
+    const { closed, error, bound, coordinated, home, portable, log, unreached, wakes, undo, redoneAt } = this
     if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable ?? unreached) === undefined)
       return undefined
     const { retries, crashes, blocks, failedOn, steps, lastOn, maxRetries, outage } = this.history.charges
@@ -233,7 +237,8 @@ export class JobSend extends PendingSend {
       history: log,
       ...(unreached && { unreached }),
       ...(wakes && { wakes }),
-      ...(undo && { undo })
+      ...(undo && { undo }),
+      ...(redoneAt && { redoneAt })
     }
   }
 }

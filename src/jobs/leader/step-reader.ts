@@ -7,6 +7,7 @@ import { COMMAND_VERSION, RECORD_OVERHEAD } from '../../../protocols/replicated-
 import { type AttemptError, decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type {
   Call,
+  CallOf,
   Parent,
   StepsReply,
   StoredStep,
@@ -69,6 +70,7 @@ export async function loadSteps(
   const upgrades = mayHost && proposer.upgrade(Math.min(version, COMMAND_VERSION)) > state.version
   // The previous attempt may have steps on their way into the log.
   await Promise.all([upgrades ? proposer.tick() : proposer.committed, confirm()])
+  if (mayHost && version > 2) await checkUnstored(state, call)
   const row = checkAttempt(components, peer, call)
   const isFull = !state.table.undoing.has(row) && !proposer.hasRoomForSteps(agent, RECORD_OVERHEAD)
   const { count: notified = 0, unread } = state.table.inboxes.get(row) ?? {}
@@ -94,6 +96,18 @@ export async function loadSteps(
     if (size >= REPLY_BYTES) break
   }
   return { ...reply, inbox: { time: Math.floor(components.clock.now()), count: notified, unread: [], through } }
+}
+
+/** A run that was cut off asks for the position of its last step. If the job has that step, its own undo covers it. */
+async function checkUnstored(state: JobState, { agent, id, attempt, from }: CallOf<'steps'>): Promise<void> {
+  const row = state.table.find(agent, id)
+  const steps = state.table.steps.get(row)
+  if (steps === undefined || goesOn(state, row)) return
+  for await (const found of read(state, steps, from, Math.min(from + 1, steps.length)))
+    if (found instanceof MeshError || found?.update.attempt === attempt)
+      throw found instanceof MeshError
+        ? found
+        : new MeshError('ERR_FENCED', `Job "${id}" has this step of its ended attempt.`)
 }
 
 /** Describes the last readable steps, without children. Without `outcomes`, it omits failed steps and all values. */

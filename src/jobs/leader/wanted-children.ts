@@ -22,6 +22,10 @@ export class WantedChildren {
   async isWanted(child: number, parent: number): Promise<boolean> {
     const { status, endsAt, sequence } = this.#state.table.rows
     if (status[parent] === Status.succeeded && endsAt[child]! <= endsAt[parent]!) return false
+    // A parent that was undone must repeat its steps first, so it retries each child when it reaches it.
+    const { undo, redoneAt = 0 } =
+      (await this.#state.readPartly(parent, undefined, ({ update }) => update?.setbacks)) ?? {}
+    if (undo !== undefined || endsAt[child]! <= redoneAt) return false
     if (!this.#replaced.has(sequence[parent]!)) this.#replaced.set(sequence[parent]!, this.#readReplaced(parent))
     const replaced = await this.#replaced.get(sequence[parent]!)!
     if (replaced.size === 0) return true

@@ -201,6 +201,14 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.skippedUndos !== undefined
   }
 
+  get redoneAt(): number {
+    return this.message.extra?.redoneAt ?? 0
+  }
+
+  get isOnlyReplayed(): boolean {
+    return this.isUndo && Step.current?.isUndoing !== true
+  }
+
   get target(): string {
     return this.agent
   }
@@ -397,7 +405,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   /** Whether the handler is repeating code whose progress is stored. */
   get #isReplaying(): boolean {
-    if (this.isUndo) return Step.current?.isUndoing !== true
+    if (this.isUndo) return this.isOnlyReplayed
     return this.#continues && !this.#isResumed && this.steps?.hasAdvanced !== true
   }
 
@@ -445,7 +453,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   get awaitsReturn(): boolean {
-    return !this.#hasReturned && (this.#commits > 0 || this.#hasCommitted)
+    return this.isUndo || (!this.#hasReturned && (this.#commits > 0 || this.#hasCommitted))
   }
 
   commitWith(
@@ -453,8 +461,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     coordinator: Coordinator | undefined,
     result: unknown
   ): Promise<void> {
-    // The handler is only replayed, so it must not change the state.
-    if (this.isUndo && Step.current?.isUndoing !== true) return Promise.resolve()
+    if (this.isOnlyReplayed) return Promise.resolve()
     const kept = result === undefined ? this.#result.result : encodeValue(result, 'result', this.#host.messageBytes)
     // The group's delivery log shows the commit, so a record there is needed only for a result.
     const needsRecord = this.commitsOnce && !this.isUndo && (coordinator === undefined || kept !== NO_VALUE)

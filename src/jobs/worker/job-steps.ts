@@ -16,13 +16,13 @@ import type {
   StepsReply
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
-import { DEFAULT_MAX_DURATION_MS } from '../../agent/handlers/handler-queue.ts'
+import { DEFAULT_MAX_DURATION_MS, DRAIN_TIMEOUT_MS } from '../../agent/handlers/handler-queue.ts'
 import { pause, stepDelay } from '../../agent/handlers/step-options.ts'
 import { ATTEMPT_OVER, INTERRUPTED } from '../../agent/work-item.ts'
 import type { Random } from '../../base/core/machine.ts'
 import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
-import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
 import { adviceFor, transientOf } from '../../delivery/transient-error.ts'
 import {
   type ChildCall,
@@ -41,7 +41,7 @@ import { StepOrder, type StepOrderHost } from './step-order.ts'
 import { StepReplay, type StepWarning } from './step-replay.ts'
 import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
-import { StepUndo } from './step-undo.ts'
+import { StepUndo, UNDONE } from './step-undo.ts'
 
 /** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
@@ -63,7 +63,7 @@ const LONG_ERROR_DELAY_MS = 10_000
 const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
 const PARKED = new MeshError('ERR_POSTPONED', 'The job has left this worker to wait, and continues later.')
-const UNDONE = new MeshError('ERR_POSTPONED', 'The handler was replayed only to undo its steps.')
+const UNDO_RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
 const RESTARTED = new MeshError(
   'ERR_POSTPONED',
   'A step has failed after reporting progress, so its retry gets a new attempt.'
@@ -83,6 +83,8 @@ export interface StepsRun extends RunAddress {
   readonly mayRestart: boolean
   /** Set if the run undoes its job: the number of steps that the leader has given up. */
   readonly skippedUndos: number | undefined
+  /** When the job was retried after an undo, or 0. Its children that had failed or were cancelled by then run again. */
+  readonly redoneAt: number
   /** Called when the run gives up its slot. */
   readonly onWaiting: (() => void) | undefined
   done(): void
@@ -133,8 +135,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #active = new Set<OpenCall | StepOrder>()
   readonly #waits = new JobWaits(this)
   #undo: StepUndo | undefined
-  /** Parks the run, or ends an undo whose handler has ended. */
-  #timer: Timer | undefined
+  #parkTimer: Timer | undefined
   #loaded: Promise<void> | undefined
   #signal: AbortSignal | undefined
   /** The failed call that an HTTP worker has named. */
@@ -205,9 +206,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#waiting === undefined && this.#open.values().some(({ isChild, mayPark }) => isChild || mayPark)
   }
 
-  /** Whether the handler has ended before its steps. */
+  /** Whether steps that may be paid for are about to end without a slot: after the handler, or around a short sleep. */
   get lingers(): boolean {
-    return this.#end !== undefined
+    if (this.#end !== undefined) return true
+    const isShort = (this.awaited?.until ?? Number.POSITIVE_INFINITY) < this.#waits.now + DRAIN_TIMEOUT_MS
+    return isShort && this.#open.values().some((call) => this.#hasOwnWork(call))
   }
 
   /** The positions of the stored steps that the handler has not reached. Undefined if they were not loaded. */
@@ -270,7 +273,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   child(step: Step, child: ChildCall): Promise<unknown> {
     return this.#call(step, child, async (call, context) => {
       try {
-        const failedAt = this.#replay.failedAt(context.idempotencyKey)
+        const failedAt = Math.max(this.#replay.failedAt(context.idempotencyKey) ?? 0, this.#run.redoneAt) || undefined
         const { result, hasOtherData, finishedAt } = await child.submit(context, this.#replay.parent, failedAt)
         if (hasOtherData) this.#host.warn(this.#run, { kind: 'job-child-mismatch', step: step.name })
         const outcome = handled(result())
@@ -319,6 +322,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       let { key, idempotencyKey, known } = this.#replay.begin(call, racedMs)
       const wait = typeof work === 'function' ? undefined : work
       const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey })
+      if (isReplayOnly) known = this.#undo!.outcomeOf(known)
       if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined
       if (known === undefined)
         return await (wait ? this.#awaitEvent(call, key, wait) : this.#execute(call, key, digest, run))
@@ -329,7 +333,6 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       }
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
       await this.#awaitTurn(call, known, false, fetched ?? this.#delayOf(call, known))
-      if (isReplayOnly && this.#undo!.hasBegun) await this.#wait(call, this.#undo!.hold(call, false))
       wait?.interest.claim()
       this.#replay.replayed(call, known, digest)
       return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
@@ -364,10 +367,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   load(): Promise<void> {
+    if (this.#loaded !== undefined) return this.#loaded
     const { signal } = this.#abort
     const read = (from: number): Promise<StepsReply> => this.#host.readSteps(this.#run, from, signal)
-    const loaded = (inbox: InboxReply | undefined): void => inbox && this.#waits.read(inbox)
-    return (this.#loaded ??= abortable(this.#replay.load(read).then(loaded), signal))
+    const askedAt = this.clock.monotonic()
+    const loaded = (inbox: InboxReply | undefined): void => inbox && this.#waits.read(inbox, askedAt)
+    return (this.#loaded = abortable(this.#replay.load(read).then(loaded), signal))
   }
 
   /** Runs a call that has no stored outcome, and stores its outcome. */
@@ -394,6 +399,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
       try {
         value = await run()
+        if (signal.aborted && call.step.undo !== undefined) void this.#undoUnstored(call, key, value, this.store.end)
         this.#throwIfVoid(call)
         known = replay.saveValue(call, key, elapsed(), value, digest)
       } catch (error) {
@@ -414,7 +420,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         return this.#settle(call, failed, () => Promise.reject(error))
       }
       if (known === undefined) return value
-      await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
+      const saved = replay.store.whenSaved(known.position)
+      if (call.step.undo !== undefined) saved?.catch(() => this.#undoUnstored(call, key, value, known.position))
+      await this.#awaitTurn(call, known, true, saved)
       return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
     }
   }
@@ -546,7 +554,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #fail(reason: MeshError, isWait = false): Promise<never> {
     const goesOn =
       reason.code === 'ERR_STOPPED' ||
-      [POSTPONED, RESTARTED, PARKED, UNDONE].includes(reason) ||
+      [POSTPONED, RESTARTED, PARKED].includes(reason) ||
       this.#run.hasMoved ||
       ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
@@ -566,7 +574,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Runs a wait that has no stored outcome. */
   async #awaitEvent(call: OpenCall, key: string, wait: WaitCall): Promise<unknown> {
     const replay = this.#replay
-    const { ms: startedAt, details, position } = replay.timerOf(call, key, wait, this.#waits.now)
+    const { ms: startedAt, details, position } = replay.timerOf(call, key, wait, this.#waits.latest)
     const { promise, resolve, reject: fail } = Promise.withResolvers<KnownStep>()
     const take: NonNullable<Waiter['end']>['take'] = (notification) => {
       const ms = Math.max(0, Math.round(this.#waits.now - startedAt))
@@ -631,12 +639,13 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       store: this.store,
       read: (known) => this.#replay.read(known),
       call: (step, work) => this.step(step, work),
+      restart: () => this.#postpone(UNDO_RESTARTED, 0),
       end: (failure) => this.#endUndo(failure)
     }))
     if (undo.isEmpty) undo.begin()
   }
 
-  /** Resolves with whether the caller gets the stored outcome, or else nothing. Most calls without one never settle. */
+  /** Resolves with whether the caller gets the stored outcome, or else nothing. Most calls without one reject. */
   async #replayForUndo(
     call: OpenCall,
     known: KnownStep | undefined,
@@ -651,9 +660,21 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         run().catch(() => {}),
         call.controller.signal
       )
-    if (known !== undefined && !undo.hasBegun) return true
-    await this.#wait(call, undo.hold(call, !undo.hasBegun && (isStep || wait?.names.length === 0)))
+    if (known !== undefined) return true
+    await this.#wait(call, undo.hold(call, isStep || wait?.names.length === 0))
     return false
+  }
+
+  /** The step may have returned too late to be stored. If so, and its job is over, only this worker can undo it. */
+  async #undoUnstored(call: OpenCall, key: string, value: unknown, position: number): Promise<void> {
+    const { signal } = new AbortController()
+    const refusal = await this.#host.readSteps(this.#run, position, signal).catch((error: unknown) => error)
+    if (propertyOf(refusal, 'code') !== 'ERR_ABORTED') return
+    try {
+      await call.step.undo!(value, { signal, idempotencyKey: this.#replay.undoKeyOf(call, key, position) })
+    } catch (error) {
+      this.#report([call], `returned after its job had ended, and its undo failed. ${toRemoteShape(error).message}`)
+    }
   }
 
   #endUndo(failure?: { readonly step?: string; readonly error: unknown }): void {
@@ -666,13 +687,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     run.slot?.interrupt(UNDONE)
   }
 
-  /** The handler's own end does not count. Its time limit ends with it, so the undo gets another. */
-  #outliveHandler(undo: StepUndo): void {
-    const limit = this.#run.slot?.maxDuration ?? DEFAULT_MAX_DURATION_MS
-    const error = new MeshError('ERR_TIMEOUT', `The undo took longer than ${limit} ms.`)
-    this.#timer ??= this.clock.after(Math.min(limit, MAX_TIMER_MS), () => this.#endUndo({ error }))
-    this.#abort.signal.addEventListener('abort', () => queueMicrotask(() => this.#run.refuse(INTERRUPTED)))
-    undo.begin()
+  replayEnded(error?: unknown): void {
+    if (!this.#abort.signal.aborted) this.#undo?.ended(error)
   }
 
   // ---- activity ----------------------------------------------------------------------------------------------------
@@ -784,8 +800,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #parkLater(since: number): void {
     if (!this.#waits.isOpen || this.store.isUndo) return
     const left = since + WAITING_MS - this.clock.monotonic()
-    this.#timer?.cancel()
-    if (left > 0) this.#timer = this.clock.after(Math.ceil(left), () => this.review())
+    this.#parkTimer?.cancel()
+    if (left > 0) this.#parkTimer = this.clock.after(Math.ceil(left), () => this.review())
     else this.#park()
   }
 
@@ -809,14 +825,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (this.#abort.signal.aborted) return false
     if (this.#end !== undefined) return true
     if (this.#undo !== undefined) {
-      const isUndosOwn = end !== 'succeeded' && Step.current?.isUndoing === true
-      if (end !== 'cut' && end !== 'timeout' && !isUndosOwn) this.#outliveHandler(this.#undo)
-      else {
-        this.#noteFailure([], end, error, false)
-        this.#retry = undefined
-        this.abort(UNDONE)
-      }
-      return !this.#abort.signal.aborted
+      this.#noteFailure([], end, error, false)
+      this.#retry = undefined
+      this.abort(UNDONE)
+      return false
     }
     // The handler may have given up on a call only because the handover delays it.
     if (this.#isMoving && this.#run.mayRestart && end !== 'cut') {
@@ -909,7 +921,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (this.#retry !== undefined) this.#rerunErrors = this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
     this.#waits.stop()
     this.#undo?.stop()
-    this.#timer?.cancel()
+    this.#parkTimer?.cancel()
     this.#run.slot?.close()
     void this.#reclaim()
     this.store.abort(reason)
@@ -917,6 +929,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     for (const { order } of new Set(calls.map(({ scope }) => scope))) order.stop()
     end?.timer.cancel()
     end?.finish()
+    if (this.#undo !== undefined) queueMicrotask(() => this.#run.strand(reason))
   }
 }
 

@@ -5,6 +5,9 @@ import type { AwaitedEvents, InboxReply, StoredNotification } from '../../../pro
 import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
 import { WaitInterest } from '../../messaging/wait-interest.ts'
 
+/** A longer read has been repeated, so its duration says nothing about the age of its reply. */
+const MAX_REPLY_AGE_MS = 2_000
+
 export interface Waiter {
   readonly name: string
   /** The names of its notifications. A sleep has none. */
@@ -59,6 +62,8 @@ export class JobWaits {
   /** The leader's time at the last read, and its lead over the monotonic clock. */
   #readAt = 0
   #offset = 0
+  /** How much older than that the reply may have been. */
+  #doubt = 0
   #reviews = 0
   #state: 'resting' | 'busy' | 'stopped' = 'resting'
   #timer: Timer | undefined
@@ -67,9 +72,14 @@ export class JobWaits {
     this.#host = host
   }
 
-  /** The leader's time, in ms since 1970. */
+  /** The leader's time at least, in ms since 1970. */
   get now(): number {
     return this.#host.clock.monotonic() + this.#offset
+  }
+
+  /** Its time at most. A wait counts from then, so that it never ends early. */
+  get latest(): number {
+    return this.now + this.#doubt
   }
 
   get isOpen(): boolean {
@@ -102,7 +112,9 @@ export class JobWaits {
     return [...this.#waiters.keys()].filter(({ interest }) => interest.isWanted)
   }
 
-  read({ time, count, unread, through }: InboxReply): void {
+  /** `askedAt` is in monotonic ms. */
+  read({ time, count, unread, through }: InboxReply, askedAt: number): void {
+    this.#doubt = Math.min(this.#host.clock.monotonic() - askedAt + 1, MAX_REPLY_AGE_MS)
     for (const notification of unread) this.#unread.add(notification)
     this.#offset = time - this.#host.clock.monotonic()
     this.#readAt = time
@@ -185,8 +197,9 @@ export class JobWaits {
   }
 
   async #readInbox(listeners: readonly Waiter[]): Promise<void> {
+    const askedAt = this.#host.clock.monotonic()
     try {
-      this.read(await this.#host.readInbox(this.#through))
+      this.read(await this.#host.readInbox(this.#through), askedAt)
     } catch (error) {
       for (const waiter of listeners) if (this.#waiters.delete(waiter)) waiter.end!.fail(error)
     }

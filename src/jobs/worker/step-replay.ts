@@ -189,6 +189,11 @@ export class StepReplay {
     return this.#add({ key, name: step.name, isChild: false, ms: Math.floor(now), value: NO_VALUE, details })
   }
 
+  /** The idempotency key for the undo of a value that would have had this position. */
+  undoKeyOf({ step }: OpenCall, key: string, position: number): string {
+    return keyOf(step.undoStep(key, [position]), this.#origin)
+  }
+
   /** Empty for data that cannot be sent. */
   digestOf({ agent, type, data }: ChildCall): Uint8Array {
     try {

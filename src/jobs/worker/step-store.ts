@@ -16,6 +16,8 @@ export const NO_ROOM: MeshError = new MeshError(
 export interface KnownStep extends StoredStep {
   readonly details: StepDetails
   readonly position: number
+  /** The outcome that its call had before. */
+  readonly previous: KnownStep | undefined
   /** Its call had failed before. */
   readonly isRepeat: boolean
   /** The error or race no longer counts, because a retry was asked for, or the step runs again by itself. A
@@ -109,6 +111,10 @@ export class StepStore {
     return position > this.retriedAt
   }
 
+  races(): KnownStep[] {
+    return [...this.#races.values()].flat()
+  }
+
   racesIn(key: string): KnownStep[] {
     return this.#races.get(key)?.filter(({ isRetried }) => !isRetried) ?? []
   }
@@ -146,6 +152,7 @@ export class StepStore {
       value,
       details,
       position,
+      previous,
       isRepeat,
       isRetried: details.dueAt > 0,
       isReached: isReached || isUndoStep(details)

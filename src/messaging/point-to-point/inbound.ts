@@ -42,6 +42,8 @@ export interface PortableRun {
 
 interface RunSteps {
   readonly willWait: boolean
+  /** The handler of an undo has ended. */
+  replayEnded(error?: unknown): void
   /** Names the failed call with which an HTTP worker is about to end the attempt. */
   blame(name: string): void
   /** The stored error that this attempt has had from the call with this name. */
@@ -55,6 +57,8 @@ export interface JobOutput {
   readonly shownAttempt: number
   /** The run undoes the job's steps. */
   readonly isUndo: boolean
+  /** The calling code is the handler of such a run, and no `undo`. It must neither end the attempt nor commit. */
+  readonly isOnlyReplayed: boolean
   /** No local state ties the job's key to this node. */
   readonly mayLeave: boolean
   /** An earlier attempt has changed the local state of this node. */
@@ -84,7 +88,7 @@ export interface JobOutput {
   whenWritable(): Promise<void> | undefined
   /** The handler has returned this value. Call it before `done`. */
   returned(value: unknown): void
-  /** The handler has begun to commit and has not returned. An acknowledgement must not end the job then. */
+  /** The handler has begun to commit and has not returned, or the run is an undo. An acknowledgement must not end the job then. */
   readonly awaitsReturn: boolean
   /**
    * Follows a commit of the handler, which does not end the job. `write` must store `record` with the handler's changes:

@@ -66,6 +66,24 @@ describe('the undo of a step', () => {
     })
   }
 
+  for (const [event, calls] of [
+    ['cancelled', ['seat', '-seat']],
+    ['moved', ['seat', 'seat']]
+  ] as const) {
+    it(`is called by its worker if the step returns after a job has ended, and not if it goes on (${event})`, async () => {
+      await using kit = await waitsMesh()
+      const handler = (ctx) =>
+        ctx.step('seat', () => kit.pay('seat', kit.calls.length === 0 ? 8_000 : 0), {
+          undo: (seat) => kit.pay(`-${seat}`)
+        })
+      await kit.start(handler, {}, { maxDuration: 2_000, concurrency: 2 })
+      await kit.until(() => kit.calls.length === 1)
+      if (event === 'cancelled') await kit.cancel()
+      await kit.mesh.advance(10_000)
+      assert.deepEqual(kit.calls, calls)
+    })
+  }
+
   it('runs when the ttl of a waiting job ends', async () => {
     await using kit = await waitsMesh()
     await kit.start((ctx) => booking(kit, ctx, 'seat').then(() => ctx.waitFor('approve')), { ttl: 10_000 })
@@ -104,6 +122,126 @@ describe('the undo of a step', () => {
     assert.deepEqual(kit.calls, ['seat', '-hotel', '-seat'])
     const [{ step, error }] = (await kit.record()).undo!.failures
     assert.deepEqual([step, error.message], ['hotel (undo)', 'too late'])
+  })
+
+  it('may need a permit that the replayed handler takes, and leaves none taken', async () => {
+    await using kit = await waitsMesh()
+    let permit: Promise<unknown> = Promise.resolve()
+    const limit = (work) => {
+      const result = permit.then(work)
+      permit = result.catch(() => {})
+      return result
+    }
+    await kit.start(async (ctx) => {
+      await limit(() => ctx.step('seat', () => kit.pay('seat'), { undo: () => limit(() => kit.pay('-seat')) }))
+      await limit(() => ctx.step('work', ({ signal }) => hang(signal)))
+    })
+    await kit.mesh.advance(1_000)
+    await kit.cancel()
+    await kit.failure()
+    await kit.mesh.run(limit(() => kit.pay('next')))
+    assert.deepEqual(kit.calls, ['seat', '-seat', 'next'])
+  })
+
+  it("keeps its handler's slot, also for a generator", async () => {
+    await using kit = await jobsMesh()
+    const running = { now: 0, most: 0, done: 0 }
+    const undo = async () => {
+      running.most = Math.max(running.most, ++running.now)
+      await kit.mesh.sleep(500)
+      running.now--
+      running.done++
+    }
+    async function* work(_, ctx) {
+      yield 'reserving'
+      await ctx.step('seat', () => {}, { undo })
+      await ctx.waitFor('approve')
+    }
+    await kit.mesh.nodes[4]!.agent('worker', { handle: { work: [work, { concurrency: 2 }] } })
+    for (let i = 0; i < 6; i++) await kit.front.send('worker', null, REPLICATED)
+    await kit.mesh.advance(3_000)
+    assert.equal(await kit.jobs.cancelAll({ waitingFor: 'approve' }), 6)
+    await kit.until(async () => (await kit.jobs.counts())[0]!.cancelled === 6)
+    assert.deepEqual(running, { now: 0, most: 2, done: 6 })
+  })
+
+  it('covers a step on a path that a retry has left', async () => {
+    await using kit = await waitsMesh({ primary: 1 })
+    await kit.start(async (ctx, { step }) => {
+      await step('primary').catch(async (error) => {
+        await booking(kit, ctx, 'hold')
+        throw error
+      })
+      await booking(kit, ctx, 'seat')
+      ctx.term('no')
+    })
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['primary', 'hold', 'primary', 'seat', '-seat', '-hold'])
+  })
+
+  it('waits for a parallel branch in slow plain code, although the other has failed', async () => {
+    await using kit = await waitsMesh({ charge: 9 })
+    const handler = (ctx, { step }) =>
+      Promise.all([step('charge', { ms: 40_000 }), kit.mesh.sleep(30_000).then(() => booking(kit, ctx, 'seat'))])
+    await kit.start(handler, { maxRetries: 0 })
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['charge', 'seat', '-seat'])
+  })
+
+  it("waits out a transient error of the handler's own code", async () => {
+    await using kit = await waitsMesh()
+    let downUntil = 0
+    await kit.start(async (ctx) => {
+      if (kit.mesh.now < downUntil) throw Object.assign(new Error('no database'), { code: 'ECONNREFUSED' })
+      await booking(kit, ctx, 'seat')
+      await ctx.waitFor('approve')
+    })
+    await kit.parked()
+    downUntil = kit.mesh.now + 90_000
+    await kit.cancel()
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['seat', '-seat'])
+  })
+
+  it('runs exactly once, however close to the cancellation the step returns', async () => {
+    await using kit = await jobsMesh()
+    const undone: number[] = []
+    const work = async ({ data }, ctx) => {
+      const reserve = () => {
+        void kit.mesh.sleep(100).then(() => kit.jobs.cancel('worker', `j${data}`))
+        return kit.mesh.sleep(90 + data).then(() => data)
+      }
+      await ctx.step('seat', reserve, { undo: (value) => undone.push(value) })
+      await ctx.waitFor('approve')
+    }
+    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    for (let i = 0; i < 40; i++) {
+      await kit.front.send('worker', i, { ...REPLICATED, id: `j${i}` })
+      await kit.mesh.advance(400)
+    }
+    assert.deepEqual(undone, [...Array(40).keys()])
+  })
+
+  it("is repeated by retry() before a cancelled child, and not during that child's undo", async () => {
+    await using kit = await jobsMesh()
+    const effects: string[] = []
+    const book = (ctx, item, ms) =>
+      ctx.step(item, () => kit.mesh.sleep(1_000).then(() => effects.push(item)), { undo: () => kit.mesh.sleep(ms) })
+    const receive = {
+      work: (_, ctx) => book(ctx, 'reserve', 0).then(() => ctx.child('ship', 'worker', null, { type: 'ship' })),
+      ship: (_, ctx) => effects.push('child') && book(ctx, 'label', 3_000).then(() => ctx.sleep('pickup', 10_000))
+    }
+    await kit.mesh.nodes[4]!.agent('worker', { receive })
+    await kit.front.send('worker', null, { ...REPLICATED, id: 'job' })
+    await kit.mesh.advance(5_000)
+    await kit.jobs.cancel('worker', 'job')
+    await kit.mesh.advance(1_000)
+    await assert.rejects(kit.jobs.retry('worker', 'job'), { code: 'ERR_CONFLICT' })
+    await kit.mesh.advance(3_000)
+    effects.length = 0
+    assert.equal(await kit.jobs.retryAll({ state: 'cancelled' }), 1)
+    await kit.jobs.result('worker', 'job')
+    assert.deepEqual(effects.slice(0, 3), ['reserve', 'child', 'label'])
   })
 
   it('outlasts an outage', async () => {

@@ -106,6 +106,19 @@ describe('ctx.sleep()', () => {
     assert.equal(await kit.result(), 2)
   })
 
+  it('lets a stopping worker finish a paid step that contains a short sleep', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    let paid = 0
+    const work = (_, ctx) => ctx.step('outer', () => kit.mesh.sleep(++paid && 500).then(() => ctx.sleep('nap', 3_000)))
+    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    const { settled } = await kit.front.send('worker', null, REPLICATED)
+    await kit.mesh.advance(2_000)
+    await kit.mesh.nodes[5]!.agent('worker', { receive: { work } })
+    await kit.mesh.nodes[4]!.stop()
+    await settled
+    assert.equal(paid, 1)
+  })
+
   it('just sleeps outside a job, where waitFor() fails', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const nap = (_, ctx) => ctx.sleep('nap', 2_000).then(() => ctx.waitFor('go'))

@@ -32,6 +32,7 @@ const RULES: Rule[] = [
   ]),
   ...allow('host', both('owner'), 'hosted.>'),
   ...allow('host', [...USERS], 'keeper.>'),
+  ...allow('notify', both('other'), 'shared.open'),
   ...allow('state', ['owner'], 'keeper.>'),
   ...(['vote', 'propose', 'read', 'lock', 'gossip', 'limit'] as const).flatMap((action) =>
     allow(action, ['owner'], 'private.>')

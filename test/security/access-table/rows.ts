@@ -30,6 +30,8 @@ export interface Row extends Record<Way, Attempt | typeof NONE> {
 export const BETWEEN_NODES: Partial<Record<Operation, string>> = {
   'jobs report': 'test/attacks/job-calls.spec.ts',
   'jobs steps': 'test/attacks/job-calls.spec.ts',
+  'jobs inbox': 'test/attacks/job-calls.spec.ts',
+  'jobs notified': 'test/attacks/job-calls.spec.ts',
   'jobs takeover': 'test/attacks/job-calls.spec.ts',
   'jobs pages': 'test/attacks/job-calls.spec.ts',
   'jobs resync': 'test/attacks/job-calls.spec.ts',
@@ -295,6 +297,24 @@ export const ROWS: Record<string, Row> = {
     a2a: ({ a2a }, id) => a2a('shared.slow', 'CancelTask', { id }),
     dashboard: (user, id) => user.dashboard('cancelJob', { agent: 'shared.absent', id })
   },
+  'notify a job': {
+    covers: ['jobs notify'],
+    allowed: OWNER_AND_ADMIN,
+    given: job('waiting'),
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.notify('shared.absent', id, 'go'),
+    command: ({ command }, id) => command(`jobs notify shared.absent ${id} go`),
+    http: ({ http }, id) => http('POST', `${JOBS}/shared.absent/${id}/notify/go`),
+    dashboard: (user, id) =>
+      user.dashboard('notifyJob', { agent: 'shared.absent', id, name: 'go', data: '', notificationId: id })
+  },
+  'notify a job under a rule for its agent': {
+    covers: ['rule notify'],
+    allowed: ['owner', 'other', 'admin'],
+    given: async ({ agent }, id) => void (await agent.send('shared.open', 1, { ...REPLICATED, id })),
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.notify('shared.open', id, 'go')
+  },
   'retry a job': {
     covers: ['jobs retry'],
     allowed: OWNER_AND_ADMIN,
@@ -320,6 +340,18 @@ export const ROWS: Record<string, Row> = {
     ...ONLY_API,
     api: async ({ node }, id) => (await node.jobs.cancelAll({ idPrefix: id })) === 1,
     dashboard: async (user, id) => (await user.dashboard('countJobs', { action: 'cancel', id })) === 1
+  },
+  'list the jobs that wait': {
+    covers: ['jobs select'],
+    allowed: OWNER_AND_ADMIN,
+    given: async ({ agent }, id, _, { voter }) => {
+      await voter.agent(`shared.${id}`, { receive: (_, ctx) => ctx.waitFor(id) })
+      await agent.send(`shared.${id}`, 1, { ...REPLICATED, id })
+      await until('the job waits', async () => (await voter.jobs.get(`shared.${id}`, id))?.waitingFor)
+      return undefined
+    },
+    ...ONLY_API,
+    api: async ({ node }, id) => has(await Array.fromAsync(node.jobs.list({ waitingFor: id })), id)
   },
   /** An admin also needs the right to submit the job. */
   'replace a schedule': {

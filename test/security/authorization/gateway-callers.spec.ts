@@ -19,6 +19,7 @@ const RULES = [
   ...['app', '@oauth.>'].map((name) => allow('send', name, 'worker')),
   allow('send', 'web', 'worker', 'work'),
   allow('admin', 'app', 'of-app'),
+  allow('notify', 'app', 'worker'),
   ...['ops', '@oauth.root'].map((name) => allow('*', name, 'control-plane'))
 ]
 const tokenOf = (caller: string): string => caller.padEnd(16, '-')
@@ -95,6 +96,17 @@ describe('authority: a gateway and its callers', function () {
     for (const agent of ['of-app', 'control-plane']) await assert.rejects(web.jobs.resume(agent), FORBIDDEN)
     assert.deepEqual(await web.jobs.pauses(), [])
     assert.deepEqual(await (await http('ops', 'DELETE', 'pauses/of-app')).json(), { changed: true })
+  })
+
+  it("lets a caller with the notify permission notify another owner's job, but not read it", async () => {
+    const sender = await plain.agent('sender')
+    const { id } = await sender.send('worker', 1, { durable: 'replicated', type: 'work' })
+    const status = async (caller: string) => (await http(caller, 'POST', `jobs/worker/${id}/notify/go`)).status
+    assert.deepEqual([await status('app'), await status('web')], [200, 403])
+    assert.equal((await http('app', 'GET', `jobs/worker/${id}`)).status, 403)
+    assert.equal((await plain.jobs.get('worker', id))!.unreadNotifications, 1)
+    await plain.jobs.cancel('worker', id)
+    await plain.jobs.purge({ idPrefix: id })
   })
 
   it('keeps the jobs of a role from the caller with its name', async () => {
