@@ -68,7 +68,9 @@ describe('HTTP workers', () => {
     const native: unknown[] = []
     await other.agent('worker', { receive: ({ data }) => native.push(data) > 1 && release.promise })
     await until('the new worker to take jobs', () => native.length === 2)
-    const last = await pull()
+    // Once another node hosts the agent, the gateway ends a waiting pull every 500 ms.
+    let last = await pull()
+    while (last?.event === undefined) last = await pull()
     release.resolve()
     for (const job of [first, last]) await update(job, 'reply')
     await Promise.all(sent)
