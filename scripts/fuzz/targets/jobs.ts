@@ -14,6 +14,7 @@ import {
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import {
   type Batch,
@@ -97,7 +98,9 @@ const details: Partial<StepDetails>[] = [
   { kind: 'error', digest: new Uint8Array(16), isFinal: true, failedAt: 9, failures: 2, dueAt: 99 },
   { kind: 'reference' },
   { kind: 'race', seen: 2, ordinal: 3 },
-  { kind: 'retry', retried: [1, 3], wanted: [1] }
+  { kind: 'retry', retried: [1, 3], wanted: [1] },
+  { kind: 'timer', dueAt: NEVER },
+  { kind: 'value', notification: 1, hasUndo: true }
 ]
 const detailed = details.map((each) => encodeStep({ ...decodeStep(step), details: { ...NO_DETAILS, ...each } }))
 const childError = { ...error, child: { agent: 'worker', id: 'a/b' } }
@@ -113,13 +116,31 @@ const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 },
     ...value
   }
 ])
+const awaited = { notifications: ['approve'], sleeps: ['nap'], until: NEVER }
+const undo = { outcome: 'cancelled', error, skipped: 1, failures: [{ step: 'plan (undo)', error }] } as const
+/** Job `a` takes one of two notifications and parks. Job `b` is being undone. */
+const waiting = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
+  { kind: 'batch', owner: 'p', zone: '', batch: encodeBatch({ ...batch, jobs: [job, { ...job, id: 'b', key: 'l' }] }) },
+  { kind: 'notified', ...address, setbacks: { notification: ['approve', 'click-1', 7] }, ...value },
+  { kind: 'notified', ...address, setbacks: { notification: ['reject', 'click-2', 8] }, ...value },
+  { kind: 'step', ...address, setbacks: { takes: 1, shownAttempt: 1 }, code: 1, data: detailed.at(-1)! },
+  {
+    kind: 'delayed',
+    ...address,
+    setbacks: { parked: { ...awaited, seen: 2, expires: false }, wakes: [1, 1] },
+    ...value
+  },
+  { kind: 'step', ...address, id: 'b', sequence: 2, setbacks: { undoing: 'has' }, code: 1, data: detailed.at(-1)! },
+  { kind: 'cancelled', ...address, id: 'b', sequence: 2, setbacks: { undo }, ...value }
+])
+const commands = [command, evicting, family, replaying, waiting]
 const advice = { transient: true, retryAfter: 1_500, steps: 2, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
 export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch)] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
-  target({ name: 'job command', read: snapshotAfter, inputs: [command, evicting, family, replaying] }),
+  target({ name: 'job command', read: snapshotAfter, inputs: commands }),
   target({
     name: 'job waits',
     read: decodeWaits,
@@ -129,7 +150,7 @@ export const jobs: readonly Target[] = [
   target({
     name: 'job snapshot',
     read: decodeTable,
-    inputs: [command, evicting, family, replaying].map(snapshotAfter),
+    inputs: commands.map(snapshotAfter),
     codes: ['ERR_CORRUPT']
   }),
   target({
@@ -150,7 +171,15 @@ export const jobs: readonly Target[] = [
           steps: { first: 1, unsaved: detailed, isWaiting: true, labelsParts: true }
         }
       ]),
-      encodeRuns([{ ...run, phase: 'ended', outcome: { ok: false, error: { ...error, advice }, delay: undefined } }])
+      encodeRuns([{ ...run, phase: 'ended', outcome: { ok: false, error: { ...error, advice }, delay: undefined } }]),
+      encodeRuns([
+        {
+          ...run,
+          phase: 'ended',
+          outcome: { ok: false, error, delay: 5, parked: 2 },
+          steps: { first: 0, unsaved: [], isWaiting: true, labelsParts: true, awaited }
+        }
+      ])
     ]
   }),
   target({ name: 'job step', read: decodeStep, write: encodeStep, inputs: [step, ...detailed] }),
@@ -175,6 +204,11 @@ export const jobs: readonly Target[] = [
       encodeCall({ op: 'get', agent: 'worker', id: 'a', data: false, steps: true, outcomes: true }),
       encodeCall({ op: 'list', agent: 'worker', state: 'failed', before: [1, 2], caller: 'x' }),
       encodeCall({ op: 'scan', action: 'retry', parent: ['a', 'b'], idPrefix: 'x', since: 1, index: 2, dryRun: true }),
+      encodeCall({ op: 'select', action: 'cancel', waitingFor: 'approve' }),
+      encodeCall({ op: 'notify', agent: 'worker', id: 'a', name: 'approve', key: 'click-1', nonce: 7 }, value.data),
+      encodeCall({ op: 'inbox', agent: 'worker', id: 'a', attempt: 1, after: 2 }),
+      encodeCall({ op: 'notified', agent: 'worker', id: 'a', time: 1, count: 3 }),
+      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, undoes: [0] }),
       encodeCall({ op: 'schedule', name: 's', ...timing }, definition.job),
       encodeCall({ op: 'pages', pages: [1, 2] })
     ]

@@ -1,12 +1,23 @@
 import assert from 'node:assert/strict'
+import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
+import { JOB_CALLS } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { MAX_AWAITED, MAX_NOTIFICATION_NAME_BYTES, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import { type RunReport, type StepDetails, versionOf } from '../../../protocols/replicated-jobs/messages.ts'
+import {
+  type AwaitedEvents,
+  type Call,
+  type RunReport,
+  type Setbacks,
+  type StepDetails,
+  type UpdateKind,
+  versionOf
+} from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { decodeStep, encodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
 
 const MALFORMED = { code: 'ERR_MALFORMED' }
-const KINDS = ['value', 'error', 'reference', 'race', 'retry'] as const
+const KINDS = ['value', 'error', 'reference', 'race', 'retry', 'timer'] as const
 const value = { code: 1, data: Uint8Array.of(7) }
 const step = { key: 'k', name: 'n', isChild: true, ms: 5, value }
 const details: StepDetails = {
@@ -22,11 +33,13 @@ const details: StepDetails = {
   ordinal: 6,
   lateMs: 10,
   failures: 11,
-  dueAt: 12
+  dueAt: 12,
+  notification: 13,
+  hasUndo: true
 }
 const STEP_BYTES = [1, 107, 1, 110, 1, 5, 1, 1, 7]
 /** Without the kind, which comes first. */
-const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6, 10, 11, 12]
+const DETAIL_BYTES = [2, 1, 66, 1, 9, 1, 1, 110, 1, 1, 7, 1, 8, 2, 3, 4, 1, 3, 6, 10, 11, 12, 13, 1]
 const error = { name: 'Error', code: 'E_X', message: 'no', retryable: false, child: { agent: 'a', id: 'j/c' } }
 
 describe('the codecs of replicated jobs', () => {
@@ -49,7 +62,7 @@ describe('the codecs of replicated jobs', () => {
 
   it('give a worker of version 2 only values', () => {
     const read = KINDS.map((kind) => [...withoutDetails(encodeStep({ ...step, details: { ...details, kind } }))])
-    assert.deepEqual(read, [STEP_BYTES, [], [], [], []])
+    assert.deepEqual(read, [STEP_BYTES, [], [], [], [], []])
   })
 
   it('keep the labels of parts only in the runs that announce them', () => {
@@ -84,6 +97,52 @@ describe('the codecs of replicated jobs', () => {
     assert.deepEqual([versionOf(copy(2).limits), versionOf(copy(3).limits)], [2, 3])
     assert.partialDeepStrictEqual(copy(3).items, [{ setbacks }])
     assert.throws(() => copy(4), MALFORMED)
+  })
+
+  it('keep what a run awaits, and how many notifications it knew of when it parked', () => {
+    const parts = [{ ...value, step: 'ask', repeated: 1 }]
+    const runOf = (awaited: AwaitedEvents, parked: number): RunReport => ({
+      ...{ agent: 'a', id: 'j', time: 1, attempt: 2, phase: 'ended', firstPart: 0, parts },
+      outcome: { ok: false, error, delay: 5, parked },
+      steps: { first: 3, unsaved: [Uint8Array.from(STEP_BYTES)], isWaiting: true, labelsParts: true, awaited }
+    })
+    const awaited = { notifications: ['approve', 'geprüft'], sleeps: ['nap'], until: NEVER }
+    const runs = [runOf(awaited, 0), runOf({ notifications: [], sleeps: [], until: 0 }, 300)]
+    assert.partialDeepStrictEqual(decodeRuns(new Uint8Array(encodeRuns(runs))), runs)
+    const refused = [
+      runOf({ ...awaited, sleeps: Array(MAX_AWAITED + 1).fill('nap') }, 0),
+      runOf({ ...awaited, until: NEVER + 1 }, 0),
+      runOf(awaited, -1)
+    ]
+    for (const run of refused) assert.throws(() => decodeRuns(encodeRuns([run])), MALFORMED)
+  })
+
+  it('keep the setbacks of waits, notifications and an undo', () => {
+    const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6, version: 3 }
+    const parked = { notifications: ['approve'], sleeps: ['nap'], until: NEVER, seen: 0, expires: true }
+    const changes: [UpdateKind, Setbacks][] = [
+      ['notified', { notification: ['approve', 'click-1', 2 ** 47] }],
+      ['delayed', { parked, wakes: [2, 3] }],
+      ['step', { takes: 2, undoing: 'has', shownAttempt: 1 }],
+      ['step', { undoing: 'is' }],
+      ['failed', { undo: { outcome: 'cancelled', error, skipped: 1, failures: [{ step: 'seat (undo)', error }] } }]
+    ]
+    const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', amount: 0, ...value }
+    const updates = changes.map(([kind, setbacks]) => ({ ...update, kind, setbacks }))
+    assert.partialDeepStrictEqual(decodeCommand(new Uint8Array(encodeCommand(1, limits, updates))).items, updates)
+  })
+
+  it('keep the calls for notifications, and refuse a name that is empty or too long', () => {
+    const notify = { op: 'notify', agent: 'a', id: 'j', name: 'approve', key: 'click-1', nonce: 7 } as const
+    const calls: Call[] = [
+      notify,
+      { op: 'inbox', agent: 'a', id: 'j', attempt: 2, after: 3 },
+      { op: 'notified', agent: 'a', id: 'j', time: 1, count: 4 },
+      { op: 'select', action: 'retry', waitingFor: 'approve' }
+    ]
+    for (const call of calls) assert.partialDeepStrictEqual(decodeCall(JOB_CALLS, encodeCall(call)).call, call)
+    for (const name of ['', 'x'.repeat(MAX_NOTIFICATION_NAME_BYTES + 1)])
+      assert.throws(() => decodeCall(JOB_CALLS, encodeCall({ ...notify, name })), MALFORMED)
   })
 
   it('keep the step, status and request id of a trace', () => {
