@@ -146,6 +146,8 @@ export class JobSend extends PendingSend {
   restart(undo: Undo | undefined): void {
     const { wakes, attempts, recorded } = this
     this.history.charges.restore()
+    // The job's own errors say nothing about which worker can undo it.
+    if (undo !== undefined) this.history.charges.failedOn = []
     this.error = this.portable = undefined
     this.undo = undo
     // A job that was cancelled with its parent has no update that closes its attempt.
@@ -201,6 +203,11 @@ export class JobSend extends PendingSend {
 
   get boundTo(): StoredSetbacks['bound'] {
     return this.coordinated ? undefined : this.bound
+  }
+
+  /** Failing jobs can eject a healthy worker. As in an outage, an undo prefers it to one that has failed the undo. */
+  override get lastOn(): string | undefined {
+    return super.lastOn ?? (this.undo && this.failedOn?.at(-1))
   }
 
   override get lastWorker(): string {

@@ -24,17 +24,11 @@ import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { adviceFor, transientOf } from '../../delivery/transient-error.ts'
-import {
-  type ChildCall,
-  type RunSlot,
-  Step,
-  type StepContext,
-  type StepRunner,
-  type WaitCall
-} from '../../messaging/step.ts'
+import { type ChildCall, Step, type StepContext, type StepRunner, type WaitCall } from '../../messaging/step.ts'
 import { WaitInterest } from '../../messaging/wait-interest.ts'
 import { olderVoter } from '../records.ts'
 import type { RunAddress } from './commit-records.ts'
+import { HANDED_OVER, IdleRun, type IdlingRun, isPostponement } from './idle-run.ts'
 import { JobWaits, type JobWaitsHost, type Waiter } from './job-waits.ts'
 import { decodeStepError } from './step-error.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
@@ -43,15 +37,6 @@ import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-sc
 import type { KnownStep, StepStore } from './step-store.ts'
 import { StepUndo, UNDONE } from './step-undo.ts'
 
-/** The memory of the parents that wait on one worker, and the estimate for one without its data and steps. */
-const MAX_WAITING_BYTES = 256 * 2 ** 20
-const PARENT_BYTES = 65_536
-/** Beyond that limit a parent goes back to the voters for this long. */
-const POSTPONE_MS = 10_000
-/** A run that has waited this long has shown that it does not crash its worker, and is parked if it can be. */
-const WAITING_MS = 1_000
-/** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
-const OWN_WORK_MS = 100
 /** How long steps may go on after their handler has ended. It is enough for a model call. */
 const LINGER_MS = 120_000
 /** A timer may have begun this long before the call that it has beaten, as a deadline for several steps does. */
@@ -60,33 +45,19 @@ const TIMER_LEAD_MS = 600_000
 const ERROR_DELAY_MS = 1_000
 const LONG_ERROR_DELAY_MS = 10_000
 
-const HANDED_OVER = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
-const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
-const PARKED = new MeshError('ERR_POSTPONED', 'The job has left this worker to wait, and continues later.')
+const OUTER_FAILED = new MeshError('ERR_ABORTED', 'The step around this wait has failed, and runs again.')
 const UNDO_RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
-const RESTARTED = new MeshError(
-  'ERR_POSTPONED',
-  'A step has failed after reporting progress, so its retry gets a new attempt.'
-)
 
-export interface StepsRun extends RunAddress {
-  readonly bytes: number
+export interface StepsRun extends RunAddress, IdlingRun {
   readonly suspect: boolean
-  readonly slot: RunSlot | undefined
-  /** The worker is stopping. */
-  readonly isLeaving: boolean
   /** The leader has given the job to another worker. */
   readonly hasMoved: boolean
   /** If it is set, the steps run outside this node. */
   readonly portable: Portable | undefined
-  /** False once an exactly-once job has begun to commit. */
-  readonly mayRestart: boolean
   /** Set if the run undoes its job: the number of steps that the leader has given up. */
   readonly skippedUndos: number | undefined
   /** When the job was retried after an undo, or 0. Its children that had failed or were cancelled by then run again. */
   readonly redoneAt: number
-  /** Called when the run gives up its slot. */
-  readonly onWaiting: (() => void) | undefined
   done(): void
   refuse(reason: unknown, delay?: number, thrown?: boolean, advice?: RetryAdvice): void
   repeatPart(part: Part): void
@@ -98,7 +69,7 @@ export interface StepsHost<Run> {
   readonly clock: Clock
   readonly messageBytes: number
   readonly random: Random
-  /** The sum that `MAX_WAITING_BYTES` bounds. */
+  /** The estimated memory of the runs that have given up their slots. */
   waitingBytes: number
   /**
    * Asks the leader until it answers or `signal` aborts. If the attempt is over, it aborts the run before it rejects.
@@ -120,8 +91,6 @@ export type AttemptEnd = 'succeeded' | 'failed' | 'postponed' | 'timeout' | 'cut
  */
 export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost, JobWaitsHost {
   readonly clock: Clock
-  /** Set once the run has ended to wait at the voters. `seen` is the number of notifications that it knew of. */
-  parked: { readonly awaited: AwaitedEvents; readonly seen: number } | undefined
   /** The handler has had an outcome that no earlier attempt had. */
   hasAdvanced = false
   /** The call to which the attempt's failure is due. */
@@ -135,7 +104,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #active = new Set<OpenCall | StepOrder>()
   readonly #waits = new JobWaits(this)
   #undo: StepUndo | undefined
-  #parkTimer: Timer | undefined
+  readonly #idle: IdleRun
   #loaded: Promise<void> | undefined
   #signal: AbortSignal | undefined
   /** The failed call that an HTTP worker has named. */
@@ -144,7 +113,6 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #rerunErrors: unknown[] = []
   /** The end of the run, while it waits for calls. */
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
-  #waiting: { bytes: number; since: number } | undefined
   #isReviewDue = false
   /** Since when a call waits for the next worker, in monotonic ms. */
   #movingSince: number | undefined
@@ -167,6 +135,15 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       dropped: (error) => host.resultDropped(run, toRemoteShape(error))
     })
     this.store.isUndo = run.skippedUndos !== undefined
+    this.#idle = new IdleRun({
+      run,
+      worker: host,
+      store: this.store,
+      waits: this.#waits,
+      calls: this.#open,
+      review: () => this.review(),
+      end: (reason, delay) => this.#interrupt(reason, delay)
+    })
   }
 
   /** `signal` is that of the handler. */
@@ -187,6 +164,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#replay.store
   }
 
+  get parked(): IdleRun['parked'] {
+    return this.#idle.parked
+  }
+
   get awaited(): AwaitedEvents | undefined {
     return this.parked?.awaited ?? (this.#waits.isOpen ? this.#waits.awaited : undefined)
   }
@@ -198,19 +179,19 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Whether the run has only waited for a while. */
   get isWaiting(): boolean {
-    return this.#waiting !== undefined && this.clock.monotonic() - this.#waiting.since >= WAITING_MS
+    return this.#idle.isWaiting
   }
 
   /** Whether the run has its slot, but gives it up once its active calls have ended. */
   get willWait(): boolean {
-    return this.#waiting === undefined && this.#open.values().some(({ isChild, mayPark }) => isChild || mayPark)
+    return this.#idle.hasSlot && this.#open.values().some(({ isChild, mayPark }) => isChild || mayPark)
   }
 
   /** Whether steps that may be paid for are about to end without a slot: after the handler, or around a short sleep. */
   get lingers(): boolean {
     if (this.#end !== undefined) return true
     const isShort = (this.awaited?.until ?? Number.POSITIVE_INFINITY) < this.#waits.now + DRAIN_TIMEOUT_MS
-    return isShort && this.#open.values().some((call) => this.#hasOwnWork(call))
+    return isShort && this.#idle.hasOwnWork
   }
 
   /** The positions of the stored steps that the handler has not reached. Undefined if they were not loaded. */
@@ -343,7 +324,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       throw error
     } finally {
       if (expire !== undefined) step.expiry!.removeEventListener('abort', expire)
-      await this.#reclaim()
+      await this.#idle.reclaim()
       this.#closed(call)
     }
   }
@@ -389,7 +370,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     let { failures, dueAt } = earlier?.dueAt ? earlier : NO_DETAILS
     for (;;) {
       if (dueAt > 0) await this.#awaitRetry(call, dueAt, replay.store.outcomeOf(key)?.details.dueAt === dueAt)
-      await this.#reclaim()
+      await this.#idle.reclaim()
       if (this.#mustMove() && this.#mayMove(call)) await this.#awaitMove(call)
       await replay.whenDecided()
       signal.throwIfAborted()
@@ -452,8 +433,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Lets the nested calls of a failed call finish, so that the next one finds their values and runs their errors again. */
   async #endCall(call: OpenCall): Promise<void> {
     call.step.restart()
-    while (this.#open.values().some((other) => other.isWithin(call)))
+    while (this.#open.values().some((other) => other.isWithin(call))) {
+      // A wait may last for days. The next call finds its deadline.
+      for (const other of this.#open.values())
+        if (other.interest && other.isWithin(call)) other.controller.abort(OUTER_FAILED)
       await this.#wait(call, new Promise<void>((resolve) => (call.onNestedClosed = resolve)))
+    }
   }
 
   async #awaitRetry(call: OpenCall, dueAt: number, isStored: boolean): Promise<void> {
@@ -554,7 +539,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #fail(reason: MeshError, isWait = false): Promise<never> {
     const goesOn =
       reason.code === 'ERR_STOPPED' ||
-      [POSTPONED, RESTARTED, PARKED].includes(reason) ||
+      isPostponement(reason) ||
       this.#run.hasMoved ||
       ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
@@ -564,9 +549,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   #hasOwnWork(call: OpenCall | undefined): boolean {
-    if (call === undefined || call.isVoid || call.outcome !== undefined || call.isWaiting) return false
-    const ms = call.ownMs + (call.nested === 0 && call.isRunning ? this.clock.monotonic() - call.ownSince : 0)
-    return ms >= OWN_WORK_MS || this.#hasOwnWork(call.outer)
+    return call?.hasOwnWork(this.clock.monotonic()) === true
   }
 
   // ---- waits -------------------------------------------------------------------------------------------------------
@@ -594,11 +577,13 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   async #waitAs<T>(call: OpenCall, waiter: Waiter, promise: Promise<T>): Promise<T> {
     // The timeout of an outer step is not stored.
     call.mayPark = call.step.expiry === undefined
+    call.interest = waiter.end && waiter.interest
     this.#waits.add(waiter)
     try {
       return await this.#wait(call, promise)
     } finally {
       call.mayPark = false
+      call.interest = undefined
       this.#waits.delete(waiter)
     }
   }
@@ -613,21 +598,15 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#end === undefined && !this.#isMoving && !this.#open.values().some(mayBeFirst)
   }
 
+  /** A step whose nested waits are not awaited is doing work of its own. */
   waitsRest(): void {
+    for (const call of this.#open.values()) {
+      if (call.interest === undefined || call.outer === undefined) continue
+      call.blockOuter(call.interest.isWanted, this.clock.monotonic())
+      this.#update(call.outer)
+    }
     this.#host.changed(this.#run, false)
     this.review()
-  }
-
-  /** Ends the run if it only waits for events that the voters can wait for, and would lose no paid work. */
-  #park(): boolean {
-    const waits = this.#waits
-    const mayPark = (call: OpenCall): boolean =>
-      call.mayPark || (call.nested > 0 && !call.isWaiting && !this.#hasOwnWork(call))
-    if (!waits.isOpen || !this.#run.mayRestart || this.store.isUndo || !this.#open.values().every(mayPark)) return false
-    if (!waits.park(this.#run.isLeaving ? Number.NEGATIVE_INFINITY : WAITING_MS)) return false
-    this.parked = { awaited: waits.awaited!, seen: waits.seen }
-    this.#postpone(PARKED, POSTPONE_MS)
-    return true
   }
 
   // ---- undo --------------------------------------------------------------------------------------------------------
@@ -639,7 +618,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       store: this.store,
       read: (known) => this.#replay.read(known),
       call: (step, work) => this.step(step, work),
-      restart: () => this.#postpone(UNDO_RESTARTED, 0),
+      restart: () => this.#interrupt(UNDO_RESTARTED, 0),
       end: (failure) => this.#endUndo(failure)
     }))
     if (undo.isEmpty) undo.begin()
@@ -697,7 +676,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const { step, scope, outer } = call
     this.#open.set(step, call)
     if (!step.forgetsErrors) (step.isWait ? scope.waits : scope.open).add(call)
-    if (outer !== undefined && outer.nested++ === 0) outer.ownMs += this.clock.monotonic() - outer.ownSince
+    if (outer !== undefined) call.blockOuter(true, this.clock.monotonic())
     if (outer?.isDropped) this.#drop(call)
     this.#update(outer)
     this.#update(call)
@@ -708,7 +687,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.#open.delete(step)
     ;(step.isWait ? scope.waits : scope.open).delete(call)
     if (call.isChild) this.#waits.review()
-    if (outer !== undefined && --outer.nested === 0) outer.ownSince = this.clock.monotonic()
+    if (outer !== undefined) call.blockOuter(false, this.clock.monotonic())
     for (let at = outer; at !== undefined; at = at.outer) at.onNestedClosed?.()
     this.#update(outer)
     this.#update(call)
@@ -742,14 +721,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   reclaimSlot(): Promise<void> | undefined {
-    return this.#reclaim()
-  }
-
-  /** The handler's code runs only while the run has its slot. */
-  #reclaim(): Promise<void> | undefined {
-    this.#host.waitingBytes -= this.#waiting?.bytes ?? 0
-    this.#waiting = undefined
-    return this.#run.slot?.reclaim()
+    return this.#idle.reclaim()
   }
 
   /** Acts at the end of the event loop iteration, when the handler has made its next calls. */
@@ -760,61 +732,15 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       this.#isReviewDue = false
       if (this.#active.size > 0 || this.#abort.signal.aborted) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
-      else if (this.#open.size > 0) this.#idle()
+      else if (this.#undo?.hasBegun === false && !this.#mustMove()) this.#undo.stalled()
+      else if (this.#open.size > 0) this.#idle.act()
     })
   }
 
-  /** No call is active. Hands the job over if the worker is stopping. Otherwise gives up the slot, and later parks. */
-  #idle(): void {
-    const run = this.#run
-    const host = this.#host
-    const bytes = PARENT_BYTES + run.bytes + this.store.bytes
-    if (run.isLeaving && run.mayRestart) {
-      if (this.#open.values().some((call) => this.#hasOwnWork(call))) return
-      if (!this.#wantsNewAttempt() && this.#park()) return
-      this.abort(HANDED_OVER)
-      run.slot?.interrupt(HANDED_OVER)
-    } else if (this.#wantsNewAttempt()) this.#postpone(RESTARTED, 0)
-    else if (this.#undo?.hasBegun === false) this.#undo.stalled()
-    else if (this.#keepsSlot()) return
-    else if (this.#waiting !== undefined) this.#parkLater(this.#waiting.since)
-    else if (host.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
-      if (!this.#waits.isBusy && !this.#park()) this.#postpone(POSTPONED, POSTPONE_MS)
-    } else {
-      this.#waiting = { bytes, since: this.clock.monotonic() }
-      host.waitingBytes += bytes
-      run.onWaiting?.()
-      run.slot?.release()
-      this.#parkLater(this.#waiting.since)
-    }
-  }
-
-  /** A handler whose open calls are only waits that it does not want is busy with plain code. */
-  #keepsSlot(): boolean {
-    const calls = [...this.#open.values()]
-    if (calls.some(({ keepsSlot }) => keepsSlot)) return true
-    return calls.every(({ step, outcome }) => step.isWait && outcome === undefined) && this.awaited === undefined
-  }
-
-  /** A short wait is cheaper than a replay. */
-  #parkLater(since: number): void {
-    if (!this.#waits.isOpen || this.store.isUndo) return
-    const left = since + WAITING_MS - this.clock.monotonic()
-    this.#parkTimer?.cancel()
-    if (left > 0) this.#parkTimer = this.clock.after(Math.ceil(left), () => this.review())
-    else this.#park()
-  }
-
-  #wantsNewAttempt(): boolean {
-    const calls = [...this.#open.values()]
-    const isFree = (): boolean => this.#run.mayRestart && !calls.some((call) => this.#hasOwnWork(call))
-    return calls.some(({ wantsNewAttempt }) => wantsNewAttempt) && isFree()
-  }
-
-  /** Ends the attempt as an interruption does. */
-  #postpone(reason: MeshError, ms: number): void {
+  /** Ends the attempt at no charge. With a `delay`, the job is due again after it. */
+  #interrupt(reason: MeshError, delay?: number): void {
     this.abort(reason)
-    this.#run.refuse(reason, ms)
+    if (delay !== undefined) this.#run.refuse(reason, delay)
     this.#run.slot?.interrupt(reason)
   }
 
@@ -921,9 +847,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (this.#retry !== undefined) this.#rerunErrors = this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
     this.#waits.stop()
     this.#undo?.stop()
-    this.#parkTimer?.cancel()
     this.#run.slot?.close()
-    void this.#reclaim()
+    void this.#idle.reclaim()
     this.store.abort(reason)
     for (const { controller } of [{ controller: this.#abort }, ...calls]) controller.abort(reason)
     for (const { order } of new Set(calls.map(({ scope }) => scope))) order.stop()

@@ -3,10 +3,13 @@
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { StepDetails } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Step } from '../../messaging/step.ts'
+import type { WaitInterest } from '../../messaging/wait-interest.ts'
 import { planRetry, type RetryPlan, type RetryRequest, type SeenCall, seriesOf } from '../core/retry-plan.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
+/** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
+const OWN_WORK_MS = 100
 /** Bounds the search through the causes of an error. */
 const MAX_CAUSES = 4_096
 
@@ -52,7 +55,7 @@ export class OpenCall {
   readonly beganAt: number
   /** The scope of the calls within it. */
   inner: StepScope | undefined
-  /** The open calls within it. */
+  /** The open calls within it, other than waits that it does not await. */
   nested = 0
   /** How long its function has run without an open call within it, in ms, and since when it does so again. */
   ownMs = 0
@@ -73,6 +76,8 @@ export class OpenCall {
   wantsNewAttempt = false
   /** It waits for an event that would also wake its job at the voters. */
   mayPark = false
+  /** Set while it is a wait without an outcome. */
+  interest: WaitInterest | undefined
   /** For a child, once the voters have it: when it ended before this attempt, or 0. */
   finishedAt: number | undefined
   /** Called when a call within it has closed. */
@@ -83,6 +88,7 @@ export class OpenCall {
   isVoid = false
   /** The handler has succeeded without it. */
   isDropped = false
+  #blocksOuter = false
 
   constructor(step: Step, isChild: boolean, scope: StepScope, outer: OpenCall | undefined, now: number) {
     this.step = step
@@ -96,6 +102,22 @@ export class OpenCall {
     this.isTimed = !step.forgetsErrors && !scope.order.called()
     this.stage = scope.nextStage(this.isTimed || step.forgetsErrors)
     this.beganAt = now
+  }
+
+  /** Whether it, or an outer step, would repeat paid work in another attempt. `now` is in monotonic ms. */
+  hasOwnWork(now: number): boolean {
+    if (this.isVoid || this.outcome !== undefined || this.isWaiting) return false
+    const ms = this.ownMs + (this.nested === 0 && this.isRunning ? now - this.ownSince : 0)
+    return ms >= OWN_WORK_MS || this.outer?.hasOwnWork(now) === true
+  }
+
+  /** Sets whether it counts among the `nested` calls of its outer step. */
+  blockOuter(blocks: boolean, now: number): void {
+    const outer = this.outer!
+    if (blocks === this.#blocksOuter) return
+    this.#blocksOuter = blocks
+    if (blocks && outer.nested++ === 0) outer.ownMs += now - outer.ownSince
+    if (!blocks && --outer.nested === 0) outer.ownSince = now
   }
 
   isWithin(other: OpenCall): boolean {

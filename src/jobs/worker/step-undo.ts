@@ -7,7 +7,7 @@ import type { OpenCall } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
 /** How long a replay may stand still before its missing steps count as unreachable, and the most that a race adds. */
-const STALL_MS = 10_000
+const STALL_MS = 2_000
 const MAX_RACE_MS = 600_000
 
 export const UNDONE: MeshError = new MeshError(
@@ -110,13 +110,13 @@ export class StepUndo {
     })
   }
 
-  /** The replay stands still. It may be awaiting plain code, for as long as a stored race says that this has taken. */
+  /** The replay stands still. It may be awaiting plain code, whose earlier duration a stored race shows. */
   stalled(): void {
     if (this.hasBegun || this.#timer !== undefined) return
     const { clock, store } = this.#host
     const reached = new Set(store.outcomes().flatMap(({ name, isReached }) => (isReached ? [name] : [])))
     const ms = store.races().reduce((most, { name, ms }) => (reached.has(name) ? most : Math.max(most, ms)), 0)
-    this.#timer = clock.after(STALL_MS + Math.min(ms, MAX_RACE_MS), () => this.#passOrBegin())
+    this.#timer = clock.after(STALL_MS + Math.min(2 * ms, MAX_RACE_MS), () => this.#passOrBegin())
   }
 
   /**

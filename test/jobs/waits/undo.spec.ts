@@ -244,6 +244,32 @@ describe('the undo of a step', () => {
     assert.deepEqual(effects.slice(0, 3), ['reserve', 'child', 'label'])
   })
 
+  it('is not spent on a broken worker after the job has failed on the healthy one', async () => {
+    await using kit = await jobsMesh({ workers: 2 })
+    const undone: number[] = []
+    const handler = (isBroken) => async (_, ctx) => {
+      const undo = (seat) => (isBroken ? Promise.reject(new Error('broken')) : undone.push(seat))
+      await ctx.step('seat', () => 7, { undo })
+      await ctx.waitFor('go')
+      if (!isBroken) throw new Error('rejected')
+    }
+    await kit.mesh.nodes[4]!.agent('worker', { receive: { work: handler(false) } })
+    for (let i = 0; i < 8; i++) await kit.front.send('worker', null, { ...REPLICATED, id: `j${i}` })
+    await kit.mesh.advance(3_000)
+    await kit.mesh.nodes[5]!.agent('worker', { receive: { work: handler(true) } })
+    for (let i = 0; i < 8; i++) await kit.jobs.notify('worker', `j${i}`, 'go')
+    await kit.mesh.advance(1_000)
+    for (let i = 0; i < 8; i++) await kit.front.send('worker', null, { ...REPLICATED, id: `c${i}` })
+    await kit.mesh.advance(3_000)
+    assert.equal(await kit.jobs.cancelAll({ idPrefix: 'c' }), 8)
+    await kit.until(async () => (await kit.jobs.counts())[0]!.cancelled === 8)
+    assert.deepEqual(
+      kit.events.filter(({ kind }) => kind === 'job-undo-failed'),
+      []
+    )
+    assert.ok(undone.length >= 8)
+  })
+
   it('outlasts an outage', async () => {
     await using kit = await waitsMesh()
     const end = kit.mesh.now + 60_000

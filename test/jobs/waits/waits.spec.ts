@@ -333,6 +333,17 @@ describe('a race with a wait', () => {
     assert.deepEqual(await kit.result(), [1, 2])
   })
 
+  it('holds up neither the retry of its outer step, nor lets a deployment cut that step short', async () => {
+    await using kit = await waitsMesh({ model: 1 })
+    const outer = (ctx) => Promise.race([ctx.waitFor('a'), ctx.waitFor('b')]).then(() => kit.pay('model', 2_000))
+    await kit.start((ctx) => ctx.step('outer', () => outer(ctx), { retries: 1 }))
+    await kit.notify('a')
+    await kit.until(() => kit.calls.length === 2)
+    await kit.mesh.advance(500)
+    await kit.deploy()
+    assert.deepEqual([await kit.result(), kit.calls], ['model', ['model', 'model']])
+  })
+
   it('reaches a running job at once', async () => {
     await using kit = await waitsMesh()
     await kit.start((ctx) => Promise.race([ctx.waitFor('stop'), ctx.step('work', ({ signal }) => hang(signal))]))

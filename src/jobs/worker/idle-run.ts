@@ -1,0 +1,143 @@
+/** Decides what becomes of a run that has open calls, but no active one. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import type { AwaitedEvents } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { RunSlot } from '../../messaging/step.ts'
+import type { JobWaits } from './job-waits.ts'
+import type { OpenCall } from './step-scope.ts'
+import type { StepStore } from './step-store.ts'
+
+/** The memory of the runs that wait on one worker, and the estimate for one without its data and steps. */
+const MAX_WAITING_BYTES = 256 * 2 ** 20
+const RUN_BYTES = 65_536
+/** Beyond that limit a run that cannot be parked goes back to the voters for this long. */
+const POSTPONE_MS = 10_000
+/** A run that has waited this long has shown that it does not crash its worker. A shorter wait is not worth a replay. */
+const WAITING_MS = 1_000
+
+export const HANDED_OVER: MeshError = new MeshError(
+  'ERR_STOPPED',
+  'The worker is stopping, so the job continues on another one.'
+)
+const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
+const PARKED = new MeshError('ERR_POSTPONED', 'The job has left this worker to wait, and continues later.')
+const RESTARTED = new MeshError(
+  'ERR_POSTPONED',
+  'A step has failed after reporting progress, so its retry gets a new attempt.'
+)
+
+/** Whether an idle run has ended for this reason, and its job goes on. */
+export function isPostponement(reason: MeshError): boolean {
+  return reason === POSTPONED || reason === PARKED || reason === RESTARTED
+}
+
+export interface IdlingRun {
+  readonly bytes: number
+  readonly slot: RunSlot | undefined
+  /** The worker is stopping. */
+  readonly isLeaving: boolean
+  /** False once an exactly-once job has begun to commit. */
+  readonly mayRestart: boolean
+  /** Called when the run gives up its slot. */
+  readonly onWaiting: (() => void) | undefined
+}
+
+export interface IdleRunComponents {
+  readonly run: IdlingRun
+  /** `waitingBytes` is the sum that `MAX_WAITING_BYTES` bounds. */
+  readonly worker: { readonly clock: Clock; waitingBytes: number }
+  readonly store: StepStore
+  readonly waits: JobWaits
+  readonly calls: ReadonlyMap<unknown, OpenCall>
+  /** Calls `act` again if the run is still idle. */
+  review(): void
+  /** Ends the attempt as an interruption does. Without a `delay`, it hands the job over. */
+  end(reason: MeshError, delay?: number): void
+}
+
+/** An idle run gives up its slot. It later *parks* its job at the voters, unless it awaits a child. */
+export class IdleRun {
+  /** Set once the run has ended to wait at the voters. `seen` is the number of notifications that it knew of. */
+  parked: { readonly awaited: AwaitedEvents; readonly seen: number } | undefined
+  readonly #components: IdleRunComponents
+  /** Set while the run has no slot. */
+  #waiting: { readonly bytes: number; readonly since: number } | undefined
+  #parkTimer: Timer | undefined
+
+  constructor(components: IdleRunComponents) {
+    this.#components = components
+  }
+
+  get hasSlot(): boolean {
+    return this.#waiting === undefined
+  }
+
+  /** Whether the run has only waited for a while. */
+  get isWaiting(): boolean {
+    return this.#waiting !== undefined && this.#components.worker.clock.monotonic() - this.#waiting.since >= WAITING_MS
+  }
+
+  /** Whether ending the attempt now would repeat work that may be paid for. */
+  get hasOwnWork(): boolean {
+    const { calls, worker } = this.#components
+    return calls.values().some((call) => call.hasOwnWork(worker.clock.monotonic()))
+  }
+
+  /** The handler's code runs only while the run has its slot. */
+  reclaim(): Promise<void> | undefined {
+    const { run, worker } = this.#components
+    worker.waitingBytes -= this.#waiting?.bytes ?? 0
+    this.#waiting = undefined
+    this.#parkTimer?.cancel()
+    return run.slot?.reclaim()
+  }
+
+  act(): void {
+    const { run, worker, store, waits, calls, end } = this.#components
+    const bytes = RUN_BYTES + run.bytes + store.bytes
+    const wantsNewAttempt = calls.values().some(({ wantsNewAttempt }) => wantsNewAttempt)
+    if (run.isLeaving && run.mayRestart) {
+      if (!this.hasOwnWork && (wantsNewAttempt || !this.#park())) end(HANDED_OVER)
+    } else if (wantsNewAttempt && run.mayRestart && !this.hasOwnWork) end(RESTARTED, 0)
+    else if (this.#keepsSlot()) return
+    else if (this.#waiting !== undefined) this.#parkLater(this.#waiting.since)
+    else if (worker.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
+      if (!waits.isBusy && !this.#park()) end(POSTPONED, POSTPONE_MS)
+    } else {
+      this.#waiting = { bytes, since: worker.clock.monotonic() }
+      worker.waitingBytes += bytes
+      this.#parkLater(this.#waiting.since)
+      run.onWaiting?.()
+      run.slot?.release()
+    }
+  }
+
+  /** A handler whose open calls are only waits that it does not want is busy with plain code. */
+  #keepsSlot(): boolean {
+    const { calls, waits } = this.#components
+    if (calls.values().some(({ keepsSlot }) => keepsSlot)) return true
+    const isUnwanted = ({ step, outcome }: OpenCall): boolean => step.isWait && outcome === undefined
+    return waits.isOpen && calls.values().every(isUnwanted) && waits.awaited === undefined
+  }
+
+  #parkLater(since: number): void {
+    const { worker, waits, review } = this.#components
+    const left = since + WAITING_MS - worker.clock.monotonic()
+    this.#parkTimer?.cancel()
+    if (left <= 0) this.#park()
+    else if (waits.isOpen) this.#parkTimer = worker.clock.after(Math.ceil(left), review)
+  }
+
+  /** Ends the run if it only waits for events that the voters can wait for, and would lose no paid work. */
+  #park(): boolean {
+    const { run, store, waits, calls, end } = this.#components
+    const mayPark = (call: OpenCall): boolean => call.mayPark || (call.nested > 0 && !call.isWaiting)
+    if (!waits.isOpen || !run.mayRestart || store.isUndo || !calls.values().every(mayPark)) return false
+    if (this.hasOwnWork || !waits.park(run.isLeaving ? Number.NEGATIVE_INFINITY : WAITING_MS)) return false
+    this.parked = { awaited: waits.awaited!, seen: waits.seen }
+    // The delay applies only if the leader has no room for the wait.
+    end(PARKED, POSTPONE_MS)
+    return true
+  }
+}
