@@ -56,6 +56,10 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   waiters: async () => (await import('./ours/jobs/waiters.ts')).waiters,
   steps: async () => (await import('./ours/jobs/steps.ts')).steps,
   sends: async () => (await import('./ours/jobs/steps.ts')).sends,
+  'plain-job': async () => (await import('./ours/jobs/notify.ts')).plainJob,
+  'notify-running': async () => (await import('./ours/jobs/notify.ts')).notifyRunning,
+  'notify-parked': async () => (await import('./ours/jobs/notify.ts')).notifyParked,
+  'parked-jobs': async () => (await import('./ours/jobs/parked.ts')).parkedJobs,
   dbos: () => loadSoloPeer('dbos'),
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours

@@ -39,6 +39,7 @@ import { releaseCases } from './release.ts'
 import { replicatedBacklog, replicatedJobs, replicatedWaiters } from './replicated-jobs.ts'
 import { replicatedSteps } from './replicated-steps.ts'
 import { replicatedTopics } from './replicated-topics.ts'
+import { replicatedWaits } from './replicated-waits.ts'
 import { requests } from './requests.ts'
 import { spilling } from './spill.ts'
 import type { Case } from './types.ts'
@@ -101,6 +102,7 @@ export const cases: readonly Case[] = [
   ...replicatedBacklog,
   replicatedWaiters,
   ...replicatedSteps,
+  ...replicatedWaits,
   replicatedTopics,
   ...largeMeshes,
   ...erlang,

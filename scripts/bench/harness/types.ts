@@ -48,6 +48,7 @@ export type Pattern =
   | 'replicated-backlog'
   | 'replicated-steps'
   | 'replicated-topics'
+  | 'replicated-waits'
   | 'large-mesh'
   | 'startup'
   | 'tokens'

@@ -11,6 +11,8 @@ const NATS = 'NATS over TLS'
 const GRPC = 'gRPC stream'
 const ZEROMQ = 'ZeroMQ CURVE'
 const DBOS = 'DBOS on PostgreSQL'
+const PLAIN_JOB = 'From `send()` to a handler'
+const NO_JOBS = 'Without them'
 const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
 const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'JetStream, synced' }
 
@@ -68,7 +70,20 @@ export const BOUNDS: Tables = {
     ['http1-requests/bare-http1', 'JSON requests through the HTTP gateway', 'A bare `node:http` server'],
     ['mcp-tool-calls/mcp-sdk', 'Tool calls through the MCP bridge and one hop', "The SDK's own server"]
   ],
-  commit: [['replicated-steps-commit/sends', 'One step at a time', 'One replicated `send()`']]
+  commit: [['replicated-steps-commit/sends', 'One step at a time', 'One replicated `send()`']],
+  waits: [
+    [
+      'replicated-waits-notify-running/plain-job',
+      'From `notify()` to a handler that is still on its worker',
+      PLAIN_JOB
+    ],
+    ['replicated-waits-notify-parked/plain-job', 'From `notify()` to the handler of a parked job', PLAIN_JOB],
+    ['replicated-waits-worker-heap/no-jobs', 'Retained heap of the worker with 100,000 parked jobs', NO_JOBS],
+    ['replicated-waits-voter-heap/no-jobs', 'Retained heap of a voter with those jobs', NO_JOBS],
+    ['replicated-waits-voter-memory/no-jobs', 'Resident memory of a voter with those jobs', NO_JOBS],
+    ['replicated-waits-worker-cpu/no-jobs', 'Idle CPU time of the worker with those jobs', NO_JOBS],
+    ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
+  ]
 }
 
 /** The mesh with an option against the mesh without it. These show only the ratio, so that no rate stands twice. */

@@ -44,6 +44,10 @@ export class ControlPlane implements AsyncDisposable {
     return plane
   }
 
+  get voters(): Voter[] {
+    return [...this.#voters]
+  }
+
   get addresses(): string[] {
     return Array.from(this.#voters, ({ address }) => address)
   }

@@ -2,8 +2,9 @@
 import { createNode, type Node, type NodeOptions } from '../../../../src/index.ts'
 import { saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
+import { type UsageCalls, usageCalls } from '../../harness/usage.ts'
 
-export interface VoterCalls {
+export interface VoterCalls extends UsageCalls {
   /** Resolves once the modules are loaded. */
   load(): Promise<void>
   start(options: NodeOptions): Promise<{ peer: string; address: string }>
@@ -19,6 +20,8 @@ let node: Node
 const status = (name: string) => node.controlPlane().groups.find(({ group }) => group === name)
 
 serveCalls<VoterCalls>({
+  ...usageCalls,
+
   async load() {},
 
   async start(options) {
