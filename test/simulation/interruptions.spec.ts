@@ -1,13 +1,31 @@
 import assert from 'node:assert/strict'
 import { runSeed } from '../../scripts/simulate/campaign.ts'
 import { failureText } from '../../scripts/simulate/report.ts'
-import { httpInterruptions, interruptions } from '../../scripts/simulate/scenarios/interruptions/interruptions.ts'
+import {
+  httpInterruptions,
+  interruptions,
+  waitInterruptions
+} from '../../scripts/simulate/scenarios/interruptions/interruptions.ts'
 import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 /** The notes that show that the seeds have reached each way to interrupt or repeat a job. */
 const REACHED = [/with postpone$/, /with nak$/, /with term$/, /# retry /, /# deploy /, /# kill /, /# change the leader/]
 /** The same for the retries and timeouts of steps, which HTTP workers do not have. */
 const REACHED_BY_NODES = [/ fails try 2 of /, / fails the outer step /, / took longer than its timeout /]
+/** The same for waits and undo. */
+const REACHED_BY_WAITS = [
+  / parks /,
+  / takes note-/,
+  / reaches its deadline$/,
+  /: duplicate$/,
+  /# cancel /,
+  / undoes job-/
+]
+const SCENARIOS = new Map([
+  [interruptions, [...REACHED, ...REACHED_BY_NODES]],
+  [waitInterruptions, [...REACHED, ...REACHED_BY_WAITS]],
+  [httpInterruptions, REACHED]
+])
 const MIN_COMPARED_SHARE = 0.6
 
 /** Resolves with the scenario's notes. */
@@ -22,7 +40,7 @@ async function play(scenario: Scenario, first: number, last: number): Promise<st
 }
 
 // `scenarios.spec.ts` runs the seeds 1 and 2.
-for (const scenario of [interruptions, httpInterruptions]) {
+for (const [scenario, patterns] of SCENARIOS) {
   describe(`random handlers in the scenario ${scenario.name}`, function () {
     this.timeout(120_000)
 
@@ -33,7 +51,6 @@ for (const scenario of [interruptions, httpInterruptions]) {
     it('meet every kind of interruption, and mostly have a prediction [slow]', async () => {
       const notes = await play(scenario, 6, 40)
       const count = (pattern: RegExp): number => notes.filter((note) => pattern.test(note)).length
-      const patterns = scenario === interruptions ? [...REACHED, ...REACHED_BY_NODES] : REACHED
       for (const pattern of patterns) assert.ok(count(pattern) > 0, `no note matches ${pattern}`)
       const share = count(/ is compared$/) / count(/# job-\d+ is /)
       assert.ok(share >= MIN_COMPARED_SHARE, `only ${share} of the jobs have a prediction`)

@@ -1,8 +1,9 @@
-/** Mutants of the replay of steps and children, and of the choice of the calls that a retry runs again. */
+/** Mutants of the replay of steps and children, of the choice of the calls to retry, and of waits and undo. */
 
 import type { Mutant } from './types.ts'
 
 const NODE = { guarantee: 'an interruption changes nothing', scenario: 'interruptions' } as const
+const WAITS = { ...NODE, scenario: 'wait-interruptions' } as const
 const HTTP = { ...NODE, scenario: 'http-interruptions' } as const
 
 export const interruptions: readonly Mutant[] = [
@@ -111,6 +112,48 @@ export const interruptions: readonly Mutant[] = [
     file: 'src/messaging/step.ts',
     find: 'current.getStore()?.expiry?.aborted === true',
     replace: 'false'
+  },
+  {
+    ...WAITS,
+    name: 'a notification stays unread after a wait has taken it',
+    file: 'src/jobs/core/job-table.ts',
+    find: 'take(setbacks.takes ?? 0)',
+    replace: 'take(0)'
+  },
+  {
+    ...WAITS,
+    name: 'a job that parks misses a notification that its run did not see',
+    file: 'src/jobs/core/job-table.ts',
+    find: 'seen !== undefined && seen <',
+    replace: 'false && seen <'
+  },
+  {
+    ...WAITS,
+    name: 'the loser of a race takes a notification',
+    file: 'src/messaging/wait-interest.ts',
+    find: 'race.award(contender) || isWanted',
+    replace: 'race.award(contender) || true'
+  },
+  {
+    ...WAITS,
+    name: 'a job repeats its progress after a wait',
+    file: 'src/jobs/worker/job-run.ts',
+    find: 'this.steps?.hasAdvanced !== true',
+    replace: 'false'
+  },
+  {
+    ...WAITS,
+    name: 'steps are undone in the order in which they ran',
+    file: 'src/jobs/worker/step-undo.ts',
+    find: '.reverse()',
+    replace: ''
+  },
+  {
+    ...WAITS,
+    name: 'an interrupted undo starts again with the latest step',
+    file: 'src/jobs/worker/step-undo.ts',
+    find: 'details.hasUndo && !isRetried',
+    replace: 'details.hasUndo'
   },
   {
     ...HTTP,

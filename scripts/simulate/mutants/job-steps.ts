@@ -10,8 +10,8 @@ export const jobSteps: readonly Mutant[] = [
     name: 'the idempotency key of a step depends on the attempt',
     soon: true,
     file: 'src/jobs/worker/job-steps.ts',
-    find: '{ signal, idempotencyKey: key }',
-    replace: '{ signal, idempotencyKey: call.isChild ? key : key + this.#run.attempt }'
+    find: '{ signal, idempotencyKey }',
+    replace: '{ signal, idempotencyKey: call.isChild ? idempotencyKey : idempotencyKey + this.#run.attempt }'
   },
   {
     ...STEPS,

@@ -22,7 +22,7 @@ import { groupKeys } from './group-keys/group-keys.ts'
 import { httpWorkers } from './http-workers/http-workers.ts'
 import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
-import { httpInterruptions, interruptions } from './interruptions/interruptions.ts'
+import { httpInterruptions, interruptions, waitInterruptions } from './interruptions/interruptions.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
 import { jobSteps } from './job-steps/job-steps.ts'
@@ -95,6 +95,7 @@ const claims: readonly Scenario[] = [
   crowdedJobs,
   jobSteps,
   interruptions,
+  waitInterruptions,
   outages,
   httpWorkers,
   httpInterruptions,

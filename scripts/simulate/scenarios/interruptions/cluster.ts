@@ -10,6 +10,8 @@ import { Ledger } from './ledger.ts'
 
 export const CLIENT = 4
 export const WORKERS = [5, 6] as const
+/** A call outlasts every fault, so its outcome is known. */
+export const PATIENT = { timeout: 100_000 }
 
 export abstract class Cluster<Applications = object> extends SimulatedHosts<Applications> {
   abstract readonly dialect: Dialect

@@ -1,7 +1,7 @@
 /** Generates random programs, within the limits that docs/jobs.md gives for the names of steps. */
 
 import type { SeededRandom } from '../../seeded-random.ts'
-import { BUSY, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES } from './program.ts'
+import { BUSY, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES, type Wait } from './program.ts'
 
 const MAX_DEPTH = 3
 const ENOUGH_RETRIES = 50
@@ -9,15 +9,25 @@ const SHARED_NAME = 'call'
 /** A call that succeeds ends this long before its timeout. */
 const SPARE_MS = 20
 const UNREACHED_TIMEOUT_MS = 3_600_000
+const SHARED_NOTIFICATIONS = ['approve', 'reject']
+/** A run parks after a second, unless its deadline is within another. */
+const WAIT_MS = [0, 50, 900, 2_500, 4_000]
+/** Some notifications arrive just as their job parks. */
+const ANSWER_MS = [0, 300, 960, 1_000, 2_450, 3_000]
 
-/** The worker protocol has no nested steps and no options of steps, and does not replay concurrent outcomes in their first order. */
-export type Dialect = 'node' | 'http'
+/**
+ * The worker protocol has no nested steps and no options of steps, and does not replay concurrent outcomes in their
+ * first order. `waits` is `node` with sleeps, notifications and `undo`.
+ */
+export type Dialect = 'node' | 'http' | 'waits'
 
 const COMMON_KINDS = ['catch', 'catch', 'catch', 'loop', 'sequence', 'child'] as const
 const SEQUENTIAL_KINDS = [...COMMON_KINDS, 'outer', 'outer'] as const
+const NODE_KINDS = [...COMMON_KINDS, 'all', 'allSettled', 'outer', 'outer', 'race', 'race'] as const
 const KINDS = {
   http: [...COMMON_KINDS, 'all', 'allSettled'],
-  node: [...COMMON_KINDS, 'all', 'allSettled', 'outer', 'outer', 'race', 'race']
+  node: NODE_KINDS,
+  waits: [...NODE_KINDS, 'race', 'race', 'race']
 } as const
 
 interface Context {
@@ -33,12 +43,19 @@ interface Context {
   readonly isRepeated: boolean
   /** An enclosing step has retries. */
   readonly isRetried: boolean
+  /** Every attempt of the job that gets this far evaluates the expression, once and with nothing beside it. */
+  readonly isCertain: boolean
+  /** It is in a branch of this job's `Promise.all()` or `Promise.allSettled()`. */
+  readonly isBranch: boolean
+  /** Steps may have an `undo`. */
+  readonly undoes: boolean
 }
 
 export function generate(chance: SeededRandom, dialect: Dialect): Program {
-  const sharesName = dialect === 'node' && chance.happens(0.5)
-  const hasOptions = dialect === 'node' && chance.happens(0.4)
-  return new Generator(chance, dialect).program({
+  const sharesName = dialect !== 'http' && chance.happens(0.5)
+  const hasOptions = dialect !== 'http' && chance.happens(0.4)
+  const undoes = dialect === 'waits' && chance.happens(0.4)
+  const program = new Generator(chance, dialect).program({
     depth: 0,
     sharesName,
     hasOptions,
@@ -46,8 +63,19 @@ export function generate(chance: SeededRandom, dialect: Dialect): Program {
     risk: 0.1,
     isParallel: false,
     isRepeated: false,
-    isRetried: false
+    isRetried: false,
+    isCertain: true,
+    isBranch: false,
+    undoes
   })
+  if (!undoes) return program
+  const last = chance.pick<Expression>([
+    { kind: 'end', verdict: 'term' },
+    { kind: 'end', verdict: 'term' },
+    { kind: 'constant', value: 'done' }
+  ])
+  const cancelAfter = chance.happens(0.4) ? 2 + chance.below(12) : undefined
+  return { ...program, body: { kind: 'sequence', items: [program.body, last] }, cancelAfter }
 }
 
 /** Generates one job. */
@@ -68,7 +96,12 @@ class Generator {
     const items = this.#several(context, context.depth === 0 ? 2 + chance.below(3) : 1 + chance.below(2))
     if (context.risk > 0 && chance.happens(0.15))
       items.splice(1 + chance.below(items.length), 0, { kind: 'once', body: this.#unrelatedEnd() })
-    return { type: chance.pick(TYPES), maxRetries: chance.pick([0, ENOUGH_RETRIES]), body: { kind: 'sequence', items } }
+    const options = { type: chance.pick(TYPES), maxRetries: chance.pick([0, ENOUGH_RETRIES]) }
+    if (this.#dialect !== 'waits') return { ...options, body: { kind: 'sequence', items } }
+    for (let left = context.depth === 0 ? chance.below(3) : 0; left > 0; left--)
+      items.splice(chance.below(items.length + 1), 0, this.#wait(context))
+    const early = Array.from({ length: chance.pick([0, 0, 1, 3]) }, () => chance.pick(SHARED_NOTIFICATIONS))
+    return { ...options, body: { kind: 'sequence', items }, early, undoes: context.undoes }
   }
 
   #several(context: Context, count: number): Expression[] {
@@ -78,14 +111,18 @@ class Generator {
   #expression(outer: Context): Expression {
     const chance = this.#chance
     if (chance.happens(0.15 + outer.depth / MAX_DEPTH - 0.1 * outer.depth) || outer.depth >= MAX_DEPTH)
-      return this.#step(outer)
+      return this.#dialect === 'waits' && chance.happens(0.2) ? this.#wait(outer) : this.#step(outer)
     const context = { ...outer, depth: outer.depth + 1 }
     const kind = chance.pick(context.isSequential ? SEQUENTIAL_KINDS : KINDS[this.#dialect])
     switch (kind) {
       case 'catch':
-        return this.#catch(context)
+        return this.#catch({ ...context, isCertain: false })
       case 'loop':
-        return { kind, tries: chance.pick([2, MAX_TRIES]), body: this.#risky({ ...context, isRepeated: true }) }
+        return {
+          kind,
+          tries: chance.pick([2, MAX_TRIES]),
+          body: this.#risky({ ...context, isRepeated: true, isCertain: false })
+        }
       case 'sequence':
         return { kind, items: this.#several(context, 2) }
       case 'child':
@@ -114,7 +151,9 @@ class Generator {
     const failures = chance.happens(context.risk) ? (!context.isParallel && chance.happens(0.15) ? 2 : 1) : 0
     const [ms, tokens] = [chance.below(chance.pick([1, 20, 120])), chance.pick([0, 0, 1, 3])]
     const status = chance.pick([BUSY, 500])
-    const step = { kind: 'step', name: this.#name(context), ms, tokens, failures, status } as const
+    const hasUndo = context.undoes && chance.happens(0.6)
+    const undo = hasUndo ? { ms: chance.pick([0, 10, 100]), failures: Number(chance.happens(0.1)) } : undefined
+    const step = { kind: 'step', name: this.#name(context), ms, tokens, failures, status, undo } as const
     if (!context.hasOptions || chance.happens(0.5))
       return { ...step, failsSilently: context.isRetried && !context.isSequential }
     const retries = chance.pick([0, 1, 1, 2])
@@ -130,6 +169,20 @@ class Generator {
     }
   }
 
+  /** Waits share their names only where each attempt gives them the same numbers. */
+  #wait({ isCertain, isBranch }: Context): Wait {
+    const chance = this.#chance
+    const flags = { sharesNames: isCertain, isLoose: isBranch, isAnnounced: !isBranch && chance.happens(0.5) }
+    const own = `wait-${++this.#names}`
+    const ms = chance.pick(WAIT_MS)
+    if (chance.happens(0.35))
+      return { kind: 'wait', name: isCertain ? 'nap' : own, names: [], ms, answerMs: undefined, ...flags }
+    const names = isCertain ? chance.shuffled(SHARED_NOTIFICATIONS).slice(chance.below(2)) : [own]
+    const hasTimeout = chance.happens(0.6)
+    const answerMs = hasTimeout && chance.happens(0.25) ? undefined : chance.pick(ANSWER_MS)
+    return { kind: 'wait', name: names.join(), names, ms: hasTimeout ? ms : undefined, answerMs, ...flags }
+  }
+
   #outer(context: Context): Expression {
     const chance = this.#chance
     const retries = context.hasOptions ? chance.pick([0, 1, 1, 2]) : 0
@@ -139,8 +192,11 @@ class Generator {
     return { kind: 'outer', name, retries, timeout, body: { kind: 'sequence', items } }
   }
 
+  /** A child with `undo` steps never fails, because a retry of its parent would run them again. It may be cancelled. */
   #child(context: Context): Expression {
-    const program = new Generator(this.#chance, this.#dialect).program({ ...context, depth: context.depth + 1 })
+    const undoes = context.undoes && this.#chance.happens(0.5)
+    const own = { depth: context.depth + 1, isCertain: true, isBranch: false, undoes, risk: undoes ? 0 : context.risk }
+    const program = new Generator(this.#chance, this.#dialect).program({ ...context, ...own })
     return { kind: 'child', name: this.#name(context), program }
   }
 
@@ -155,7 +211,8 @@ class Generator {
     const count = chance.pick([2, 2, 3])
     const failing = this.#dialect === 'http' && throws ? chance.below(count) : undefined
     return Array.from({ length: count }, (_, index) => {
-      const context = { ...outer, isParallel: true, risk: (failing ?? index) === index ? outer.risk : 0 }
+      const risk = (failing ?? index) === index ? outer.risk : 0
+      const context = { ...outer, isParallel: true, isCertain: false, isBranch: true, risk }
       const first = this.#expression(context)
       return chance.happens(0.5) ? first : { kind: 'sequence', items: [first, this.#step(context)] }
     })
@@ -168,10 +225,14 @@ class Generator {
     const mayUseTimer = !isParallel && !(sharesName && (isRepeated || this.#hasBackground))
     const rival = { ...context, depth: MAX_DEPTH, isParallel: true, risk: Math.min(context.risk * 2, 0.6) }
     const call = (): Expression => (chance.happens(0.3) ? this.#child(rival) : this.#step(rival))
-    const items: Expression[] =
-      mayUseTimer && chance.happens(0.4)
-        ? [this.#child(rival), { kind: 'timer', ms: chance.pick([20, 150, 400]) }]
-        : [call(), call()]
+    const wait = (): Wait => ({ ...this.#wait(context), isAnnounced: false })
+    const rivals = (): Expression[] => {
+      if (this.#dialect === 'waits' && chance.happens(0.75))
+        return chance.shuffled([wait(), ...chance.pick([[wait], [wait], [call], [wait, call]]).map((make) => make())])
+      if (!mayUseTimer || !chance.happens(0.4)) return [call(), call()]
+      return [this.#child(rival), { kind: 'timer', ms: chance.pick([20, 150, 400]) }]
+    }
+    const items = rivals()
     return { kind: 'race', items, next: items.map(() => this.#step(context)) }
   }
 

@@ -1,31 +1,46 @@
 /** Runs a program as one attempt of a job. */
 
 import {
+  announcementOf,
   BUSY,
   type Expression,
   isWithin,
   iteration,
   type JobData,
+  namesOf,
   type PaidStep,
   type Place,
   retryAfterOf,
   type StepOptions,
   TIMED_OUT,
   tokensOf,
+  type Undo,
   type Verdict,
+  type Wait,
   within
 } from './program.ts'
 
 export interface Call extends Place {
-  readonly kind: 'step' | 'outer' | 'child'
+  readonly kind: 'step' | 'outer' | 'child' | 'wait'
   readonly name: string
+}
+
+export interface Notification {
+  readonly name: string
+  readonly data: unknown
 }
 
 export type Ending = 'return' | 'throw' | Verdict
 
+export interface StepCallOptions extends StepOptions {
+  readonly undo?: ((value: unknown, idempotencyKey: string) => Promise<void>) | undefined
+}
+
 /** What a handler gets from its `ctx`, or an HTTP worker from the worker protocol. */
 export interface Runtime {
-  step(call: Call, work: (idempotencyKey: string) => Promise<unknown>, options: StepOptions): Promise<unknown>
+  step(call: Call, work: (idempotencyKey: string) => Promise<unknown>, options: StepCallOptions): Promise<unknown>
+  /** Returns the very promise of `ctx`, which watches how it is used. It resolves with a notification or nothing. */
+  wait?(name: string, names: readonly string[], ms: number | undefined): Promise<Notification | void>
   child(call: Call, data: JobData): Promise<unknown>
   progress(call: Call, token: string): void
   end(verdict: Verdict): void
@@ -38,6 +53,8 @@ export interface Observer {
   pay(step: PaidStep, place: Place, idempotencyKey: string): boolean | Promise<boolean>
   isFirstVisit(path: string): boolean
   called?(call: Call): void
+  /** A paid call returns its value. */
+  returned?(call: Call): void
   /** A paid call throws, or is about to time out. */
   failed?(call: Call): void
   /** The function of an outer step begins, and throws. */
@@ -47,6 +64,11 @@ export interface Observer {
   /** A branch has won a race, or was the first to reject. `isFinal` means that not even a retry may change that. */
   decided?(path: string, branch: number, isFinal: boolean): void
   ended?(how: Ending): void
+  /** `rivals` has the paths of the calls in its race. */
+  waits?(wait: Wait, place: Place, rivals: readonly string[]): void
+  /** Has the effect of an `undo`, and returns whether it fails. */
+  undo?(path: string, value: unknown, idempotencyKey: string): boolean
+  undone?(path: string): void
 }
 
 /** Unwinds the handler after a verdict. No `catch` of a program stops it. */
@@ -63,6 +85,12 @@ export type Caught = Error & {
 }
 
 type Of<Kind> = Extract<Expression, { kind: Kind }>
+
+interface Contender {
+  readonly winner: number
+  readonly outcome: PromiseSettledResult<unknown>
+  readonly wait?: Call
+}
 
 export class Interpreter {
   readonly #runtime: Runtime
@@ -101,6 +129,7 @@ export class Interpreter {
       case 'step':
       case 'outer':
       case 'child':
+      case 'wait':
         return this.#call(expression, place)
       case 'constant':
         return expression.value
@@ -144,9 +173,18 @@ export class Interpreter {
   }
 
   async #call(expression: Of<Call['kind']>, place: Place): Promise<unknown> {
-    const call = { ...place, kind: expression.kind, name: expression.name }
-    this.#observer.called?.(call)
+    const call = this.#begin(expression, place)
     const [outcome] = await Promise.allSettled([this.#start(expression, call)])
+    return this.#settle(call, outcome)
+  }
+
+  #begin({ kind, name }: Of<Call['kind']>, place: Place): Call {
+    const call = { ...place, kind, name }
+    this.#observer.called?.(call)
+    return call
+  }
+
+  #settle(call: Call, outcome: PromiseSettledResult<unknown>): unknown {
     if (outcome.status === 'rejected' && this.#isRefused(call, outcome.reason)) return new Promise(() => {})
     this.#observer.settled?.(call, outcome)
     this.#hasSeenError ||= outcome.status === 'rejected'
@@ -162,9 +200,28 @@ export class Interpreter {
 
   #start(expression: Of<Call['kind']>, call: Call): Promise<unknown> {
     const runtime = this.#runtime
-    if (expression.kind === 'step') return runtime.step(call, (key) => this.#pay(expression, call, key), expression)
+    if (expression.kind === 'wait') return this.#wait(expression, call, [])
+    if (expression.kind === 'step') {
+      const undo = expression.undo && this.#undoOf(expression.undo, call)
+      return runtime.step(call, (key) => this.#pay(expression, call, key), { ...expression, undo })
+    }
     if (expression.kind === 'child') return runtime.child(call, { ...within(call, 'job'), program: expression.program })
     return runtime.step(call, () => this.#enter(expression, call), expression)
+  }
+
+  #wait(wait: Wait, call: Call, rivals: readonly string[]): Promise<unknown> {
+    this.#observer.waits?.(wait, call, rivals)
+    if (wait.isAnnounced) this.#runtime.progress(call, announcementOf(call.path))
+    return this.#runtime.wait!(wait.name, namesOf(wait, call), wait.ms).then((taken) => taken ?? null)
+  }
+
+  #undoOf({ ms }: Undo, { path }: Call): StepCallOptions['undo'] {
+    return async (value, key) => {
+      const fails = this.#observer.undo!(path, value, key)
+      if (ms > 0) await this.#runtime.sleep(ms)
+      this.#observer.undone?.(path)
+      if (fails) throw new Error(`The undo of ${path} has failed.`)
+    }
   }
 
   #enter({ body, retries = 0 }: Of<'outer'>, call: Call): Promise<unknown> {
@@ -186,7 +243,10 @@ export class Interpreter {
       if (!fails || !step.failsSilently) this.#runtime.progress(call, token)
     }
     await pause()
-    if (!fails) return call.path
+    if (!fails) {
+      this.#observer.returned?.(call)
+      return call.path
+    }
     this.#observer.failed?.(call)
     const fields = {
       name: 'ServiceError',
@@ -225,11 +285,11 @@ export class Interpreter {
   }
 
   async #race({ items, next }: Of<'race'>, place: Place): Promise<unknown> {
-    const rivals = items.map(async (item, winner) => {
-      const [outcome] = await Promise.allSettled([this.#evaluate(item, within(place, winner))])
-      return { winner, outcome }
-    })
-    const { winner, outcome } = await Promise.race(rivals)
+    const paths = items.map((_, index) => within(place, index).path)
+    const { winner, outcome, wait } = await Promise.race(
+      items.map((item, index) => this.#contend(item, place, index, paths))
+    )
+    if (wait !== undefined) await this.#settle(wait, outcome)
     this.#observer.decided?.(place.path, winner, outcome.status === 'fulfilled' && items[winner]!.kind !== 'timer')
     if (outcome.status === 'rejected') throw outcome.reason
     // A retry that runs an earlier failed call again also forgets which timers have won since.
@@ -237,6 +297,22 @@ export class Interpreter {
     const value = await this.#evaluate(next[winner]!, within(place, `next${winner}`))
     this.#observer.decided?.(place.path, winner, isFinal)
     return [outcome.value, value]
+  }
+
+  /** A wait enters its race directly. Inside an async function it would still be awaited after it has lost. */
+  #contend(item: Expression, race: Place, winner: number, rivals: readonly string[]): Promise<Contender> {
+    const place = within(race, winner)
+    if (item.kind !== 'wait') return this.#contendWith(this.#evaluate(item, place), winner)
+    const wait = this.#begin(item, place)
+    return this.#wait(item, wait, rivals).then(
+      (value): Contender => ({ winner, wait, outcome: { status: 'fulfilled', value } }),
+      (reason): Contender => ({ winner, wait, outcome: { status: 'rejected', reason } })
+    )
+  }
+
+  async #contendWith(branch: Promise<unknown>, winner: number): Promise<Contender> {
+    const [outcome] = await Promise.allSettled([branch])
+    return { winner, outcome }
   }
 
   async #loop({ tries, body }: Of<'loop'>, place: Place): Promise<unknown> {

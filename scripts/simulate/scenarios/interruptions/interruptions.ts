@@ -4,11 +4,13 @@ import type { SimulationRun } from '../../simulation-run.ts'
 import { Violation } from '../../violation.ts'
 import { VoterNemesis } from '../paged-groups/voter-nemesis.ts'
 import type { Scenario } from '../types.ts'
-import { CLIENT, type Cluster, WORKERS } from './cluster.ts'
+import { CLIENT, type Cluster, PATIENT, WORKERS } from './cluster.ts'
 import { generate } from './generator.ts'
 import { HttpCluster } from './http-cluster.ts'
 import { NodeCluster } from './node-cluster.ts'
-import { AGENT, type JobData, optionsOf } from './program.ts'
+import { Notifier } from './notifier.ts'
+import { AGENT, isWithin, type JobData, optionsOf } from './program.ts'
+import { UndoObserver } from './undo-observer.ts'
 
 const JOBS = 3
 const MAX_FAULTS = 4
@@ -16,11 +18,13 @@ const MAX_FAULTS = 4
 const MAX_GAPS = [16, 16, 16, 64]
 /** A third crash in a row would fail a job with `ERR_POISON`. */
 const MAX_CRASHES = 2
-/** A call outlasts every fault, so its outcome is known. */
-const PATIENT = { timeout: 100_000 }
+/** In a program with waits, some faults come late enough to meet a job that is parking or parked. */
+const MAX_LATE_FAULT_MS = 1_500
 
 class Nemesis extends VoterNemesis {
   readonly #cluster: Cluster
+  /** For each job that the client will cancel, the number of events until then. */
+  readonly #eventsToCancel = new Map<JobData, number>()
   #crashes = 0
 
   constructor(cluster: Cluster) {
@@ -38,6 +42,11 @@ class Nemesis extends VoterNemesis {
       program: generate(chance, cluster.dialect)
     }))
     for (const host of [...this.voters, ...WORKERS, CLIENT]) await cluster.start(host)
+    const notifier = new Notifier(cluster)
+    ledger.onActivity = (job, isStart) => {
+      if (isStart) notifier.started(job)
+      this.#countDown(job.data.path)
+    }
     const finished = Promise.all(jobs.map((data) => this.#finish(data)))
     const ended = Promise.race([finished, ledger.violated]).then(() => undefined)
     // The jobs may end while a fault is being injected.
@@ -46,29 +55,47 @@ class Nemesis extends VoterNemesis {
       const process = await cluster.run(Promise.race([this.#nextEvent(), ended]))
       if (process === undefined) break
       if (chance.happens(0.5)) await cluster.wait(chance.between(0, 40))
+      else if (cluster.dialect === 'waits' && chance.happens(0.4)) await cluster.wait(chance.below(MAX_LATE_FAULT_MS))
       await this.#interrupt(process)
     }
     await cluster.run(ended)
     if (ledger.violation !== undefined) throw ledger.violation
     for (const { data, result, retries } of await finished)
       cluster.note(`${data.path} is ${ledger.compare(data, result, retries)}`)
-    await cluster.run(this.#checkProgress())
+    await cluster.run(Promise.race([this.#checkProgress(), ledger.violated]))
+    if (cluster.dialect === 'waits') await cluster.run(notifier.stop().then(() => this.#checkRecords()))
     if (ledger.violation !== undefined) throw ledger.violation
   }
 
-  /** Submits a job, and retries it until it succeeds. */
+  /** Submits a job, and retries it until it succeeds. A job with `undo` steps ends at its first failure. */
   async #finish(data: JobData): Promise<{ data: JobData; result: unknown; retries: number }> {
     const { ledger, client } = this.#cluster
     const { path: id, program } = data
     ledger.submitted(data)
+    if (program.cancelAfter !== undefined) this.#eventsToCancel.set(data, program.cancelAfter)
     await client.front.send(AGENT, data, { ...optionsOf(program), ...PATIENT, id, durable: 'replicated' })
     for (let retries = 0; ; retries++) {
       const [outcome] = await Promise.allSettled([client.node.jobs.result(AGENT, id)])
       if (outcome.status === 'fulfilled') return { data, result: outcome.value, retries }
-      const hasAsked = retries < (ledger.jobs.get(id)?.ends ?? 0)
+      const hasAsked = retries < (ledger.jobs.get(id)?.ends ?? 0) || ledger.isCancelled(id)
       if (!hasAsked) ledger.violate('only its handler fails a job', id, { error: outcome.reason })
+      if (program.undoes) return { data, result: undefined, retries }
       ledger.note(`retry ${id}`)
       await client.node.jobs.retry(AGENT, id, PATIENT)
+    }
+  }
+
+  #countDown(path: string): void {
+    const { ledger, client } = this.#cluster
+    for (const [data, left] of this.#eventsToCancel) {
+      if (!isWithin(path, data.path)) continue
+      this.#eventsToCancel.set(data, left - 1)
+      if (left !== 0) continue
+      ledger.note(`cancel ${data.path}`)
+      ledger.cancelled.push(data.path)
+      client.node.jobs
+        .cancel(AGENT, data.path, PATIENT)
+        .catch((error: unknown) => ledger.violate('a job can be cancelled', data.path, { error }))
     }
   }
 
@@ -102,8 +129,23 @@ class Nemesis extends VoterNemesis {
 
   async #checkProgress(): Promise<void> {
     const { ledger, client } = this.#cluster
+    // A child that has lost a race may still start children of its own.
+    for (let checked = 0; checked < ledger.jobs.size; ) {
+      const jobs = [...ledger.jobs.values()].slice(checked)
+      checked += jobs.length
+      const checks = jobs.map(async (job) => {
+        ledger.checkProgress(job, await Array.fromAsync(client.node.jobs.watch(AGENT, job.id)))
+      })
+      await Promise.all(checks)
+    }
+  }
+
+  async #checkRecords(): Promise<void> {
+    const { ledger, client } = this.#cluster
     const checks = Array.from(ledger.jobs.values(), async (job) => {
-      ledger.checkProgress(job, await Array.fromAsync(client.node.jobs.watch(AGENT, job.id)))
+      const record = (await client.node.jobs.get(AGENT, job.id, PATIENT))!
+      ledger.waits.checkRecord(job, record)
+      ledger.undos.checkRecord(job, record)
     })
     await Promise.all(checks)
   }
@@ -119,6 +161,8 @@ function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster
     async play(sim) {
       const cluster = createCluster(sim)
       const nemesis = new Nemesis(cluster)
+      using observer = new UndoObserver()
+      cluster.ledger.isUndoing = (id) => observer.isUndoing(id)
       try {
         await nemesis.run()
         await cluster.stop()
@@ -138,5 +182,6 @@ function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster
   }
 }
 
-export const interruptions = scenarioOf('interruptions', (sim) => new NodeCluster(sim))
+export const interruptions = scenarioOf('interruptions', (sim) => new NodeCluster(sim, 'node'))
+export const waitInterruptions = scenarioOf('wait-interruptions', (sim) => new NodeCluster(sim, 'waits'))
 export const httpInterruptions = scenarioOf('http-interruptions', (sim) => new HttpCluster(sim))

@@ -7,6 +7,8 @@
  * - The winner of a race stays the same once a later call has begun.
  * - A client that discards its output when `attempt` changes has each token once.
  *
+ * `wait-ledger.ts` and `undo-ledger.ts` have the guarantees of waits and of `undo`.
+ *
  * It also compares each job with the prediction of `reference.ts`, if there is one. A job is exempt once a call has
  * lost its identity in the one way that the manual warns of. See `numbering.ts`.
  */
@@ -15,14 +17,28 @@ import { isDeepStrictEqual } from 'node:util'
 import { MeshError, RemoteError } from '../../../../protocols/errors.ts'
 import type { JobUpdate } from '../../../../src/index.ts'
 import { Violation } from '../../violation.ts'
-import type { Call, Caught, Ending, Observer } from './interpreter.ts'
+import type { Call, Caught, Ending, Notification, Observer } from './interpreter.ts'
 import { isRenumbered, type NumberedCall, Numbering } from './numbering.ts'
-import { fails, isWithin, type JobData, type PaidStep, type Place, tokensOf } from './program.ts'
+import type { ObservedAttempt } from './observed.ts'
+import {
+  announcementOf,
+  fails,
+  isWithin,
+  type JobData,
+  type PaidStep,
+  type Place,
+  tokensOf,
+  type Wait
+} from './program.ts'
 import { predict } from './reference.ts'
 import { countTry, leastDelay, type Tries } from './tries.ts'
+import { UndoLedger } from './undo-ledger.ts'
+import { WaitLedger } from './wait-ledger.ts'
 
 /** Far more than the failures of any program. */
 const MAX_ASKS = 40
+/** The reason of the handler's signal when its job parks. */
+const PARKED = /left this worker to wait/
 
 /** Something that a handler has seen. A crash may undo it until it is known to be stored. */
 interface Fact {
@@ -43,7 +59,7 @@ interface Payment extends Fact {
   failure?: { readonly at: number; readonly isLive: boolean }
 }
 
-interface Job {
+export interface Job {
   readonly id: string
   readonly data: JobData
   /** How often its handler has asked for another attempt. */
@@ -56,7 +72,7 @@ interface Job {
 }
 
 /** Whether a job was compared with a prediction, or why it has none. */
-export type Comparison = 'compared' | 'unpredictable' | 'in doubt' | 'renumbered'
+export type Comparison = 'compared' | 'unpredictable' | 'in doubt' | 'renumbered' | 'cancelled'
 
 /** The records of a run. All maps are by path. */
 export class Ledger {
@@ -71,8 +87,15 @@ export class Ledger {
   readonly doubts: string[] = []
   /** The calls to which a retry has given another number. */
   readonly renumbered: string[] = []
+  /** The jobs that the client has begun to cancel. */
+  readonly cancelled: string[] = []
+  readonly waits: WaitLedger = new WaitLedger(this)
+  readonly undos: UndoLedger = new UndoLedger(this)
+  isUndoing: (id: string) => boolean = () => false
+  /** Called when an attempt starts, and when its handler gets an outcome. */
+  onActivity: ((job: Job, isStart: boolean) => void) | undefined
   /** Called after each event that a fault should be able to follow at once. */
-  onEvent: ((attempt: Attempt, isError: boolean) => void) | undefined
+  onEvent: ((attempt: ObservedAttempt, isError: boolean) => void) | undefined
   violation: Violation | undefined
   readonly note: (text: string) => void
   readonly now: () => number
@@ -125,7 +148,12 @@ export class Ledger {
     this.jobs.set(data.path, job)
     this.note(`${process} starts ${data.path} as ${id}`)
     job.last = new Attempt(this, job, process, signal)
+    this.onActivity?.(job, true)
     return job.last
+  }
+
+  isCancelled(path: string): boolean {
+    return this.cancelled.some((job) => isWithin(path, job))
   }
 
   crashed(process: string): void {
@@ -136,8 +164,12 @@ export class Ledger {
   compare(data: JobData, result: unknown, retries: number): Comparison {
     const { path } = data
     if (this.#exempt.has(data)) return 'renumbered'
+    if (this.isCancelled(path)) return 'cancelled'
     if (this.doubts.some((doubt) => isWithin(doubt, path))) return 'in doubt'
-    const expected = predict(data, (at) => this.decisions.get(at)?.branch)
+    const expected = predict(data, {
+      branchOf: (at) => this.decisions.get(at)?.branch,
+      endOfWait: (at) => this.outcomes.get(at)?.outcome
+    })
     if (expected === undefined) return 'unpredictable'
     for (const step of new Set([...expected.calls.keys(), ...this.payments.keys()])) {
       const calls = { actual: this.payments.get(step)?.count ?? 0, expected: expected.calls.get(step) ?? 0 }
@@ -170,6 +202,11 @@ export class Ledger {
       const isNamed = own.every((part) => part.step?.includes(step.name))
       this.must(isNamed, 'a part of progress names its step', path, { own })
     }
+    for (const path of this.waits.announcedBy(job)) {
+      const count = shown.filter(({ progress }) => progress === announcementOf(path)).length
+      const least = Number(this.outcomes.get(path)?.attempt === job.last)
+      this.must(count >= least && count <= 1, 'a client sees the progress before a wait once', path, { count })
+    }
   }
 }
 
@@ -186,9 +223,11 @@ export class Attempt implements Observer {
   readonly #factsBefore = new Map<string, number>()
   /** `#asks` at each call. */
   readonly #asksBefore = new Map<string, number>()
+  readonly #paid = new Set<string>()
   readonly #numbering = new Numbering()
   readonly #signal: AbortSignal | undefined
-  #isOver = false
+  /** The replay for an undo counts as over from its start, because it may get the outcomes of earlier attempts. */
+  #isOver: boolean
 
   constructor(ledger: Ledger, job: Job, process: string, signal: AbortSignal | undefined) {
     this.#signal = signal
@@ -196,11 +235,16 @@ export class Attempt implements Observer {
     this.job = job
     this.process = process
     this.#asks = job.asks
+    this.#isOver = ledger.isUndoing(job.id)
+    signal?.addEventListener('abort', () => {
+      if (!this.isLost && PARKED.test(signal.reason?.message)) ledger.waits.parked(this)
+    })
   }
 
   /** A branch that outlives the attempt sees errors that no call threw, and cannot act on them. */
   get #isLive(): boolean {
-    return !this.#isOver && !this.isLost
+    const isCancelled = this.#signal?.aborted === true && this.#ledger.isCancelled(this.job.data.path)
+    return !this.#isOver && !this.isLost && !isCancelled
   }
 
   called(call: Call): void {
@@ -237,6 +281,8 @@ export class Attempt implements Observer {
     const count = (last?.count ?? 0) + (mayBeLost && !isRetry ? 0 : 1)
     const payment = { step, key, count, tries, fails: fails(step, place, count - 1) }
     ledger.payments.set(path, { ...payment, attempt: this, asks: this.#asks, isStored: false })
+    this.#paid.add(path)
+    ledger.undos.paid(this, step, path, key)
     ledger.note(`${this.process} pays for ${path}${payment.fails ? ', which will fail' : ''}`)
     for (const fact of this.#facts.slice(0, this.#factsBefore.get(path) ?? 0)) fact.isStored = true
     ledger.onEvent?.(this, false)
@@ -256,6 +302,26 @@ export class Attempt implements Observer {
     if (!payment.step.retries) return
     ledger.note(`${this.process} fails try ${payment.tries.least} of ${path}`)
     ledger.onEvent?.(this, true)
+  }
+
+  waits(wait: Wait, place: Place, rivals: readonly string[]): void {
+    if (!this.isLost) this.#ledger.waits.begun(this, wait, place, rivals)
+  }
+
+  returned({ path }: Call): void {
+    this.#ledger.undos.returned(this, path)
+  }
+
+  undo(path: string, value: unknown, key: string): boolean {
+    if (this.isLost) return false
+    if (!this.#paid.has(path)) return this.#ledger.undos.begun(this, path, value, key)
+    this.#ledger.must(!this.#isLive, 'only a step that outlasts its attempt is undone by that attempt', path)
+    this.#ledger.undos.unstored(this, path, value)
+    return false
+  }
+
+  undone(path: string): void {
+    if (!this.isLost) this.#ledger.undos.ended(this, path)
   }
 
   entered(call: Call): void {
@@ -298,6 +364,7 @@ export class Attempt implements Observer {
           outcome
         }
       )
+    else if (call.kind === 'wait') ledger.waits.ended(path, result.value as Notification | null)
     else ledger.mustUnlessRenumbered(this.#hasReturned(call, outcome), 'a call gets its own value', path, { outcome })
     const last = ledger.outcomes.get(path)
     const mayChange = last === undefined || (last.isError && this.#mayUndo(last))
@@ -321,6 +388,7 @@ export class Attempt implements Observer {
       payment.asks = asks
       this.#facts.push(payment)
     }
+    ledger.onActivity?.(this.job, false)
     ledger.onEvent?.(this, isError)
   }
 

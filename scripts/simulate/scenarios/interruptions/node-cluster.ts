@@ -1,8 +1,10 @@
 /** Two nodes whose handlers run the programs. */
 
 import type { Agent } from '../../../../src/index.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { RunningHost } from '../paged-groups/simulated-hosts.ts'
 import { Cluster, WORKERS } from './cluster.ts'
+import type { Dialect } from './generator.ts'
 import { startWorker } from './node-worker.ts'
 
 interface Worker {
@@ -10,9 +12,14 @@ interface Worker {
 }
 
 export class NodeCluster extends Cluster<Worker> {
-  readonly dialect = 'node'
+  readonly dialect: Dialect
   /** With 1, parents and children compete for a slot. */
   readonly #concurrency = this.chance.pick([1, 4, 4])
+
+  constructor(sim: SimulationRun, dialect: Exclude<Dialect, 'http'>) {
+    super(sim)
+    this.dialect = dialect
+  }
 
   protected async launchWorker(_host: number, running: RunningHost<Worker>): Promise<void> {
     const { node, name, slot } = running

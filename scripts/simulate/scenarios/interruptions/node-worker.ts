@@ -19,8 +19,13 @@ export function startWorker(node: Node, { concurrency, observe, sleep }: WorkerE
 
 function runtimeOf(ctx: Context, sleep: Runtime['sleep']): Runtime {
   return {
-    step: ({ name }, work, { retries, timeout }) =>
-      ctx.step(name, ({ idempotencyKey }) => work(idempotencyKey), { retries, timeout }),
+    step: ({ name }, work, { retries, timeout, undo }) =>
+      ctx.step(name, ({ idempotencyKey }) => work(idempotencyKey), {
+        retries,
+        timeout,
+        undo: undo && ((value, { idempotencyKey }) => undo(value, idempotencyKey))
+      }),
+    wait: (name, names, ms) => (names.length === 0 ? ctx.sleep(name, ms!) : ctx.waitFor(names, { timeout: ms })),
     child: ({ name }, data) => ctx.child(name, AGENT, data, optionsOf(data.program)),
     progress: (_, token) => ctx.progress(token),
     end: (verdict) => (verdict === 'term' ? ctx.term('given up') : ctx[verdict](DELAY_MS)),

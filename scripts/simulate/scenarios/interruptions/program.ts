@@ -25,6 +25,12 @@ export interface Program {
   /** Either 0, or more than the program can use. */
   readonly maxRetries: number
   readonly body: Expression
+  /** The names of the notifications that are sent as soon as the job starts. */
+  readonly early?: readonly string[]
+  /** Its steps may have an `undo`, so the client does not retry it. */
+  readonly undoes?: boolean
+  /** The client cancels the job after this many events of its handlers. */
+  readonly cancelAfter?: number | undefined
 }
 
 export interface Place {
@@ -58,6 +64,30 @@ export interface PaidStep extends StepOptions {
   readonly status: number
   /** A failing call streams nothing, because its retry may stream in the same attempt. */
   readonly failsSilently: boolean
+  readonly undo?: Undo | undefined
+}
+
+/** It takes `ms`, and its first `failures` calls throw. */
+export interface Undo {
+  readonly ms: number
+  readonly failures: number
+}
+
+/** `ctx.waitFor()`, or `ctx.sleep()` if it has no `names`. */
+export interface Wait {
+  readonly kind: 'wait'
+  readonly name: string
+  readonly names: readonly string[]
+  /** The duration of a sleep, or the timeout. */
+  readonly ms: number | undefined
+  /** A notification is sent this long after the handler has first begun the wait. */
+  readonly answerMs: number | undefined
+  /** Its names also belong to other waits of the job. */
+  readonly sharesNames: boolean
+  /** It is in a branch that the handler may abandon, where it can take a notification unobserved. */
+  readonly isLoose: boolean
+  /** The handler streams one part of progress before it. */
+  readonly isAnnounced: boolean
 }
 
 /** The ways to end an attempt through `ctx`. */
@@ -65,6 +95,7 @@ export type Verdict = 'postpone' | 'nak' | 'term'
 
 export type Expression =
   | PaidStep
+  | Wait
   /** It never reaches its `timeout`, because an interruption would restart that. */
   | ({ readonly kind: 'outer'; readonly name: string; readonly body: Expression } & StepOptions)
   | { readonly kind: 'child'; readonly name: string; readonly program: Program }
@@ -111,6 +142,14 @@ export function iteration({ path, round }: Place, index: number): Place {
 
 export function tokensOf({ tokens }: PaidStep, path: string): string[] {
   return Array.from({ length: tokens }, (_, index) => `${path} ${index}`)
+}
+
+export function namesOf({ names, sharesNames }: Wait, { round }: Place): string[] {
+  return names.map((name) => (sharesNames ? name : `${name}-${round}`))
+}
+
+export function announcementOf(path: string): string {
+  return `${path} waits`
 }
 
 export function optionsOf({ type, maxRetries }: Program) {

@@ -1,6 +1,6 @@
 /**
  * Computes the result and the effects of a job that is left alone, from the rules in docs/jobs.md. Timing decides which
- * branch wins a race or rejects first, so the caller supplies those branches.
+ * branch wins a race or rejects first, and how a wait ends, so the caller supplies those.
  */
 
 import {
@@ -25,10 +25,16 @@ export interface Prediction {
   readonly background: readonly string[]
 }
 
+/** What timing has decided, by path. */
+export interface Timing {
+  branchOf(path: string): number | undefined
+  endOfWait(path: string): unknown
+}
+
 /** Undefined if timing decides which failed calls a retry runs again. */
-export function predict(data: JobData, branchOf: (path: string) => number | undefined): Prediction | undefined {
+export function predict(data: JobData, timing: Timing): Prediction | undefined {
   try {
-    return new Reference(branchOf).predict(data)
+    return new Reference(timing).predict(data)
   } catch (error) {
     if (error === UNPREDICTABLE) return undefined
     throw error
@@ -86,9 +92,11 @@ interface Branch {
 }
 
 type Of<Kind> = Extract<Expression, { kind: Kind }>
+type CallExpression = Of<'step' | 'outer' | 'child' | 'wait'>
 
 class Reference {
-  readonly #branchOf: (path: string) => number | undefined
+  readonly #branchOf: Timing['branchOf']
+  readonly #endOfWait: Timing['endOfWait']
   readonly #stored = new Map<string, Outcome>()
   readonly #retried = new Set<string>()
   readonly #visited = new Set<string>()
@@ -97,14 +105,16 @@ class Reference {
   readonly #usedRetries = new Map<string, number>()
   readonly #background: string[] = []
 
-  constructor(branchOf: (path: string) => number | undefined) {
+  constructor({ branchOf, endOfWait }: Timing) {
+    this.#endOfWait = endOfWait
     this.#branchOf = branchOf
   }
 
   predict(data: JobData): Prediction {
     for (let retries = 0; ; retries++) {
       const { value, onRetry } = this.#job(data)
-      if (onRetry === undefined) return { result: value, retries, calls: this.#calls, background: this.#background }
+      if (onRetry === undefined || data.program.undoes)
+        return { result: value, retries, calls: this.#calls, background: this.#background }
       onRetry()
     }
   }
@@ -168,6 +178,7 @@ class Reference {
       case 'step':
       case 'outer':
       case 'child':
+      case 'wait':
         return this.#call(expression, place, branch)
       case 'constant':
         return expression.value
@@ -210,7 +221,7 @@ class Reference {
     }
   }
 
-  #call(expression: Of<'step' | 'outer' | 'child'>, place: Place, { scope, seen, isParallel }: Branch): unknown {
+  #call(expression: CallExpression, place: Place, { scope, seen, isParallel }: Branch): unknown {
     const { path } = place
     const isNew = !this.#stored.has(path)
     const outcome = this.#stored.get(path) ?? this.#perform(expression, place)
@@ -229,7 +240,8 @@ class Reference {
     return outcome.value
   }
 
-  #perform(expression: Of<'step' | 'outer' | 'child'>, place: Place): Outcome {
+  #perform(expression: CallExpression, place: Place): Outcome {
+    if (expression.kind === 'wait') return { value: this.#endOfWait(place.path) }
     if (expression.kind === 'outer') return this.#outer(expression, place)
     if (expression.kind === 'child') return this.#job({ ...within(place, 'job'), program: expression.program })
     for (let left = expression.retries ?? 0; left >= 0; left--) {
