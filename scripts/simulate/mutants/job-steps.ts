@@ -37,9 +37,9 @@ export const jobSteps: readonly Mutant[] = [
   {
     ...STEPS,
     name: 'a handover counts as a failed attempt',
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'this.abort(HANDED_OVER)',
-    replace: "run.refuse(new Error('handed over'), undefined, true)"
+    file: 'src/jobs/worker/idle-run.ts',
+    find: 'end(HANDED_OVER)',
+    replace: "(run.refuse(new Error('handed over'), undefined, true), end(HANDED_OVER))"
   },
   {
     ...STEPS,
