@@ -79,7 +79,7 @@ export interface AgentUsage {
 }
 
 /** The flags of a job that has left its worker to wait. */
-export const Parked = { wakesOnNotification: 1, expires: 2 } as const
+const Parked = { wakesOnNotification: 1, expires: 2 } as const
 
 /** Lets the leader follow the table. It must not change it. */
 export interface TableObserver {

@@ -16,6 +16,7 @@ import type {
   StepsReply
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import { DEFAULT_MAX_DURATION_MS, DRAIN_TIMEOUT_MS } from '../../agent/handlers/handler-queue.ts'
 import { pause, stepDelay } from '../../agent/handlers/step-options.ts'
 import { ATTEMPT_OVER, INTERRUPTED } from '../../agent/work-item.ts'
@@ -760,6 +761,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (this.#isMoving && this.#run.mayRestart && end !== 'cut') {
       this.#run.refuse(INTERRUPTED)
       return true
+    }
+    if (end === 'timeout' || error === CANCELLED) {
+      const reason = end === 'timeout' ? error : new MeshError('ERR_ABORTED', 'The job was cancelled.')
+      for (const { interest, controller } of this.#open.values()) if (interest !== undefined) controller.abort(reason)
     }
     const scopes = [this.#scope]
     for (let call = this.#open.get(Step.current!); call !== undefined; call = call.outer) {

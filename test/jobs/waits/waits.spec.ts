@@ -248,6 +248,18 @@ describe('ctx.waitFor()', () => {
     assert.equal(await kit.jobs.result('worker', 'job', { timeout: 20_000 }), 'yes')
   })
 
+  for (const kind of ['receive', 'handle']) {
+    it(`rejects if its job is cancelled while it is still on its worker (${kind})`, async () => {
+      await using kit = await waitsMesh({}, kind)
+      const codes: string[] = []
+      await kit.start((ctx) => ctx.waitFor('go').catch(({ code }) => codes.push(code)))
+      await kit.until(async () => (await kit.record()).waitingFor)
+      await kit.cancel()
+      await kit.mesh.advance(200)
+      assert.deepEqual(codes, ['ERR_ABORTED'])
+    })
+  }
+
   it('refuses an unknown job, a bad name, large data and a full inbox', async () => {
     await using kit = await waitsMesh()
     await kit.start((ctx) => ctx.waitFor('go'), { delay: HOUR })
