@@ -124,11 +124,12 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     await assert.rejects(call({ op: 'get', agent: 'worker', id: 'a', data: true, caller: 'shop' }), FORBIDDEN)
   })
 
-  it('ignores a request to resynchronize from a peer that may not vote', async () => {
+  it('ignores a request to resynchronize, and news of a notification, from a peer that may not vote', async () => {
     const before = voter.counters().forbidden
     await call({ op: 'resync', epoch: 1_000_000 })
-    await call({ op: 'notified', agent: 'worker', id: 'a', time: 0, count: 1_000_000 })
     assert.equal(voter.counters().forbidden, before + 1)
+    await call({ op: 'notified', agent: 'worker', id: 'a', time: 0, count: 1_000_000 })
+    assert.equal(voter.counters().forbidden, before + 2)
   })
 
   it('ignores outcomes from a peer that may not host the agent', async () => {

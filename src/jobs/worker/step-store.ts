@@ -23,6 +23,8 @@ export interface KnownStep extends StoredStep {
   /** The error or race no longer counts, because a retry was asked for, or the step runs again by itself. A
    * value no longer counts once it is undone. */
   isRetried: boolean
+  /** The position of the step that has set `isRetried`. */
+  retriedBy?: number
   /** This attempt has made its call. */
   isReached: boolean
 }
@@ -39,6 +41,8 @@ export class StepStore {
   keepsDetails = false
   /** The run undoes its job. */
   isUndo = false
+  /** For an undo: the replay follows the outcomes and races as they were when this position was stored. */
+  horizon = Number.POSITIVE_INFINITY
   /** Set once no further step can be stored in this run. */
   refusal: MeshError | undefined
   /** The number of steps that earlier attempts have stored. */
@@ -116,7 +120,10 @@ export class StepStore {
   }
 
   racesIn(key: string): KnownStep[] {
-    return this.#races.get(key)?.filter(({ isRetried }) => !isRetried) ?? []
+    const { horizon } = this
+    const counts = ({ isRetried, position, retriedBy = 0 }: KnownStep): boolean =>
+      !isRetried || (position < horizon && retriedBy > horizon)
+    return this.#races.get(key)?.filter(counts) ?? []
   }
 
   /**
@@ -158,7 +165,10 @@ export class StepStore {
       isReached: isReached || isUndoStep(details)
     }
     this.#steps[position] = known
-    for (const retried of details.retried) if (this.#steps[retried]) this.#steps[retried].isRetried = true
+    for (const retried of details.retried) {
+      const step = this.#steps[retried]
+      if (step !== undefined) [step.isRetried, step.retriedBy] = [true, step.retriedBy ?? position]
+    }
     const undone = isUndoStep(details) ? this.#steps[details.retried[0]!]?.key : undefined
     if (undone !== undefined) this.#undone.set(undone, (this.#undone.get(undone) ?? 0) + 1)
     if (details.kind === 'retry') this.retriedAt = position

@@ -64,6 +64,7 @@ export class StepUndo {
         .map((known) => [known, undefined])
     )
     this.#missing = this.#pending.size
+    host.store.horizon = this.#pending.keys().next().value?.position ?? 0
   }
 
   get isEmpty(): boolean {
@@ -72,7 +73,7 @@ export class StepUndo {
 
   /** The outcome that the replay gives to the call with this latest outcome. */
   outcomeOf(latest: KnownStep | undefined): KnownStep | undefined {
-    const horizon = this.#pending.keys().next().value?.position ?? 0
+    const { horizon } = this.#host.store
     let known = latest
     while (known !== undefined && (known.position > horizon || known.details.dueAt > 0)) known = known.previous
     return known ?? latest

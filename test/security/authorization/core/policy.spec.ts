@@ -173,7 +173,7 @@ function isLike(pattern: string, name: string): boolean {
 
 describe('actions', () => {
   it('match the public API', () => {
-    const names = 'request,send,publish,subscribe,host,vote,propose,read,lock,gossip,pipeline,admin,state,limit'
+    const names = 'request,send,publish,subscribe,host,vote,propose,read,lock,gossip,pipeline,admin,state,limit,notify'
     assert.equal(ACTIONS.join(), names)
   })
 })
