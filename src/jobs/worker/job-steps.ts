@@ -443,7 +443,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   async #awaitRetry(call: OpenCall, dueAt: number, isStored: boolean): Promise<void> {
-    const ms = Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER)
+    // Nested calls may have outlasted the delay, but only an idle run gets a new attempt.
+    const ms = Math.max(Number(call.wantsNewAttempt), Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER))
     // Giving up the slot suspends the handler's own time limit, which the delay must not use up.
     call.keepsSlot = ms <= TRANSIENT_RETRY_MAX && this.#run.slot?.maxDuration === undefined
     if (ms > TRANSIENT_RETRY_MAX && isStored) {
@@ -558,7 +559,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Runs a wait that has no stored outcome. */
   async #awaitEvent(call: OpenCall, key: string, wait: WaitCall): Promise<unknown> {
     const replay = this.#replay
-    const { ms: startedAt, details, position } = replay.timerOf(call, key, wait, this.#waits.latest)
+    const beganAt = this.#waits.latest - (this.clock.monotonic() - call.beganAt)
+    const { ms: startedAt, details, position } = replay.timerOf(call, key, wait, beganAt)
     const { promise, resolve, reject: fail } = Promise.withResolvers<KnownStep>()
     const take: NonNullable<Waiter['end']>['take'] = (notification) => {
       const ms = Math.max(0, Math.round(this.#waits.now - startedAt))

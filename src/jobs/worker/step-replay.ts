@@ -181,7 +181,7 @@ export class StepReplay {
     return this.store.outcomeOf(key)?.details.failedAt || undefined
   }
 
-  /** Returns the wait's timer, which it stores unless an earlier attempt has. `now` is the leader's time. Throws. */
+  /** Returns the wait's timer, which it stores unless an earlier attempt has. `now` is its start by the leader's clock. Throws. */
   timerOf({ step }: OpenCall, key: string, { time }: WaitCall, now: number): KnownStep {
     const known = this.store.timerOf(key)
     if (known !== undefined) return known

@@ -76,7 +76,8 @@ export class StepUndo {
     const { horizon } = this.#host.store
     let known = latest
     while (known !== undefined && (known.position > horizon || known.details.dueAt > 0)) known = known.previous
-    return known ?? latest
+    // The error of a step that was to run again by itself never reached the handler.
+    return known ?? (latest?.details.dueAt === 0 ? latest : undefined)
   }
 
   /** The handler has ended, but one of its parallel branches may go on. */

@@ -270,6 +270,17 @@ describe('the undo of a step', () => {
     assert.ok(undone.length >= 8)
   })
 
+  it("does not replay the error of a race's loser that was waiting for its own retry", async () => {
+    await using kit = await waitsMesh({ ask: 9 })
+    await kit.start(async (ctx) => {
+      await Promise.race([ctx.step('ask', () => kit.pay('ask'), { retries: 8 }), ctx.sleep('deadline', 500)])
+      await booking(kit, ctx, 'seat')
+      ctx.term('no')
+    })
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['ask', 'seat', '-seat'])
+  })
+
   it('outlasts an outage', async () => {
     await using kit = await waitsMesh()
     const end = kit.mesh.now + 60_000
