@@ -370,7 +370,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const earlier = call.step.retries > 0 ? replay.store.outcomeOf(key)?.details : undefined
     let { failures, dueAt } = earlier?.dueAt ? earlier : NO_DETAILS
     for (;;) {
-      if (dueAt > 0) await this.#awaitRetry(call, dueAt, replay.store.outcomeOf(key)?.details.dueAt === dueAt)
+      if (dueAt > 0) await this.#awaitRetry(call, dueAt, replay.store.outcomeOf(key))
       await this.#idle.reclaim()
       if (this.#mustMove() && this.#mayMove(call)) await this.#awaitMove(call)
       await replay.whenDecided()
@@ -442,7 +442,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     }
   }
 
-  async #awaitRetry(call: OpenCall, dueAt: number, isStored: boolean): Promise<void> {
+  async #awaitRetry(call: OpenCall, dueAt: number, failed: KnownStep | undefined): Promise<void> {
+    const isStored = failed?.details.dueAt === dueAt
     // Nested calls may have outlasted the delay, but only an idle run gets a new attempt.
     const ms = Math.max(Number(call.wantsNewAttempt), Math.min(dueAt - this.clock.now(), MAX_RETRY_AFTER))
     // Giving up the slot suspends the handler's own time limit, which the delay must not use up.
@@ -458,7 +459,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       await this.#waitAs(call, waiter, pause(this.clock, ms, call.controller.signal))
     } else if (ms > 0) await this.#wait(call, pause(this.clock, ms, call.controller.signal))
     call.keepsSlot = call.wantsNewAttempt = false
-    this.hasAdvanced = true
+    // The job may have been parked within this very retry.
+    this.hasAdvanced ||= !isStored || !this.store.hasNestedAfter(failed)
   }
 
   #throwIfVoid({ controller, isVoid }: OpenCall): void {

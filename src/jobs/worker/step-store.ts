@@ -85,6 +85,11 @@ export class StepStore {
     return this.#outcomes.get(key)
   }
 
+  /** Whether a call within this failed step was stored after it, so its retry has begun. */
+  hasNestedAfter({ name, position }: KnownStep): boolean {
+    return this.#steps.slice(position + 1).some((later) => later?.name.startsWith(`${name}/`))
+  }
+
   timerOf(key: string): KnownStep | undefined {
     return this.#timers.get(key)
   }

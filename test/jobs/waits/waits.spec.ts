@@ -119,6 +119,18 @@ describe('ctx.sleep()', () => {
     assert.equal(paid, 1)
   })
 
+  it('repeats no progress if it is in the retry of an outer step', async () => {
+    await using kit = await waitsMesh({ ask: 1 })
+    const outer = async (ctx, step) => {
+      await step('ask')
+      ctx.progress('asked')
+      await ctx.sleep('nap', 5_000)
+    }
+    await kit.start((ctx, { step }) => ctx.step('outer', () => outer(ctx, step), { retries: 1 }))
+    await kit.result()
+    assert.deepEqual(progressOf(await collect(kit.jobs.watch('worker', 'job'))), ['asked'])
+  })
+
   it('just sleeps outside a job, where waitFor() fails', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const nap = (_, ctx) => ctx.sleep('nap', 2_000).then(() => ctx.waitFor('go'))
