@@ -36,6 +36,7 @@ const CODES = {
   ERR_PROTOCOL: ['ProtocolError', false],
   ERR_TERMINATED: ['DeliveryError', false],
   ERR_POISON: ['DeliveryError', false],
+  ERR_BUDGET_EXCEEDED: ['DeliveryError', false],
   ERR_RETURNED: ['FlowError', true],
   ERR_POSTPONED: ['FlowError', true],
   ERR_INTERRUPTED: ['FlowError', true],

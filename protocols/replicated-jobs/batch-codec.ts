@@ -1,6 +1,7 @@
 /** Encodes and decodes the batches of jobs that clients submit. */
 
 import { ByteReader, type ByteWriter } from '../envelope/bytes/bytes.ts'
+import { parse } from '../envelope/control/fields.ts'
 import { AttributeCache } from '../envelope/header/attribute-cache.ts'
 import { type AttributeSet, checkReceived, MAX_SET_BYTES } from '../envelope/header/attributes.ts'
 import { definitionOf } from '../envelope/header/header-encoder.ts'
@@ -10,10 +11,11 @@ import { pack } from '../envelope/messagepack/messagepack.ts'
 import { malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
+import { EACH_TENANT, MAX_TENANT_BYTES, TERMS, type Terms } from './limits.ts'
 import type { Batch, Parent, Submission } from './messages.ts'
 
-const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16, note: 32, parent: 64 } as const
-const ALL_FLAGS = 127
+const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16, note: 32, parent: 64, tenant: 128, terms: 256 } as const
+const ALL_FLAGS = 511
 /** The latest time, and the longest delay or ttl, in ms. */
 const MAX_TIME = 2 ** 48
 const MAX_DURATION = 2 ** 41
@@ -23,9 +25,9 @@ const attributeSets = new AttributeCache()
 export function writeBatch(out: ByteWriter, attributes: AttributeSet, jobs: readonly Submission[]): void {
   out.bytes(definitionOf(attributes)).number(jobs.length)
   for (const job of jobs) {
-    const { id, time, delay, at, ttl, key, extra, note, parent } = job
+    const { id, time, delay, at, ttl, key, extra, note, parent, terms } = job
     const timing = (delay > 0 ? Flag.delay : 0) | (at > 0 ? Flag.at : 0) | (ttl === undefined ? 0 : Flag.ttl)
-    const more = (extra === undefined ? 0 : Flag.extra) | (note === undefined ? 0 : Flag.note)
+    const more = (extra === undefined ? 0 : Flag.extra) | (note === undefined ? 0 : Flag.note) | flagOf(terms)
     out.number(timing | (key === undefined ? 0 : Flag.key) | (parent === undefined ? 0 : Flag.parent) | more)
     out.text(id).number(time)
     if (delay > 0) out.number(delay)
@@ -35,8 +37,16 @@ export function writeBatch(out: ByteWriter, attributes: AttributeSet, jobs: read
     if (extra !== undefined) out.bytes(pack(extra))
     if (note !== undefined) out.bytes(note)
     if (parent !== undefined) out.text(parent.agent).text(parent.id).number(parent.sequence).number(parent.attempt)
+    if (more & Flag.tenant) out.text(terms!.tenant!)
+    if (more & Flag.terms) out.bytes(pack(TERMS.encode(terms!)))
     writeValue(out, job)
   }
+}
+
+/** Most terms are only a tenant, which is quicker to read without a map. */
+function flagOf(terms: Terms | undefined): number {
+  if (terms === undefined) return 0
+  return (terms.budget ?? terms.onKey ?? terms.maxDelay) === undefined && terms.tenant ? Flag.tenant : Flag.terms
 }
 
 /** The bytes of a job that count towards the limits. */
@@ -66,8 +76,22 @@ function readSubmission(input: ByteReader): Submission {
   const extra = flags & Flag.extra ? extraOf(readMap(input) ?? {}) : undefined
   const note = flags & Flag.note ? input.bytes(input.left) : undefined
   const parent = flags & Flag.parent ? readParent(input) : undefined
+  const tenant = flags & Flag.tenant ? { tenant: input.text(MAX_TENANT_BYTES, 1) } : undefined
+  if (tenant?.tenant === EACH_TENANT) throw malformed('the name of one tenant')
+  const terms = flags & Flag.terms ? parse(TERMS, readMap(input), 'terms of a job') : tenant
   const code = readCode(input)
-  const job = { id, time, delay, at, ttl, key, extra, code, data: readDataOf(input, code) }
+  const job: { -readonly [Key in keyof Submission]: Submission[Key] } = {
+    id,
+    time,
+    delay,
+    at,
+    ttl,
+    key,
+    extra,
+    code,
+    data: readDataOf(input, code)
+  }
+  if (terms !== undefined) job.terms = terms
   return (note ?? parent) === undefined ? job : { ...job, ...(note && { note }), ...(parent && { parent }) }
 }
 

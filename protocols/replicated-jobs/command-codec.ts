@@ -1,11 +1,13 @@
 /** Encodes and decodes the commands of the jobs group. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
+import { parse } from '../envelope/control/fields.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
+import { LIMIT } from './limits.ts'
 import {
   type Command,
   type CommandLimits,
@@ -18,7 +20,7 @@ import {
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
 /** `address` sets the agent and worker of the updates that follow. */
-const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6 } as const
+const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6, limit: 7 } as const
 /** Each kind of update has a tag from `byId` on, and one from `byAlias` on. */
 const UpdateTag = { byId: 16, byAlias: 32 } as const
 
@@ -35,6 +37,7 @@ export function encodeCommand(
   out.number(limits.backlog).number(limits.backlogBytes).number(limits.retention).number(limits.finishedBytes)
   out.number(limits.ttl)
   if (limits.progressBytes !== undefined) out.number(limits.progressBytes)
+  if (versionOf(limits) > 2) out.number(Number(limits.hasRules === true))
   let last: Update | undefined
   for (const section of sections) {
     if (section.kind === 'batch') {
@@ -44,6 +47,7 @@ export function encodeCommand(
     } else if (section.kind === 'schedule') writeScheduleChange(out.number(Tag.schedule), section)
     else if (section.kind === 'reach') out.number(Tag.reach).text(section.flow).number(section.reach)
     else if (section.kind === 'pause') out.number(Tag.pause).text(section.agent).text(section.type).text(section.owner)
+    else if (section.kind === 'limit') out.number(Tag.limit).bytes(pack(LIMIT.encode(section.limit)))
     else if (section.kind === 'worker')
       out.number(Tag.worker).text(section.agent).text(section.peer).number(Number(section.present))
     else {
@@ -75,7 +79,8 @@ export function decodeCommand(bytes: Uint8Array): Command {
     finishedBytes: input.number(),
     ttl: input.number(),
     progressBytes: version === 1 ? undefined : input.number(),
-    ...(version > 2 && { version })
+    ...(version > 2 && { version }),
+    ...(version > 2 && input.number(1) === 1 && { hasRules: true })
   }
   const items: Command['items'][number][] = []
   const text = (): string => input.text(MAX_TEXT_BYTES)
@@ -96,6 +101,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
     } else if (tag === Tag.worker)
       items.push({ kind: 'worker', agent: text(), peer: text(), present: input.number(1) === 1 })
     else if (tag === Tag.pause) items.push({ kind: 'pause', agent: text(), type: text(), owner: text() })
+    else if (tag === Tag.limit) items.push({ kind: 'limit', limit: parse(LIMIT, readMap(input), 'limit') })
     else if (tag === Tag.reach) items.push({ kind: 'reach', flow: text(), reach: input.number() })
     else items.push(readUpdate(input, tag, agent, worker))
   }

@@ -20,7 +20,7 @@ export const COMMAND_VERSION = 3
 export const NEW_CALLS: readonly string[] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']
 
 /** Those that need version 3. */
-export const WAIT_CALLS: readonly string[] = ['notify', 'select']
+export const WAIT_CALLS: readonly string[] = ['notify', 'select', 'extend', 'limit', 'limits']
 
 /** Jobs in one batch, and runs in one report. */
 export const MAX_ITEMS = 4_096
@@ -77,7 +77,9 @@ export const Admission = {
   /** The id is taken by a job that the submitter may not read. */
   otherOwner: 6,
   /** The attempt that submits this child is over. */
-  noParent: 7
+  noParent: 7,
+  /** Its `onKey` is `skip`, and its key has an unfinished job. */
+  skipped: 8
 } as const
 
 export const MAX_SCHEDULES = 10_000

@@ -20,6 +20,18 @@ import {
 } from './constants.ts'
 import { VALUE, type Value } from './fields.ts'
 import type { AttemptError, JobAttempt } from './history.ts'
+import {
+  AMOUNTS,
+  type Amounts,
+  ESTIMATE,
+  type LimitChange,
+  REPORTED_USAGE,
+  SELECTOR,
+  SETTINGS,
+  type Selector,
+  STEP_USAGE,
+  type Terms
+} from './limits.ts'
 
 export type { Value }
 
@@ -43,6 +55,8 @@ export interface Submission extends Value {
   readonly note?: Uint8Array | undefined
   /** Set for a child. Only version 2 has it. */
   readonly parent?: Parent | undefined
+  /** Only version 3 has them. */
+  readonly terms?: Terms | undefined
 }
 
 /** The job, and its attempt, that has submitted a child. */
@@ -79,7 +93,8 @@ const AWAITED_NAMES = b.list(b.text(1_024), MAX_AWAITED)
 /** What a run waits for. `until` is the earliest deadline by the leader's clock, or `NEVER`. */
 export const AWAITED = b.struct({ notifications: AWAITED_NAMES, sleeps: AWAITED_NAMES, until: b.integer(0, NEVER) })
 
-export type AwaitedEvents = Readonly<b.Infer<typeof AWAITED>>
+/** `quota` is set if one of the sleeps is a step that waits for its estimate. */
+export type AwaitedEvents = Readonly<b.Infer<typeof AWAITED> & { quota?: boolean | undefined }>
 
 const UNDO = f.map({
   outcome: f.oneOf(['failed', 'cancelled']),
@@ -136,6 +151,7 @@ export const SETBACKS = {
       sleeps: f.list(f.string),
       until: f.count,
       seen: optionalCount,
+      quota: optionalFlag,
       expires: f.flag
     })
   ),
@@ -143,7 +159,7 @@ export const SETBACKS = {
   undo: f.optional(UNDO),
   /** When the job was last retried after an undo. */
   redoneAt: optionalCount,
-  // `progress`, `step` and `notified` have only setbacks of their own.
+  // `progress`, `step` and the updates of version 3 have only setbacks of their own.
   /** For `progress`: the members of its `Part`. */
   step: optionalText,
   repeated: optionalCount,
@@ -152,6 +168,11 @@ export const SETBACKS = {
   /** For `step`: the number of the notification that it takes, and whether it has an `undo` or is one. */
   takes: optionalCount,
   undoing: f.optional(f.oneOf(['has', 'is'])),
+  usage: f.optional(REPORTED_USAGE),
+  /** For `spent`. Without it, the update counts a start of the job. */
+  estimate: f.optional(f.map(ESTIMATE)),
+  /** For `budgeted`. */
+  budget: f.optional(AMOUNTS),
   /** For `notified`: the `name`, `key` and `nonce` of its call. */
   notification: f.optional(f.tuple(f.string, f.string, f.count))
 }
@@ -172,8 +193,11 @@ export const UPDATE_KINDS = [
   'step',
   'cleared',
   'purged',
-  // Only version 3 has this.
-  'notified'
+  // Only version 3 has the following. `woken` queues a job that waits for a quota.
+  'notified',
+  'spent',
+  'budgeted',
+  'woken'
 ] as const
 
 export type UpdateKind = (typeof UPDATE_KINDS)[number]
@@ -206,6 +230,8 @@ export interface CommandLimits {
   readonly progressBytes?: number | undefined
   /** Set from version 3 on. */
   readonly version?: number | undefined
+  /** The leader has access rules, so `onKey` applies only to the jobs of one owner. Only version 3 has it. */
+  readonly hasRules?: boolean | undefined
 }
 
 export function versionOf({ version, progressBytes }: CommandLimits): number {
@@ -283,6 +309,7 @@ export type Change =
   | Update
   | ScheduleChange
   | PauseChange
+  | LimitChange
   /** Whether a worker may hold jobs of an agent. A new leader waits for its report. */
   | { readonly kind: 'worker'; readonly agent: string; readonly peer: string; readonly present: boolean }
   /** How many of a flow's oldest jobs the leader may have sent out. */
@@ -361,6 +388,8 @@ export interface ReportedSteps {
   readonly isWaiting: boolean
   /** Only version 3 has it. */
   readonly awaited?: AwaitedEvents | undefined
+  /** For a run under a concurrency limit that has given up its place: whether it wants one again. */
+  readonly place?: 'released' | 'wanted' | undefined
   /** The report has the `step` and `repeated` of each part. Only version 3 has them. */
   readonly labelsParts?: boolean | undefined
 }
@@ -413,7 +442,8 @@ export const STEP_DETAILS = b.struct({
   dueAt: b.count,
   /** For the `value` of a wait: the number of the notification that it has taken, from 1. */
   notification: b.count,
-  hasUndo: b.flag
+  hasUndo: b.flag,
+  usage: b.optional(STEP_USAGE)
 })
 
 export type StepDetails = Readonly<b.Infer<typeof STEP_DETAILS>>
@@ -434,6 +464,8 @@ export interface JobStep {
   readonly value?: unknown
   /** What it threw. */
   readonly error?: AttemptError
+  /** What this call of its function has used. */
+  readonly usage?: Readonly<Record<string, number>>
   /** Set if the value is left out, because it exceeds 64 KiB or because later steps have 4 MiB of values. */
   readonly truncated?: true
 }
@@ -455,6 +487,10 @@ export interface StepsReply {
   readonly version?: number | undefined
   /** 0.3.0 leaves it out. It has no `unread`. */
   readonly inbox?: InboxReply | undefined
+  /** The job or an ancestor has a budget, so each step must ask for permission. */
+  readonly hasBudget?: boolean | undefined
+  /** A concurrency limit applies to the job. */
+  readonly isLimited?: boolean | undefined
 }
 
 /** A job's notifications are numbered from 1 in the order of the log. `time` is that of their command. */
@@ -511,6 +547,8 @@ export interface ReportReply {
   readonly portables?: boolean | undefined
   /** For the runs that await notifications: how many their jobs have. */
   readonly notified?: readonly (readonly [position: number, count: number])[] | undefined
+  /** For the waiting runs that have or need a place under a concurrency limit: whether they may go on. */
+  readonly places?: readonly (readonly [position: number, mayGoOn: boolean])[] | undefined
 }
 
 /** `run` is set if the caller has become the holder. */
@@ -534,8 +572,11 @@ export const JOB_STATES = ['scheduled', 'waiting', 'running', 'succeeded', 'fail
 
 export type WireState = (typeof JOB_STATES)[number]
 
-/** The job that a duplicate has met. `finishedAt` is 0 for an unfinished one. Only a child can have other data. */
-export type ExistingJob = readonly [state: WireState, finishedAt: number, hasOtherData?: boolean]
+/**
+ * The job that a duplicate or a skipped job has met. `finishedAt` is 0 for an unfinished one. Only a child can have other
+ * data, and only a skipped job has another `id`.
+ */
+export type ExistingJob = readonly [state: WireState, finishedAt: number, hasOtherData?: boolean, id?: string]
 
 /** For each batch, the `Admission` of each of its jobs, or why it was refused as a whole. */
 export type Admissions = Uint8Array | RemoteErrorShape
@@ -588,8 +629,9 @@ const FILTER = {
   state,
   errorCode: optionalText,
   idPrefix: optionalText,
-  /** Only in a `select`. */
+  /** These two are only in a `select`. */
   waitingFor: optionalText,
+  tenant: optionalText,
   /** An agent and an id. */
   parent: f.optional(f.tuple(TEXT, TEXT)),
   since: optionalCount,
@@ -623,6 +665,8 @@ const ADDRESS = { ...ACTOR, agent: TEXT, id: TEXT }
 
 export const OPERATIONS = {
   submit: {},
+  /** A `submit` with `terms`, which an older leader would take for malformed. */
+  enqueue: {},
   report: REPORT_HEADER,
   resync: { epoch: f.count },
   pages: PAGES,
@@ -642,11 +686,17 @@ export const OPERATIONS = {
   },
   /** The leader tells a worker how many notifications the job of its run has now. */
   notified: { agent: TEXT, id: TEXT, time: f.count, count: f.count },
+  /** A worker asks for the estimate of a step. */
+  acquire: { ...ADDRESS, attempt: f.count, ...ESTIMATE },
+  /** The leader tells a worker to ask again: for the step with this `key`, or for the run's place if that is empty. */
+  proceed: { agent: TEXT, id: TEXT, time: f.count, key: TEXT },
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
   takeover: { ...ADDRESS, key: TEXT, from: optionalText },
   cancel: ADDRESS,
   /** A `retry` that discards the job's steps. */
   restart: ADDRESS,
+  /** A `retry` that first sets these amounts of the job's budget. */
+  extend: { ...ADDRESS, budget: AMOUNTS, discardSteps: f.flag },
   /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
   retry: { ...ADDRESS, finishedAt: optionalCount },
   /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
@@ -664,7 +714,7 @@ export const OPERATIONS = {
   /** `turnsOf` lists only turns, with their subjects. Without access rules, only those of the submitter with this name. */
   list: { ...ACTOR, agent: optionalText, state, before, turnsOf: optionalText },
   scan: { ...ACTOR, ...SCAN },
-  /** A `scan` with `waitingFor`, which an older leader would ignore. */
+  /** A `scan` with `waitingFor` or `tenant`, which an older leader would ignore. */
   select: { ...ACTOR, ...SCAN },
   counts: ACTOR,
   /** The body is the schedule's job. */
@@ -676,7 +726,11 @@ export const OPERATIONS = {
   /** Submits a schedule's job. Its id is made from `nonce`, so a repeated call finds it. */
   run: { ...ACTOR, name: TEXT, nonce: f.count },
   pause: { ...CALLERS, agent: f.text(MAX_ID_BYTES), type: f.optional(f.text(MAX_ID_BYTES)), paused: f.flag },
-  pauses: CALLERS
+  pauses: CALLERS,
+  /** Without `settings`, it deletes the limit. */
+  limit: { ...CALLERS, ...SELECTOR, settings: f.optional(SETTINGS) },
+  /** Lists the limits that follow the one with the key `after`. */
+  limits: { ...CALLERS, after: f.optional(f.string) }
 }
 
 /** The header of a call. */
@@ -690,7 +744,12 @@ export interface WireRecord extends JobAddress {
   readonly state: WireState
   readonly paused?: true
   readonly poolFailing?: true
-  readonly waitingFor?: Omit<AwaitedEvents, 'until'> & { readonly until: number | undefined }
+  readonly limitedBy?: Selector
+  readonly tenant?: string
+  readonly usage?: Amounts
+  readonly totalUsage?: Amounts
+  readonly budget?: Amounts
+  readonly waitingFor?: Omit<AwaitedEvents, 'until' | 'quota'> & { readonly until: number | undefined }
   readonly unreadNotifications?: number
   readonly undo?: Pick<Undo, 'outcome' | 'failures'> & { readonly state: 'running' | 'succeeded' | 'failed' }
   readonly attempts: number

@@ -9,12 +9,12 @@ import { RETRY_ADVICE } from '../jobs/retry-advice.ts'
 import { EMPTY, ERROR, malformed, readMap } from '../paged-groups/fields.ts'
 import { MAX_ITEMS, MAX_TEXT_BYTES } from './constants.ts'
 import { readValue, writeValue } from './fields.ts'
-import { AWAITED, type Part, type RunOutcome, type RunReport, type Value } from './messages.ts'
+import { AWAITED, type Part, type ReportedSteps, type RunOutcome, type RunReport, type Value } from './messages.ts'
 import { decodeStep } from './step-codec.ts'
 
 const PHASES = ['queued', 'claiming', 'running', 'ended'] as const
 const NO_PARTS: readonly Value[] = []
-const StepFlag = { isWaiting: 1, labelsParts: 2, awaits: 4 } as const
+const StepFlag = { isWaiting: 1, labelsParts: 2, awaits: 4, quota: 8, released: 16, wanted: 32 } as const
 
 export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
   const out = new ByteWriter(64 * runs.length + 16).number(runs.length)
@@ -29,7 +29,8 @@ export function encodeRuns(runs: readonly RunReport[]): Uint8Array {
   for (const [position, { steps, parts }] of runs.entries()) {
     if (steps === undefined) continue
     const flags = (steps.isWaiting ? StepFlag.isWaiting : 0) | (steps.labelsParts ? StepFlag.labelsParts : 0)
-    out.number(position).number(flags | (steps.awaited ? StepFlag.awaits : 0))
+    const waits = (steps.awaited ? StepFlag.awaits : 0) | (steps.awaited?.quota ? StepFlag.quota : 0)
+    out.number(position).number(flags | waits | (steps.place ? StepFlag[steps.place] : 0))
     out.number(steps.first).number(steps.unsaved.length)
     for (const step of steps.unsaved) out.bytes(step)
     if (steps.awaited) AWAITED.write(out, steps.awaited)
@@ -83,13 +84,17 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
   }
   for (let position = -1; !input.done; ) {
     position = input.number(runs.length - 1, position + 1)
-    const [flags, first, length] = [input.number(7), input.number(2 ** 32), input.number(partsLeft)]
+    const [flags, first, length] = [input.number(63), input.number(2 ** 32), input.number(partsLeft)]
     const unsaved = Array.from({ length }, () => input.bytes(input.left))
     partsLeft -= length
     for (const step of unsaved) decodeStep(step)
     const run = runs[position]!
-    const awaited = flags & StepFlag.awaits ? { awaited: AWAITED.read(input) } : undefined
-    const steps = { first, unsaved, isWaiting: (flags & StepFlag.isWaiting) !== 0, ...awaited }
+    const quota = flags & StepFlag.quota ? { quota: true } : undefined
+    const awaited = flags & StepFlag.awaits ? { awaited: { ...AWAITED.read(input), ...quota } } : undefined
+    const place: ReportedSteps['place'] =
+      flags & StepFlag.wanted ? 'wanted' : flags & StepFlag.released ? 'released' : undefined
+    const isWaiting = (flags & StepFlag.isWaiting) !== 0
+    const steps = { first, unsaved, isWaiting, ...awaited, ...(place && { place }) }
     runs[position] =
       flags & StepFlag.labelsParts
         ? { ...run, steps: { ...steps, labelsParts: true }, parts: run.parts.map((part) => readLabel(input, part)) }

@@ -20,7 +20,8 @@ export const NO_DETAILS: StepDetails = {
   failures: 0,
   dueAt: 0,
   notification: 0,
-  hasUndo: false
+  hasUndo: false,
+  usage: undefined
 }
 
 /** Whether the step is the success of an `undo`. The first of its `retried` is the step that it has undone. */

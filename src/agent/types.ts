@@ -133,7 +133,7 @@ export interface Context {
 }
 
 /** Options of `ctx.child()`. `timeout` and `signal` end the wait for the result, and not the child. */
-export type ChildOptions = Omit<SendOptions, 'id' | 'durable' | 'rerun' | 'to'>
+export type ChildOptions = Omit<SendOptions, 'id' | 'durable' | 'rerun' | 'to' | 'onKey' | 'maxDelay'>
 
 /** Options of `ctx.commit()`. */
 export interface CommitOptions {

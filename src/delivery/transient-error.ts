@@ -32,6 +32,8 @@ const THROTTLING_LABELS: ReadonlySet<unknown> = new Set([
   'ProvisionedThroughputExceededException'
 ])
 
+const RATE_LIMIT_LABELS: readonly unknown[] = ['rate_limit_error', 'rate_limit_exceeded']
+
 /** These decide only if there is no error status, because some servers give a 400 the type `api_error`. */
 const TRANSIENT_LABELS: ReadonlySet<unknown> = new Set([
   ...['ECONNRESET', 'ECONNREFUSED', 'ECONNABORTED', 'EPIPE', 'ETIMEDOUT', 'ENOTFOUND', 'EAI_AGAIN'],
@@ -39,13 +41,15 @@ const TRANSIENT_LABELS: ReadonlySet<unknown> = new Set([
   ...['UND_ERR_SOCKET', 'UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_HEADERS_TIMEOUT', 'UND_ERR_BODY_TIMEOUT'],
   ...['UND_ERR_RES_CONTENT_LENGTH_MISMATCH', 'APIConnectionError', 'APIConnectionTimeoutError'],
   // An error in the middle of a stream has no status, or that of the response's start.
-  ...['overloaded_error', 'api_error', 'rate_limit_error', 'timeout_error'],
-  ...['server_error', 'server_is_overloaded', 'rate_limit_exceeded']
+  ...['overloaded_error', 'api_error', 'timeout_error', 'server_error', 'server_is_overloaded'],
+  ...RATE_LIMIT_LABELS
 ])
 
 export interface Transient {
   /** The least delay before the next call, in ms. */
   readonly retryAfter: number | undefined
+  /** Set if a provider has refused the call because of its rate limit. */
+  readonly isRateLimit?: true
 }
 
 /** Undefined unless the thrown value is transient. `now` is in ms since 1970. Never throws. */
@@ -59,7 +63,8 @@ export function transientOf(error: unknown, now: number): Transient | undefined 
     // One error that waiting cannot fix would fail the work in the end.
     if (verdict === undefined && (causes.length === 0 || causes.includes(undefined))) return undefined
     const longest = causes.reduce((ms, cause) => Math.max(ms, cause?.retryAfter ?? 0), 0)
-    return { retryAfter: retryAfterOf(one, now) ?? (longest || undefined) }
+    const isRateLimit = isThrottled(one) || causes.some((cause) => cause?.isRateLimit)
+    return { retryAfter: retryAfterOf(one, now) ?? (longest || undefined), ...(isRateLimit && { isRateLimit }) }
   }
   return judge(error, 0)
 }
@@ -67,7 +72,7 @@ export function transientOf(error: unknown, now: number): Transient | undefined 
 /** What a worker tells the sender about the error that a handler with these options has thrown. */
 export function adviceFor(error: unknown, options: RetryOptions | undefined, now: number): RetryAdvice | undefined {
   const transient = transientOf(error, now)
-  return transient === undefined ? options : { ...options, ...transient, transient: true }
+  return transient === undefined ? options : { ...options, retryAfter: transient.retryAfter, transient: true }
 }
 
 /** Whether the error itself is transient. Undefined if only its causes can tell. */
@@ -90,6 +95,11 @@ function verdictOf(error: object): boolean | undefined {
   if (labels.includes('APIConnectionError') && fieldAt(error, 'cause.name') === 'TypeError') return undefined
   if (propertyOf(error, '$fault') === 'server' || isRequestTimeout(error)) return true
   return labels.some((label) => TRANSIENT_LABELS.has(label)) ? true : undefined
+}
+
+function isThrottled(error: object): boolean {
+  const isLabel = (label: unknown): boolean => THROTTLING_LABELS.has(label) || RATE_LIMIT_LABELS.includes(label)
+  return errorStatusOf(error) === 429 || LABEL_PATHS.some((path) => isLabel(fieldAt(error, path)))
 }
 
 /** The 4xx or 5xx status of the response, or else the one that an event of a stream has as its code. */

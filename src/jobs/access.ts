@@ -74,6 +74,14 @@ export class JobAccess {
     return { owner: isTurn ? TURN_OWNER + (from.certificate ?? from.agent) : peer, zone }
   }
 
+  /** Reports nothing. */
+  maySubmit(peer: string, attributes: AttributeSet): boolean {
+    const { source } = attributes
+    return (
+      source.startsWith(`phoenix://${peer}/`) && this.#refusal(principalOf({ source }, peer), attributes) === undefined
+    )
+  }
+
   #checkUnprotected({ type, routing, security }: AttributeSet): void {
     if (security !== undefined)
       throw new MeshError('ERR_UNSUPPORTED', 'A replicated job cannot have a delegation or end-to-end protection.')
@@ -102,7 +110,7 @@ export class JobAccess {
     const from = { peer: self, zone: authority.zoneOf(self) }
     const isAdmin = (except: NameTest): boolean =>
       policy.decideForHost('admin', from, CONTROL_PLANE, (name) => except(name) || !policy.binds(name, from)).allowed
-    const callers = ['schedule', 'pause', 'pauses', 'notify'].includes(op)
+    const callers = ['schedule', 'pause', 'pauses', 'limit', 'limits', 'notify'].includes(op)
       ? policy.namesOf(from).filter(isCallers)
       : undefined
     return { callers, noAdmin: (isAdmin(() => false) && !isAdmin(isCallers)) || undefined }
@@ -173,16 +181,17 @@ export class JobAccess {
     return authority.policy.decideForHost(action, { peer, zone: authority.zoneOf(peer) }, agent, isCallers).allowed
   }
 
-  /** Returns the owner that pays for a pause. Reports and throws `ERR_FORBIDDEN`. */
-  pauser(peer: string, actor: Actor, agent: string): string {
+  /** Returns the owner that pays for a pause or a limit, which `what` names. Reports and throws `ERR_FORBIDDEN`. */
+  pauser(peer: string, actor: Actor, agent: string, what: string): string {
     const { authority } = this.#components
     const from = { peer, certificate: actor.caller }
     const owner = actor.caller || authority.roles?.roleOf(peer) || peer
     if (this.mayPause(peer, actor, agent)) return owner.slice(0, MAX_NAME_BYTES)
     authority.report(forbidden({ action: 'admin', from, to: agent, type: undefined, rule: undefined }))
-    const need = `an access rule that allows "admin" on "${agent}" or "${CONTROL_PLANE}"`
+    const names = agent === CONTROL_PLANE ? `"${agent}"` : `"${agent}" or "${CONTROL_PLANE}"`
+    const need = `an access rule that allows "admin" on ${names}`
     const remedy = this.hasRules ? '' : ' Without rules, use a node or "phoenix jobs" instead of a gateway.'
-    throw new MeshError('ERR_FORBIDDEN', `A pause holds the jobs of all owners, so it needs ${need}.${remedy}`)
+    throw new MeshError('ERR_FORBIDDEN', `${what} holds the jobs of all owners, so it needs ${need}.${remedy}`)
   }
 
   /** Narrows a reader to the owners that may have the turns of the submitter `name`. */

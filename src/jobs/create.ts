@@ -28,7 +28,7 @@ import { JobSubmitter } from './client/submitter.ts'
 import type { JobEvent } from './events.ts'
 import type { JobReplica } from './replica/job-replica.ts'
 import type { TurnJobs } from './turns.ts'
-import type { JobCounts } from './types.ts'
+import type { JobCounts, JobLimit } from './types.ts'
 import { JobWorker, type Takeover } from './worker/job-worker.ts'
 
 interface Components extends Omit<JobAccessComponents, 'self'> {
@@ -92,6 +92,7 @@ export class ReplicatedJobs implements JobSubmissions {
       serveOutside: (peer, call) => {
         if (call.op === 'resync') this.#worker.resync(peer, call.epoch)
         else if (call.op === 'notified') this.#worker.notified(call)
+        else if (call.op === 'proceed') this.#worker.proceed(call)
       }
     })
     const { leader: client, locator } = this.#group
@@ -144,6 +145,11 @@ export class ReplicatedJobs implements JobSubmissions {
   /** The number of jobs by agent and state, if this node leads the group. Paused jobs count only as `paused`. */
   counts(): JobCounts[] | undefined {
     return this.#group.member?.leadership?.queries.counts(undefined, true)
+  }
+
+  /** The limits and their use, if this node leads the group. */
+  limits(): JobLimit[] | undefined {
+    return this.#group.member?.leadership?.limits()
   }
 
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt> {

@@ -1,5 +1,7 @@
 /** The events of replicated jobs. */
 
+import type { LimitSelector } from './types.ts'
+
 export type JobEvent =
   /** Raised on the group's leader when a job has failed for good. `jobs.retry()` queues it again. */
   | { kind: 'job-failed'; agent: string; id: string; attempts: number; code: string; message: string }
@@ -32,6 +34,8 @@ export type JobEvent =
    * have not confirmed the pause in time, and may still start the jobs that they hold.
    */
   | { kind: 'jobs-paused' | 'jobs-resumed'; agent: string; type: string | undefined; by: string; silent: string[] }
+  /** Raised on the leader when a limit has been declared, changed or removed. `by` is as for a pause. */
+  | { kind: 'job-limit-changed'; limit: LimitSelector; isRemoved: boolean; by: string }
   /** Raised on the leader when the tick `at` fires late, in place of `count` earlier ones. It counts up to 1,000. */
   | { kind: 'schedule-missed'; name: string; count: number; since: number; at: number }
   /** Raised on the leader when a tick submits no job. `lastJob` is the id of the schedule's previous job. */

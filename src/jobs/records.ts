@@ -43,6 +43,8 @@ export function childOf(error: unknown): JobName | undefined {
 
 export const STEP_CALLS = 'A job that calls ctx.step() or ctx.child()'
 
+export const TERMS_CALL = 'A job with "tenant", "budget" or "onKey"'
+
 export function olderVoter(what: string, release = '0.3.0'): string {
   return `${what} needs phoenix-mesh ${release} or later on every voter. Upgrade the remaining voters, or remove them.`
 }

@@ -22,9 +22,9 @@ export interface JobError {
 export interface JobWaitingFor {
   /** The names of the notifications that it would take. Each list has up to 32 names. */
   readonly notifications: readonly string[]
-  /** The names of its sleeps, and of its steps that wait for their own retry. */
+  /** The names of its sleeps, and of its steps that wait for their own retry or for their `uses`. */
   readonly sleeps: readonly string[]
-  /** The earliest deadline. Undefined if only a notification ends the wait. */
+  /** The earliest deadline. Undefined if only a notification or a quota ends the wait. */
   readonly until: number | undefined
 }
 
@@ -48,6 +48,15 @@ export interface JobRecord {
   readonly paused?: true
   /** Set if the job is waiting because its pool fails every job. It runs as a probe, or once a probe has succeeded. */
   readonly poolFailing?: true
+  /** Set while a limit holds the job or one of its steps. For a provider's `Retry-After`, it has only the `resource`. */
+  readonly limitedBy?: LimitSelector
+  readonly tenant?: string
+  /** What the job's stored steps have used, by resource. */
+  readonly usage?: Readonly<Record<string, number>>
+  /** The same, including the steps of its descendants. */
+  readonly totalUsage?: Readonly<Record<string, number>>
+  /** The limit for `totalUsage`. */
+  readonly budget?: Readonly<Record<string, number>>
   /** Set while the job waits. It is `'scheduled'` once it has left its worker, and `'running'` until then. */
   readonly waitingFor?: JobWaitingFor
   /** The number of notifications that no wait has taken. Absent if there are none. */
@@ -135,6 +144,7 @@ export interface JobFilter extends WaitOptions {
   /** The `code` of the record's `error`. */
   errorCode?: string | undefined
   idPrefix?: string | undefined
+  tenant?: string | undefined
   /** Selects the jobs that wait for a notification or in a sleep with this name. `'*'` selects every job that waits. */
   waitingFor?: string | undefined
   /** Selects the children of this job. */
@@ -162,6 +172,55 @@ export interface RetryJobOptions extends WaitOptions {
   discardSteps?: boolean | undefined
 }
 
+/**
+ * The jobs, or with `resource` the steps, that a limit applies to. It needs an `agent`, a `tenant` or a `resource`. A job
+ * must keep all the limits that apply to it.
+ */
+export interface LimitSelector {
+  readonly agent?: string | undefined
+  /** A message type of the `agent`. */
+  readonly type?: string | undefined
+  /** One tenant, or `'*'` to give each tenant a limit of its own. A named tenant's settings replace those of `'*'`. */
+  readonly tenant?: string | undefined
+  /** A name in the `uses` of steps. */
+  readonly resource?: string | undefined
+}
+
+export interface JobLimitOptions extends WaitOptions {
+  /** The most jobs that run at a time, in the whole pool. Not for a resource. */
+  concurrency?: number | undefined
+  /** The most jobs that start, or the most of a resource that is used, in any period of `per` ms. */
+  rate?: number | undefined
+  /** Default 1,000. */
+  per?: number | undefined
+  /** For a named tenant: its share of the starts, from 0.001 to 1,000. Other tenants have 1. */
+  weight?: number | undefined
+}
+
+export interface LimitUse {
+  /** The jobs that hold a place. 0 for a resource. */
+  readonly running: number
+  /** The due jobs that hold none, or the steps that wait for the resource. */
+  readonly waiting: number
+  /** How much of the rate was used in the last period. */
+  readonly used: number
+}
+
+/** A limit and its use. For the tenant `'*'`, the use is the sum over all tenants. */
+export interface JobLimit extends LimitSelector, Readonly<Omit<JobLimitOptions, keyof WaitOptions>>, LimitUse {
+  /** The 10 tenants with the most running and waiting work under the limit, largest first. */
+  readonly tenants: readonly (LimitUse & { readonly tenant: string })[]
+  /** For a resource: the end of a provider's `Retry-After`, in ms since 1970. */
+  readonly heldUntil?: number
+}
+
+/** The due and running jobs of one tenant. */
+export interface JobTenant {
+  readonly tenant: string
+  readonly waiting: number
+  readonly running: number
+}
+
 export interface NotifyOptions extends WaitOptions {
   /** A notification with the same id as an earlier one of this job is a `'duplicate'`. */
   id?: string | undefined
@@ -187,6 +246,8 @@ export interface JobCounts extends Readonly<Record<JobState, number>> {
   readonly agent: string
   /** How many of the waiting and scheduled jobs are paused. Absent if there are none. */
   readonly paused?: number
+  /** The 10 tenants with the most due and running jobs, largest first. Under access rules, only an admin gets them. */
+  readonly tenants?: readonly JobTenant[]
 }
 
 export interface PauseOptions extends WaitOptions {
@@ -214,6 +275,8 @@ export type ScheduledJobOptions = Pick<
   | 'retryDelay'
   | 'maxRetryDelay'
   | 'retryFor'
+  | 'tenant'
+  | 'budget'
 >
 
 export interface ScheduleOptions extends ScheduledJobOptions, WaitOptions {
@@ -282,9 +345,10 @@ export interface Jobs {
   cancel(agent: string, id: string, options?: WaitOptions): Promise<boolean>
   /**
    * Queues a failed or cancelled job again, with all its retries, after the failed and cancelled children that it still
-   * wants. A due time in the future stays. Resolves with false for any other job.
+   * wants. A due time in the future stays. Resolves with false for any other job. `budget` sets these amounts of the
+   * job's budget first.
    */
-  retry(agent: string, id: string, options?: RetryJobOptions): Promise<boolean>
+  retry(agent: string, id: string, options?: RetryJobOptions & Pick<SendOptions, 'budget'>): Promise<boolean>
   /** Groups the matching failed jobs by agent, type and error code, largest group first. */
   failures(filter?: JobFilter): Promise<JobFailureGroup[]>
   /**
@@ -313,6 +377,15 @@ export interface Jobs {
   resume(agent: string, options?: PauseOptions): Promise<boolean>
   /** Lists the pauses, sorted by agent and type. */
   pauses(options?: WaitOptions): Promise<JobPause[]>
+  /**
+   * Creates or replaces a limit, which applies at once. Resolves with false if an equal one exists. Under access rules
+   * it needs `admin` on the agent's name, or on `control-plane`. Without a `timeout`, it waits like `schedule()`.
+   */
+  limit(selector: LimitSelector, options: JobLimitOptions): Promise<boolean>
+  /** Removes the limit with exactly this selector. Resolves with false if there is none. */
+  unlimit(selector: LimitSelector, options?: WaitOptions): Promise<boolean>
+  /** Lists the limits with their use. Under access rules, it lists those that the caller may change. */
+  limits(options?: WaitOptions): Promise<JobLimit[]>
   /**
    * Creates or replaces a recurring job. Repeating an equal definition changes nothing. Without a `timeout`, it waits
    * for as long as the control plane is forming or has no majority.

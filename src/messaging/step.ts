@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError, propertyOf, type RetryOptions } from '../../protocols/errors.ts'
+import type { Amounts } from '../../protocols/replicated-jobs/limits.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 import type { WaitInterest } from './wait-interest.ts'
 
@@ -11,6 +12,11 @@ export interface StepContext {
   readonly signal: AbortSignal
   /** A UUID that is the same in every attempt of this step. Pass it to a service that can ignore a repeated call. */
   readonly idempotencyKey: string
+  /**
+   * Reports what this call has really used, such as `{ tokens: 1_234 }`. Repeated reports add up. They replace the
+   * estimate in `uses`, and count towards the job's `usage` and budget even if the call then throws.
+   */
+  readonly used: (amounts: Readonly<Record<string, number>>) => void
 }
 
 /** Options of `ctx.step()`. `Value` is the type of its stored value. */
@@ -25,6 +31,11 @@ export interface StepOptions<Value = never> {
    * from 1 s to 45 s, and last at least as long as `Retry-After`. Default 0.
    */
   readonly retries?: number | undefined
+  /**
+   * An estimate of what one call of the function uses, such as `{ tokens: 4_000 }`. In a replicated job the step waits
+   * like a sleep until the limits of those resources have room for it.
+   */
+  readonly uses?: Readonly<Record<string, number>> | undefined
   /**
    * Reverses the step if its replicated job fails for good or is cancelled. It runs as a step of its own, on any worker,
    * after the `undo` of all later steps.
@@ -73,6 +84,7 @@ export class Step {
    */
   forgetsErrors = false
   retries = 0
+  uses: Amounts | undefined
   isWait = false
   undo: ((value: unknown, context: StepContext) => unknown) | undefined
   /** For an undo: the positions of its step, and of that step's outer steps. */

@@ -145,6 +145,26 @@ export interface SendOptions extends MessageOptions {
    */
   rerun?: boolean | undefined
   /**
+   * The customer for whom a replicated job runs, in up to 256 bytes. The tenants of one agent, type and priority take
+   * turns, and `jobs.limit()` can limit each of them. A child has its parent's tenant by default.
+   */
+  tenant?: string | undefined
+  /**
+   * The most that the steps of a replicated job and of its descendants may use, such as `{ tokens: 2_000_000 }`. A step
+   * that would exceed it fails its job with `ERR_BUDGET_EXCEEDED`.
+   */
+  budget?: Readonly<Record<string, number>> | undefined
+  /**
+   * What a replicated job does to the unfinished jobs with its `key`, type and tenant:
+   * - `'queue'`, the default: it runs after them.
+   * - `'skip'`: it is not stored if there is one. The receipt is a `'duplicate'` with the id of that job.
+   * - `'replace'`: it cancels those that have not started. With `delay`, that debounces.
+   * - `'restart'`: it cancels them all.
+   */
+  onKey?: 'queue' | 'skip' | 'replace' | 'restart' | undefined
+  /** With `'replace'` or `'restart'`: the job is due at most this many ms after the first of the jobs that it replaces. */
+  maxDelay?: number | undefined
+  /**
    * `'all'` sends to every instance that this node currently knows and returns a receipt for each. Nodes known only
    * through the directory get one copy each. Default `'one'`.
    *

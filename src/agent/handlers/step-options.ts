@@ -14,7 +14,7 @@ import type { Step, StepContext, StepOptions } from '../../messaging/step.ts'
 export function checkStepOptions(options: StepOptions): void {
   if (typeof options !== 'object' || options === null)
     throw invalidOption('options', 'an object, such as { retries: 2 }')
-  const { timeout, retries, undo, ...unknown } = options
+  const { timeout, retries, undo, uses: _, ...unknown } = options
   const [key] = Object.keys(unknown)
   if (key !== undefined) throw unknownOption('ctx.step()', key)
   if (undo !== undefined && typeof undo !== 'function')
@@ -28,7 +28,7 @@ export function checkStepOptions(options: StepOptions): void {
 export async function callWithin(
   step: Step,
   work: (context: StepContext) => unknown,
-  { signal, idempotencyKey }: StepContext,
+  { signal, ...rest }: StepContext,
   ms: number,
   clock: Clock
 ): Promise<unknown> {
@@ -42,7 +42,7 @@ export async function callWithin(
   const cancel = (): void => timer.cancel()
   signal.addEventListener('abort', cancel)
   try {
-    const context = { signal: AbortSignal.any([signal, expiry.signal]), idempotencyKey }
+    const context = { signal: AbortSignal.any([signal, expiry.signal]), ...rest }
     return await Promise.race([late.promise, step.run(() => work(context), expiry.signal)])
   } finally {
     signal.removeEventListener('abort', cancel)

@@ -10,6 +10,7 @@ import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
+import { amountsOf } from '../../messaging/options/terms.ts'
 import {
   type ChildCall,
   EXISTING,
@@ -21,7 +22,7 @@ import {
   type WaitCall,
   withFailedAt
 } from '../../messaging/step.ts'
-import type { Receipt, WaitOptions } from '../../messaging/types.ts'
+import type { Receipt, SendOptions, WaitOptions } from '../../messaging/types.ts'
 import { type OpenWait, WaitInterest } from '../../messaging/wait-interest.ts'
 import {
   checkWaitTime,
@@ -67,9 +68,11 @@ export class Steps {
     checkName(name)
     if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
     if (options !== undefined) checkStepOptions(options)
+    const uses = options?.uses === undefined ? undefined : amountsOf('uses', options.uses)
     const step = this.#root.next(name)
     const timeout = options?.timeout
     step.retries = options?.retries ?? 0
+    step.uses = uses?.length ? uses : undefined
     step.undo = options?.undo as Step['undo']
     step.forgetsErrors = forgetsErrors
     const call = (context: StepContext): unknown =>
@@ -106,6 +109,8 @@ export class Steps {
     checkWait(options)
     const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
     if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
+    if ((options as SendOptions).onKey !== undefined)
+      throw invalidOption('onKey', 'omitted, because a parent awaits its own child')
     const step = this.#root.next(name)
     const priority = rest.priority ?? (job && message.routing?.priority)
     const submit: ChildCall['submit'] = async ({ idempotencyKey, signal: own }, parent, failedBy) => {
@@ -147,7 +152,8 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   const failedBy = isReplay(item) ? Number.POSITIVE_INFINITY : undefined
   const contextOf = (step: Step): StepContext => ({
     signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
-    idempotencyKey: keyOf(step, origin)
+    idempotencyKey: keyOf(step, origin),
+    used: (amounts) => void amountsOf('used', amounts)
   })
   return {
     step: async (step, work) => {

@@ -11,6 +11,7 @@ import {
   type TurnOptions
 } from '../../messaging/options/replicated-options.ts'
 import type { Template } from '../../messaging/options/templates.ts'
+import { hasTerms, termsOf } from '../../messaging/options/terms.ts'
 import { parentOf } from '../../messaging/trace-context.ts'
 import type { SendOptions } from '../../messaging/types.ts'
 
@@ -30,6 +31,7 @@ export function overridesOf(clock: Clock, template: Template, options: TurnOptio
     time === undefined &&
     extensions === undefined &&
     rerun === undefined &&
+    !hasTerms(options) &&
     !pinned &&
     !urgent
   ) {
@@ -46,8 +48,9 @@ export function overridesOf(clock: Clock, template: Template, options: TurnOptio
   const note = template.replicated ? options[TURN_NOTE] : undefined
   const parentJob = template.replicated ? options[PARENT] : undefined
   const rerunFailedBy = template.replicated ? options[RERUN_FAILED_BY] : undefined
-  if ((note ?? parentJob ?? rerunFailedBy) === undefined && !rerun) return overrides
-  return { ...overrides, note, rerun, rerunFailedBy, parentJob }
+  const terms = termsOf(options, template.replicated === true)
+  if ((note ?? parentJob ?? rerunFailedBy ?? terms) === undefined && !rerun) return overrides
+  return { ...overrides, terms, note, rerun, rerunFailedBy, parentJob }
 }
 
 /**

@@ -6,7 +6,7 @@ import { invalidOption, optionError } from '../../base/core/option-errors.ts'
 import { checkWait, checkWaitKeys } from '../../messaging/options/options.ts'
 import type { JobFilter } from '../types.ts'
 
-const TEXTS = ['agent', 'type', 'errorCode', 'idPrefix', 'waitingFor'] as const
+const TEXTS = ['agent', 'type', 'errorCode', 'idPrefix', 'tenant', 'waitingFor'] as const
 /** In 1973. A smaller number is a duration or in seconds, and would select every job. */
 const MIN_TIME = 1e11
 const KEYS = [...TEXTS, 'state', 'parent', 'since', 'until'] as const
@@ -20,12 +20,13 @@ export function filterOf(action: Scan['action'], options: JobFilter, ...others: 
   checkWait(options)
   const unset = others.includes('dryRun') && KEYS.find((key) => key in options && options[key] === undefined)
   if (unset) throw optionError(unset, `the value is undefined. To ${action} jobs with any ${unset}, leave the key out.`)
-  const { agent, type, state, errorCode, idPrefix, waitingFor, parent, since, until } = options
+  const { agent, type, state, errorCode, idPrefix, tenant, waitingFor, parent, since, until } = options
   for (const key of TEXTS) if (options[key] !== undefined) checkText(key, options[key])
   if (parent !== undefined) for (const key of ['agent', 'id'] as const) checkText(`parent.${key}`, parent?.[key])
   if (state !== undefined && !states.includes(state)) throw invalidOption('state', states.join(' or '))
   const times = { since: timeOf('since', since), until: timeOf('until', until) }
-  return { agent, type, state, errorCode, idPrefix, waitingFor, parent: parent && [parent.agent, parent.id], ...times }
+  const texts = { agent, type, errorCode, idPrefix, tenant, waitingFor }
+  return { ...texts, state, parent: parent && [parent.agent, parent.id], ...times }
 }
 
 function timeOf(key: string, time: number | Date | undefined): number | undefined {

@@ -11,6 +11,7 @@ import { NO_VALUE, writeValue } from '../../../protocols/replicated-jobs/fields.
 import type {
   BulkReply,
   Call,
+  CallOf,
   ListReply,
   PollReply,
   Value,
@@ -27,6 +28,7 @@ import { checkObject } from '../../consensus/options.ts'
 import { type CallOptions, DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { checkWait, checkWaitKeys, isCount } from '../../messaging/options/options.ts'
 import type { Templates } from '../../messaging/options/templates.ts'
+import { amountsOf } from '../../messaging/options/terms.ts'
 import { withFailedAt } from '../../messaging/step.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import { checkNotificationName } from '../../messaging/wait-options.ts'
@@ -34,6 +36,8 @@ import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/job-control.ts'
 import type { NotifyReply } from '../leader/notification-calls.ts'
 import type { FailuresReply } from '../leader/queries.ts'
+import { checkSelector, checkSettings } from '../limits/declaration.ts'
+import type { LimitsReply } from '../limits/limit-calls.ts'
 import { isFinished, needsNewLeader, noJob, seenOf } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
 import type { SchedulesReply } from '../schedules/schedule-calls.ts'
@@ -45,9 +49,13 @@ import type {
   JobError,
   JobFailureGroup,
   JobFilter,
+  JobLimit,
+  JobLimitOptions,
   JobPause,
   JobRecord,
+  Jobs,
   JobUpdate,
+  LimitSelector,
   ListJobsOptions,
   NotifyOptions,
   NotifyStatus,
@@ -271,14 +279,18 @@ export class JobsApi implements TurnJobs {
   }
 
   cancel(agent: string, id: string, options: WaitOptions = {}): Promise<boolean> {
-    return this.#control('cancel', agent, id, options, (state) => state === 'cancelled')
+    return this.#control({ op: 'cancel', agent, id }, options, (state) => state === 'cancelled')
   }
 
-  async retry(agent: string, id: string, options: RetryJobOptions = {}): Promise<boolean> {
-    checkOptions(options, 'discardSteps')
-    const { discardSteps, ...wait } = options
-    const op = flagOf('discardSteps', discardSteps) ? 'restart' : 'retry'
-    return this.#control(op, agent, id, wait, (state) => !isFinished(state))
+  async retry(agent: string, id: string, options: Parameters<Jobs['retry']>[2] = {}): Promise<boolean> {
+    checkOptions(options, 'discardSteps', 'budget')
+    const { discardSteps: flag, budget, ...wait } = options
+    const discardSteps = flagOf('discardSteps', flag)
+    const call: ControlCall =
+      budget === undefined
+        ? { op: discardSteps ? 'restart' : 'retry', agent, id }
+        : { op: 'extend', agent, id, discardSteps, budget: amountsOf('budget', budget) }
+    return this.#control(call, wait, (state) => !isFinished(state))
   }
 
   async failures(options: JobFilter = {}): Promise<JobFailureGroup[]> {
@@ -354,16 +366,14 @@ export class JobsApi implements TurnJobs {
 
   /** After a lost answer, the state shows whether the first call took effect. */
   async #control(
-    op: 'cancel' | 'retry' | 'restart',
-    agent: string,
-    id: string,
+    call: ControlCall,
     options: WaitOptions,
     isDone: (state: JobRecord['state']) => boolean
   ): Promise<boolean> {
-    checkCall(agent, id, options)
+    checkCall(call.agent, call.id, options)
     let inDoubt = false
     const repeated = (error: MeshError): boolean => (inDoubt ||= mayHaveApplied(error))
-    const { changed, state } = await this.#call<ControlReply>({ op, agent, id }, options, { repeated })
+    const { changed, state } = await this.#call<ControlReply>(call, options, { repeated })
     return changed || (inDoubt && state !== undefined && isDone(state))
   }
 
@@ -387,13 +397,43 @@ export class JobsApi implements TurnJobs {
     return this.#call({ op: 'pauses' }, options)
   }
 
+  async limit(selector: LimitSelector, options: JobLimitOptions): Promise<boolean> {
+    const checked = checkSelector(selector)
+    checkOptions(options, 'concurrency', 'rate', 'per', 'weight')
+    const call = { op: 'limit', ...checked, settings: checkSettings(checked, options) } as const
+    return this.#declare(() => this.#change(call, options), options)
+  }
+
+  async unlimit(selector: LimitSelector, options: WaitOptions = {}): Promise<boolean> {
+    checkOptions(options)
+    return this.#change({ op: 'limit', ...checkSelector(selector) }, options)
+  }
+
+  async limits(options: WaitOptions = {}): Promise<JobLimit[]> {
+    checkOptions(options)
+    const limits: JobLimit[] = []
+    let after: string | undefined
+    do {
+      const page = await this.#call<LimitsReply>({ op: 'limits', after }, options)
+      limits.push(...page.limits)
+      after = page.after
+    } while (after !== undefined)
+    return limits
+  }
+
+  /** A program declares at its start, and waits for the voters. An outside client gets an answer in time, and repeats. */
+  #declare<T>(declare: () => Promise<T>, { timeout }: WaitOptions): Promise<T> {
+    return timeout !== undefined || this.#caller !== undefined ? declare() : awaitVoters(declare)
+  }
+
   async schedule(name: string, options: ScheduleOptions): Promise<ScheduleRecord> {
     const { templates, messageBytes } = this.#components
     const { call, body } = declarationOf(name, options, templates(), messageBytes)
-    const declare = (): Promise<ScheduleRecord> => this.#call(call, options, { body })
-    // An outside client gets an answer in time, and repeats the call itself.
-    const isBounded = options.timeout !== undefined || this.#caller !== undefined
-    return isBounded ? declare() : awaitVoters(declare)
+    return this.#declare(async () => {
+      // An older leader would take the job for malformed.
+      if ((options.tenant ?? options.budget) !== undefined) await this.#call({ op: 'limits', after: '\uffff' }, options)
+      return this.#call<ScheduleRecord>(call, options, { body })
+    }, options)
   }
 
   async schedules(options: GetJobOptions = {}): Promise<ScheduleRecord[]> {
@@ -429,7 +469,8 @@ export class JobsApi implements TurnJobs {
   }
 
   #call<Reply>(given: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
-    const call: Call = given.op === 'scan' && given.waitingFor !== undefined ? { ...given, op: 'select' } : given
+    const call: Call =
+      given.op === 'scan' && (given.waitingFor ?? given.tenant) !== undefined ? { ...given, op: 'select' } : given
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const reply = this.#components.client.call<Reply>(this.#withActor(call), { timeout, signal, ...more })
     if (WAIT_CALLS.includes(call.op)) return reply.catch(needsNewLeader('This call or option', '0.4.0'))
@@ -451,9 +492,14 @@ export class JobsApi implements TurnJobs {
     return value && readDataWithin(new Uint8Array(value.data), value.code, this.#components.decoding)
   }
 
-  #recordOf({ data, truncated, progress, result, error, priority, steps, undo, ...record }: WireRecord): JobRecord {
+  #recordOf(wire: WireRecord): JobRecord {
+    const { data, truncated, progress, result, error, priority, steps, undo, usage, totalUsage, budget, ...record } =
+      wire
     return {
       ...record,
+      ...(usage && { usage: Object.fromEntries(usage) }),
+      ...(totalUsage && { totalUsage: Object.fromEntries(totalUsage) }),
+      ...(budget && { budget: Object.fromEntries(budget) }),
       priority: priority as Priority,
       progress: this.#decode(progress),
       result: this.#decode(result),
@@ -470,6 +516,8 @@ export class JobsApi implements TurnJobs {
 
 /** Waits for news of a job. With `after`, any new part or state is news; otherwise only the end. */
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
+
+type ControlCall = CallOf<'cancel' | 'retry' | 'restart' | 'extend'>
 
 type ListFilter = WireFilter & { readonly turnsOf?: string }
 

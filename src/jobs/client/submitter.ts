@@ -30,6 +30,7 @@ import { agentOf, isForeign } from '../../messaging/source.ts'
 import { EXISTING } from '../../messaging/step.ts'
 import type { Receipt } from '../../messaging/types.ts'
 import type { ControlReply } from '../leader/job-control.ts'
+import { needsNewLeader, TERMS_CALL } from '../records.ts'
 import { encodeValue, timeOf } from '../values.ts'
 import { type AwaitJob, JobReceipt } from './job-receipt.ts'
 
@@ -129,7 +130,7 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     const { code, data } = encodeValue(value, 'job', limits.messageBytes)
     messageBuilder.stamp(draft, attributes, overrides)
     const { trace, ms } = draft
-    const { time, ttl, key, note, parentJob: parent } = overrides ?? {}
+    const { time, ttl, key, note, parentJob: parent, terms } = overrides ?? {}
     if (note !== undefined && sizeOf({ data, note }) > limits.messageBytes) {
       const summary = `The task's input and its record have ${sizeOf({ data, note })} bytes together.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} Send less, or raise limits.messageBytes on all nodes.`)
@@ -156,6 +157,7 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
       extra: extra ? { ...extra, extensions: extensions && { ...extensions } } : undefined,
       note,
       parent,
+      terms,
       code,
       data
     }
@@ -164,7 +166,8 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
   protected nextCall(): PendingJob[] {
     let bytes = 0
     return this.takeWhile(({ job, attributes }, jobs) => {
-      bytes += sizeOf(job) + JOB_BYTES + (attributes === jobs.at(-1)?.attributes ? 0 : BATCH_BYTES)
+      bytes += sizeOf(job) + JOB_BYTES + (job.terms?.tenant?.length ?? 0) + (job.terms?.budget ? BATCH_BYTES : 0)
+      bytes += attributes === jobs.at(-1)?.attributes ? 0 : BATCH_BYTES
       if (jobs.length >= MAX_ITEMS || (bytes > CALL_BYTES && jobs.length > 0)) return false
       return job.key === undefined || (this.#keyedCall ??= jobs) === jobs
     })
@@ -175,13 +178,26 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     await this.repeat(all, async (jobs) => {
       const batches = batchesOf(jobs)
       if (this.leader.hasTarget) for (const pending of jobs) pending.sends++
-      const reply = (await this.leader.attempt({ op: 'submit' }, encodeBatches(batches))) as SubmitReply
+      const reply = await this.#attempt(jobs, encodeBatches(batches))
+      if (reply === undefined) return
       this.answeredAt = this.clock.monotonic()
       const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
       const reruns = batches.flatMap((batch, i) => this.#settleBatch(batch, reply[i] as Admissions, existing))
       if (reruns.length > 0) await Promise.all(reruns)
     })
     if (this.#keyedCall === all) this.#keyedCall = undefined
+  }
+
+  /** Resolves with undefined if the leader is too old for some of the jobs. The others are then repeated. */
+  async #attempt(jobs: readonly PendingJob[], body: Uint8Array): Promise<SubmitReply | undefined> {
+    const newer = jobs.filter(({ job }) => job.terms !== undefined)
+    const reply = this.leader.attempt({ op: newer.length === 0 ? 'submit' : 'enqueue' }, body) as Promise<SubmitReply>
+    if (newer.length === 0) return reply
+    return reply.catch(needsNewLeader(TERMS_CALL, '0.4.0')).catch((error: MeshError) => {
+      if (error.code !== 'ERR_UNSUPPORTED') throw error
+      for (const pending of newer) this.fail(pending, error)
+      return undefined
+    })
   }
 
   /** Returns the reruns that it has begun. */
@@ -194,7 +210,7 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     const agent = batch[0]!.attributes.routing!.target!
     for (const [i, pending] of batch.entries()) {
       const admission = admissions instanceof Uint8Array ? admissions[i]! : undefined
-      if (admission === undefined || admission > Admission.repeated) {
+      if (admission === undefined || (admission > Admission.repeated && admission !== Admission.skipped)) {
         this.fail(
           pending,
           'code' in admissions
@@ -235,7 +251,7 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
 
   #resolve(pending: PendingJob, agent: string, isNew: boolean, known: ExistingJob | undefined): void {
     const status = isNew ? 'stored' : 'duplicate'
-    const receipt = new JobReceipt(agent, pending.job.id, status, this.#components.awaitJob, known?.[0])
+    const receipt = new JobReceipt(agent, known?.[3] ?? pending.job.id, status, this.#components.awaitJob, known?.[0])
     this.settle(pending)
     pending.resolve(known && pending.job.parent ? Object.assign(receipt, { [EXISTING]: known }) : receipt)
   }
@@ -264,8 +280,9 @@ function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {
   let last: PendingJob | undefined
   for (const pending of jobs) {
     const isAlone = needsOwnBatch(pending) || (last !== undefined && needsOwnBatch(last))
-    if (pending.attributes === last?.attributes && pending.job.parent === last.job.parent && !isAlone)
-      batches.at(-1)!.push(pending)
+    // Older voters refuse a batch with terms as a whole.
+    const isAlike = pending.job.parent === last?.job.parent && !pending.job.terms === !last?.job.terms
+    if (pending.attributes === last?.attributes && isAlike && !isAlone) batches.at(-1)!.push(pending)
     else batches.push([pending])
     last = pending
   }

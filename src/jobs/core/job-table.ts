@@ -10,6 +10,7 @@ import {
   RECORD_OVERHEAD,
   UpdateResult
 } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
   type Command,
   type SubmittedJob,
@@ -23,12 +24,15 @@ import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'
 import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
 import { Inbox } from './inbox.ts'
+import { KeyIndex } from './key-index.ts'
+import { LimitTable, type Subject } from './limit-table.ts'
 import { Owners } from './owners.ts'
 import { PauseTable } from './pause-table.ts'
 import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
 import { Steps } from './steps.ts'
+import { UsageTable } from './usage-table.ts'
 
 /** How many of a flow's oldest jobs a leader may send out without recording that. */
 const DEFAULT_REACH = 2_048
@@ -39,6 +43,8 @@ const RECENT_JOBS = 65_536
 const PROGRESS_HEADROOM = 1.25
 /** A job at its limit drops many parts at once, so that a part costs the same as below the limit. */
 const TRIMMED_BYTES = (7 / 8) * MAX_PROGRESS_BYTES
+const NO_TERMS: Terms = {}
+const NO_ROWS: readonly number[] = []
 const NO_USAGE: Readonly<AgentUsage> = { flows: 0, backlog: 0, backlogBytes: 0, progressBytes: 0 }
 
 /** The public state of each `Status`. */
@@ -79,11 +85,13 @@ export interface AgentUsage {
 }
 
 /** The flags of a job that has left its worker to wait. */
-const Parked = { wakesOnNotification: 1, expires: 2 } as const
+const Parked = { wakesOnNotification: 1, expires: 2, awaitsQuota: 4 } as const
 
 /** Lets the leader follow the table. It must not change it. */
 export interface TableObserver {
-  queued(flow: Flow): void
+  queued(flow: Flow, row: number): void
+  /** The job with this id is not stored, because of the job in `row`. */
+  skipped(id: string, row: number): void
   /** The row is about to leave its flow's queue. */
   leaving(flow: Flow, row: number): void
   changed(row: number): void
@@ -99,7 +107,7 @@ function partOverhead(item: number): number {
  * - Of the due jobs with one key, only the oldest is queued or retrying.
  * - `pages` counts every reference from a row, a step, a notification or a part.
  * - Only finished jobs are evicted.
- * - The command that cancels a job also cancels its unfinished descendants. They get no update of their own.
+ * - The command that cancels a job also cancels its unfinished descendants. Neither they nor replaced jobs get an update.
  * - A job with steps to undo does not end when it fails or is cancelled. It is queued again, and keeps its key.
  * - Until its first command of version 2, the table changes exactly like that of 0.2.0.
  */
@@ -108,11 +116,19 @@ export class JobTable {
   readonly ids = new IdIndex(this.rows)
   readonly due = new DueHeap(this.rows)
   readonly owners = new Owners()
+  /** The number 0 stands for no tenant. */
+  readonly tenants = new Owners()
+  readonly limits = new LimitTable()
   readonly schedules = new ScheduleTable()
   readonly pauses = new PauseTable()
   readonly flows = new Map<string, Flow>()
   /** For each key that a job holds, the jobs that wait for it. */
   readonly keys = new Map<number, RowList | undefined>()
+  readonly unfinished = new KeyIndex(this.rows)
+  /** The unfinished jobs with a key that are known to have started. Only version 3 has them. */
+  readonly started = new Set<number>()
+  /** For the unfinished jobs with `maxDelay`, the time by which they and their replacements are due. */
+  readonly deadlines = new Map<number, number>()
   readonly agents = new Map<string, AgentUsage>()
   finished: FinishedJobs = new FinishedJobs(this)
   readonly progress = new Map<number, Progress>()
@@ -128,6 +144,7 @@ export class JobTable {
    */
   readonly stepBytes = new Shares()
   readonly family = new Family()
+  readonly usage = new UsageTable(this.family)
   readonly pages = new Map<number, number>()
   /** By agent, the peers that may hold its jobs. */
   readonly workers = new Map<string, Set<string>>()
@@ -148,6 +165,10 @@ export class JobTable {
   readonly #freeFlows: number[] = []
   #lastFlow: { attributes: object; flow: Flow } | undefined
 
+  constructor() {
+    this.tenants.retain('')
+  }
+
   /** Takes a job's id or its alias. */
   find(agent: string, id: string): number {
     const row = this.ids.find(fingerprint(agent, id))
@@ -163,6 +184,31 @@ export class JobTable {
 
   ownerOf(row: number): string {
     return this.owners.nameOf(this.rows.owner[row]!)
+  }
+
+  /** Empty if the job has none. */
+  tenantOf(row: number): string {
+    return this.tenants.nameOf(this.rows.tenant[row]!)
+  }
+
+  subjectOf(row: number): Subject {
+    const { agent, type } = this.flowOf(row)
+    return { agent, type, tenant: this.tenantOf(row) }
+  }
+
+  /** Whether the job is parked until the leader has room for one of its steps. */
+  awaitsQuota(row: number): boolean {
+    return this.parked.size > 0 && ((this.parked.get(row) ?? 0) & Parked.awaitsQuota) !== 0
+  }
+
+  /** For an unfinished job with a key. */
+  isUnstarted(row: number): boolean {
+    return !this.started.has(row) && !this.undoing.has(row)
+  }
+
+  /** A job that is next for its key and has waited for its `maxDelay` stays, or a stream of sends could starve it. */
+  isReplaceable(row: number, time: number): boolean {
+    return this.isUnstarted(row) && !(this.isQueued(row) && (this.deadlines.get(row) ?? Infinity) <= time)
   }
 
   isFinished(row: number): boolean {
@@ -196,6 +242,7 @@ export class JobTable {
     const results = new Uint8Array(items.length)
     const version = versionOf(command.limits)
     if (this.version === 1 && version > 1) this.#upgrade()
+    if (this.version < 3 && version >= 3) this.#noteStarts()
     this.version = Math.max(this.version, version)
     this.retain(page)
     for (let left = MAX_SWEEP; left > 0 && this.due.next <= time; left--) this.#becomeDue(this.due.first)
@@ -204,6 +251,7 @@ export class JobTable {
         results[i] = item.tick ? this.#fire(item, command, page, i) : this.#submit(item, command, page, i)
       else if (item.kind === 'schedule') results[i] = this.schedules.change(item, page)
       else if (item.kind === 'pause') results[i] = this.pauses.change(item, time)
+      else if (item.kind === 'limit') results[i] = this.limits.change(item.limit)
       else if (item.kind === 'worker') this.setWorker(item.agent, item.peer, item.present)
       else if (item.kind === 'reach') this.#setReach(item.flow, item.reach)
       else results[i] = Number(this.#update(item, command, page, i))
@@ -226,11 +274,13 @@ export class JobTable {
     })
   }
 
-  #submit({ attributes, job, owner }: SubmittedJob, { time, limits }: Command, page: number, item: number): number {
+  #submit(submitted: SubmittedJob, { time, limits }: Command, page: number, item: number): number {
+    const { attributes, job, owner } = submitted
     const agent = attributes.routing!.target!
     const parent = job.parent === undefined ? NONE : this.find(job.parent.agent, job.parent.id)
     if (job.parent !== undefined && (this.rows.sequence[parent] !== job.parent.sequence || this.isFinished(parent)))
       return Admission.noParent
+    const key = job.key === undefined ? 0 : keyFingerprint(agent, job.key)
     const hash = fingerprint(agent, job.id)
     const known = this.ids.find(hash)
     // A parent cannot go on without its child's result, so an evicted child runs again.
@@ -238,13 +288,21 @@ export class JobTable {
     if (isLost && this.family.parentOf(known) === parent && attributes.guarantee?.mode !== 'exactly-once')
       this.#delete(known)
     else if (known !== NONE) return Admission.duplicate
+    const { tenant = parent === NONE ? '' : this.tenantOf(parent), budget, onKey, maxDelay } = job.terms ?? NO_TERMS
+    const rivals = onKey === undefined || onKey === 'queue' ? undefined : this.#rivalsOf(submitted, key, tenant, limits)
+    if (onKey === 'skip' && rivals!.length > 0) {
+      this.observer?.skipped(job.id, rivals!.at(-1)!)
+      return Admission.skipped
+    }
     const bytes = job.data.length + (job.note?.length ?? 0) + RECORD_OVERHEAD
     if (!this.#hasRoom(agent, bytes, limits)) return Admission.backlogFull
     const flow = this.#flowFor(attributes)
     if (flow === undefined) return Admission.tooManyFlows
     const { rows } = this
     const row = rows.allocate()
-    const dueAt = job.at > 0 ? job.at : time + job.delay
+    const replaced = onKey === 'replace' ? rivals!.filter((rival) => this.isReplaceable(rival, time)) : rivals
+    const deadline = maxDelay === undefined ? Infinity : this.#setDeadline(row, time + maxDelay, replaced)
+    const dueAt = Math.min(job.at > 0 ? job.at : time + job.delay, deadline)
     for (let i = 0; i < 3; i++) rows.hash[3 * row + i] = hash[i]!
     rows.sequence[row] = ++this.sequence
     this.#recent[this.sequence % RECENT_JOBS] = row
@@ -254,12 +312,45 @@ export class JobTable {
     rows.item[row] = item
     rows.bytes[row] = bytes
     rows.endsAt[row] = Math.max(time, dueAt) + (job.ttl ?? limits.ttl)
-    if (job.key !== undefined) rows.key[row] = keyFingerprint(agent, job.key)
+    if (key !== 0) rows.key[row] = key
+    if (tenant !== '') rows.tenant[row] = this.tenants.retain(tenant)
+    if (budget !== undefined) this.usage.setBudget(row, budget)
     if (parent !== NONE) this.family.link(row, parent)
     this.register(row)
+    // Newest first, so that none of them gets the key meanwhile.
+    for (const rival of replaced?.reverse() ?? NO_ROWS) this.#cancelFamily(rival, time, limits)
     if (dueAt > time) this.#delay(row, dueAt, Status.scheduled)
     else this.#enqueue(row)
     return Admission.stored
+  }
+
+  /** The jobs to which a submission's `onKey` applies, oldest first. */
+  #rivalsOf(
+    { attributes, owner }: SubmittedJob,
+    key: number,
+    tenant: string,
+    { hasRules }: Command['limits']
+  ): number[] {
+    const isRival = (row: number): boolean =>
+      this.flowOf(row).type === attributes.type &&
+      this.tenantOf(row) === tenant &&
+      !(hasRules && this.ownerOf(row) !== owner) &&
+      !this.undoing.has(row)
+    return this.unfinished.rowsOf(key).filter(isRival)
+  }
+
+  /** A job takes over the deadline of those that it replaces, unless they have started. */
+  #setDeadline(row: number, latest: number, replaced: readonly number[] = []): number {
+    const deadline = replaced.reduce((time, rival) => Math.min(time, this.deadlines.get(rival) ?? time), latest)
+    this.deadlines.set(row, deadline)
+    return deadline
+  }
+
+  /** Earlier versions have not kept the starts, so any update counts as one. */
+  #noteStarts(): void {
+    const { key, updatePage, newer, oldest } = this.rows
+    for (let row = oldest; row !== NONE; row = newer[row]!)
+      if (key[row] !== 0 && updatePage[row] !== 0 && !this.isFinished(row)) this.started.add(row)
   }
 
   /** Enters a filled row in the index and the totals. It is not in a list yet. */
@@ -282,6 +373,9 @@ export class JobTable {
     if (stepBytes > 0) this.stepBytes.add(this.flowOf(row).agent, sign * stepBytes)
     this.#charge(row, sign, sign * (bytes[row]! - stepBytes), sign * (this.progress.get(row)?.bytes ?? 0))
     this.nextExpiry = Math.min(this.nextExpiry, endsAt[row]!)
+    if (this.rows.key[row] === 0) return
+    if (sign > 0) this.unfinished.add(row)
+    else for (const rows of [this.unfinished, this.started, this.deadlines]) rows.delete(row)
   }
 
   #charge(row: number, jobs: number, bytes: number, progressBytes: number): void {
@@ -334,9 +428,7 @@ export class JobTable {
 
   #setReach(name: string, reach: number): void {
     const flow = this.flows.get(name)
-    if (flow === undefined) return
-    flow.reach = Math.max(flow.reach, reach)
-    this.observer?.queued(flow)
+    if (flow !== undefined) flow.reach = Math.max(flow.reach, reach)
   }
 
   setWorker(agent: string, peer: string, present: boolean): void {
@@ -354,14 +446,26 @@ export class JobTable {
       update.sequence > 0 && rows.sequence[recent] === update.sequence ? recent : this.find(update.agent, update.id)
     if (row === NONE || rows.sequence[row] !== update.sequence) return false
     if (kind === 'notified') return this.#notify(row, update, time, limits, page, item)
+    if (kind === 'spent') return this.#spend(row, update, time)
+    if (kind === 'budgeted' || kind === 'woken') {
+      if (kind === 'woken' ? !this.awaitsQuota(row) : rows.hasOnlyId(row)) return false
+      if (kind === 'woken') this.#wake(row, time + limits.ttl)
+      else this.usage.setBudget(row, update.setbacks?.budget ?? [])
+      return true
+    }
     const status = rows.status[row]
     const isRetry = kind === 'requeued' || kind === 'cleared'
     if (this.isFinished(row) !== (isRetry || kind === 'purged') || (isRetry && status === Status.succeeded))
       return false
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
+    if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) {
+      this.started.add(row)
+      this.deadlines.delete(row)
+    }
+    if (kind === 'waiting') this.usage.estimates.delete(row)
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
-    if (kind === 'step') return this.#addStep(row, update, page, item)
+    if (kind === 'step') return this.#addStep(row, update, time, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
     // The update was decided before the cancellation of an ancestor was applied.
     if (this.undoing.size > 0 && this.undoing.has(row) && update.setbacks?.undo === undefined) return false
@@ -394,9 +498,32 @@ export class JobTable {
   }
 
   #cancelDescendants(row: number, time: number, { ttl }: Command['limits']): void {
-    for (const child of this.family.descendantsOf(row))
-      if (!this.isDecided(child) && !this.#beginUndo(child, Status.cancelled, time + ttl))
-        this.#finish(child, Status.cancelled, time, 0)
+    for (const child of this.family.descendantsOf(row)) this.#cancel(child, time, ttl)
+  }
+
+  #cancelFamily(row: number, time: number, limits: Command['limits']): void {
+    this.#cancel(row, time, limits.ttl)
+    this.#cancelDescendants(row, time, limits)
+  }
+
+  /** Cancels a job without an update of its own. */
+  #cancel(row: number, time: number, ttl: number): void {
+    if (!this.isDecided(row) && !this.#beginUndo(row, Status.cancelled, time + ttl))
+      this.#finish(row, Status.cancelled, time, 0)
+  }
+
+  /** Counts a start of the job, or grants the estimate of a step if the rates and the budgets have room for it. */
+  #spend(row: number, { setbacks }: Update, time: number): number {
+    const { usage, limits } = this
+    const estimate = setbacks?.estimate
+    if (estimate === undefined) limits.started(this.subjectOf(row), time)
+    else if (!this.isQueued(row)) return UpdateResult.ignored
+    else if (!usage.isGranted(row, estimate)) {
+      if (!this.undoing.has(row) && usage.excessOf(row, estimate) !== undefined) return UpdateResult.full
+      if (!limits.take(this.subjectOf(row), estimate.uses, time)) return UpdateResult.full
+      usage.grant(row, estimate)
+    }
+    return UpdateResult.applied
   }
 
   /** Returns false if the job has nothing to undo. */
@@ -420,8 +547,9 @@ export class JobTable {
       this.#delay(row, time + amount, Status.retrying)
       return
     }
-    const { until, seen, expires } = parked
-    this.parked.set(row, (seen === undefined ? 0 : Parked.wakesOnNotification) | (expires ? Parked.expires : 0))
+    const { until, seen, quota, expires } = parked
+    const wakes = (seen === undefined ? 0 : Parked.wakesOnNotification) | (quota ? Parked.awaitsQuota : 0)
+    this.parked.set(row, wakes | (expires ? Parked.expires : 0))
     if (!expires) this.#expireAt(row, Math.max(time, until) + ttl)
     this.#delay(row, until, Status.retrying)
     if (seen !== undefined && seen < (this.inboxes.get(row)?.count ?? 0)) this.#wake(row, time + ttl)
@@ -463,7 +591,8 @@ export class JobTable {
    * A run numbers its steps from the count that it has loaded. A position that is taken is therefore a repeated report
    * if the same worker stored the latest step. Otherwise the run has missed a step of another, and is refused.
    */
-  #addStep(row: number, { agent, worker, amount, data, setbacks }: Update, page: number, item: number): boolean {
+  #addStep(row: number, update: Update, time: number, page: number, item: number): boolean {
+    const { agent, worker, amount, data, setbacks } = update
     const steps = this.steps.get(row) ?? new Steps()
     const writer = keyFingerprint(agent, worker)
     if (amount !== steps.length) return amount < steps.length && writer === steps.writer
@@ -476,6 +605,10 @@ export class JobTable {
     this.#chargeStep(row, bytes)
     this.steps.set(row, steps)
     if (setbacks === undefined) return true
+    if (setbacks.usage !== undefined) {
+      this.usage.add(row, setbacks.usage.key, setbacks.usage.used)
+      this.limits.correct(this.subjectOf(row), setbacks.usage, time)
+    }
     if (setbacks.undoing) steps.undoable = Math.max(0, steps.undoable + (setbacks.undoing === 'has' ? 1 : -1))
     // The step has a copy of the notification.
     const taken = this.inboxes.get(row)?.take(setbacks.takes ?? 0)
@@ -497,6 +630,7 @@ export class JobTable {
 
   #dropSteps(row: number): void {
     const steps = this.steps.get(row)
+    this.usage.clear(row)
     if (steps === undefined) return
     for (const page of steps.pages) this.#release(page)
     this.rows.bytes[row]! -= steps.bytes
@@ -560,7 +694,7 @@ export class JobTable {
     const flow = this.flowOf(row)
     flow.queue.push(this.rows, row)
     this.#setStatus(row, Status.ready)
-    this.observer?.queued(flow)
+    this.observer?.queued(flow, row)
   }
 
   #passKey(key: number): void {
@@ -584,6 +718,7 @@ export class JobTable {
       const flow = this.flowOf(row)
       this.observer?.leaving(flow, row)
       flow.queue.remove(rows, row)
+      if (this.usage.estimates.size > 0) this.usage.estimates.delete(row)
       if (flow.queue.size === 0) flow.reach = DEFAULT_REACH
     }
   }
@@ -677,6 +812,11 @@ export class JobTable {
     this.#dropSteps(row)
     for (const [page] of this.inboxes.get(row)?.unread.values() ?? []) this.#release(page)
     this.inboxes.delete(row)
+    this.usage.budgets.delete(row)
+    if (rows.tenant[row] !== 0) {
+      this.tenants.release(rows.tenant[row]!)
+      rows.tenant[row] = 0
+    }
     this.#release(rows.page[row]!)
     if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
     this.flowOf(row).counts[rows.status[row]!]!--

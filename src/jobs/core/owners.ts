@@ -1,4 +1,4 @@
-/** Numbers the owners of jobs, so that a row needs no string. */
+/** Numbers the owners or the tenants of jobs, so that a row needs no string. */
 
 interface Owner {
   readonly name: string

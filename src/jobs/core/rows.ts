@@ -38,6 +38,8 @@ export class Rows {
   flow = new Uint16Array(INITIAL_ROWS)
   /** A number from `Owners`. */
   owner = new Uint32Array(INITIAL_ROWS)
+  /** A number from the table's `tenants`, or 0. */
+  tenant = new Uint32Array(INITIAL_ROWS)
   /** Where the submission is stored, and the latest update. An `updatePage` of 0 means none. */
   page = new Float64Array(INITIAL_ROWS)
   item = new Uint32Array(INITIAL_ROWS)
@@ -117,6 +119,7 @@ export class Rows {
     this.status = widened(this.status)
     this.flow = widened(this.flow)
     this.owner = widened(this.owner)
+    this.tenant = widened(this.tenant)
     this.page = widened(this.page)
     this.item = widened(this.item)
     this.updatePage = widened(this.updatePage)
@@ -132,13 +135,15 @@ export class Rows {
   }
 }
 
-/** A doubly linked FIFO of rows. A row is in at most one such list. */
+type Links = Pick<Rows, 'previous' | 'next'>
+
+/** A doubly linked FIFO of rows. A row is in at most one list of the same links. */
 export class RowList {
   head = NONE
   tail = NONE
   size = 0
 
-  push({ previous, next }: Rows, row: number): void {
+  push({ previous, next }: Links, row: number): void {
     previous[row] = this.tail
     next[row] = NONE
     if (this.tail === NONE) this.head = row
@@ -147,11 +152,26 @@ export class RowList {
     this.size++
   }
 
+  /** Puts the row before the row `after`, or at the tail if that is `NONE`. */
+  insert(links: Links, row: number, after: number): void {
+    if (after === NONE) {
+      this.push(links, row)
+      return
+    }
+    const { previous, next } = links
+    const before = (previous[row] = previous[after]!)
+    next[row] = after
+    previous[after] = row
+    if (before === NONE) this.head = row
+    else next[before] = row
+    this.size++
+  }
+
   *rowsIn({ next }: Rows): Generator<number> {
     for (let row = this.head; row !== NONE; row = next[row]!) yield row
   }
 
-  remove({ previous, next }: Rows, row: number): void {
+  remove({ previous, next }: Links, row: number): void {
     const before = previous[row]!
     const after = next[row]!
     if (before === NONE) this.head = after

@@ -1,13 +1,16 @@
-/** Loads the oldest queued jobs of each flow into the dispatcher, a window at a time. */
+/** Loads the jobs that the scheduler chooses into the dispatcher, a window at a time. */
 
 import { toRemoteShape } from '../../../protocols/errors.ts'
+import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
+import { Wakeup } from '../../base/wakeup.ts'
 import type { Flow } from '../core/job-table.ts'
-import { NONE } from '../core/rows.ts'
+import { NONE, Status } from '../core/rows.ts'
+import type { FlowQueue } from '../core/scheduler.ts'
 import type { Dispatching } from './job-dispatcher.ts'
-import type { Occupancy } from './job-send.ts'
+import type { JobSend, Occupancy } from './job-send.ts'
+import { MAX_JOBS, Window } from './window.ts'
 
-/** The loaded jobs that have not started: of one flow, and of all flows together. Each flow gets the minimum. */
-const FLOW_JOBS = 1_024
+/** The loaded jobs of all flows that have not started. Each flow gets the minimum. */
 const TOTAL = { jobs: 32_768, bytes: 32 * 2 ** 20 }
 const MINIMUM = { jobs: 8, bytes: 1 }
 /** So many jobs are sent only after the answer to their submitter, which can then work at the same time. */
@@ -16,186 +19,165 @@ const MANY_JOBS = 32
 const REPORT_GRACE_MS = 300
 /** How long a job whose page cannot be read is passed over. */
 const UNREADABLE_RETRY_MS = 5_000
-/** The newest jobs that a failing flow loads beyond its window each second. Retries come after them in the queue. */
-const NEWEST = { jobs: 8, intervalMs: 1_000, scannedRows: 8 * FLOW_JOBS }
-
-class Window implements Occupancy {
-  readonly flow: Flow
-  /** The rows up to the cursor. They are loaded, unless they were skipped. */
-  readonly passed = new Set<number>()
-  cursor = NONE
-  jobs = 0
-  bytes = 0
-  /** The jobs that an earlier leader may have sent to a worker that has not reported. */
-  held: Set<number> | undefined
-  /** When the rows that could not be read are tried again, in monotonic ms. */
-  retryAt = Number.POSITIVE_INFINITY
-  /** The window waits for a page, or for a longer reach. */
-  waiting = false
-  /** When the newest jobs may next be loaded, in monotonic ms. */
-  newestAt = 0
-  readonly #wake: (window: Window) => void
-
-  constructor(flow: Flow, wake: (window: Window) => void) {
-    this.flow = flow
-    this.#wake = wake
-  }
-
-  enter(bytes: number): void {
-    this.jobs++
-    this.bytes += bytes
-  }
-
-  leave(bytes: number): void {
-    this.jobs--
-    this.bytes -= bytes
-    this.#wake(this)
-  }
-
-  pass(row: number): void {
-    this.passed.add((this.cursor = row))
-  }
-
-  rewind(): void {
-    this.passed.clear()
-    this.cursor = NONE
-    this.#wake(this)
-  }
-}
+/** A failing flow also loads its newest jobs as probes, so that a bad batch cannot hold up the jobs behind it. */
+const PROBES = { jobs: 8, intervalMs: 1_000 }
+const PRIORITIES = ['critical', 'high', 'normal', 'low']
 
 /** Invariant: a job is sent only while it is among the first `reach` of its flow's queue. */
 export class Feeder {
   readonly #components: Dispatching
   readonly #windows = new Map<Flow, Window>()
+  readonly #wakeup: Wakeup
   #due = new Set<Window>()
+  #isScheduled = false
   #stopped = false
 
   constructor(components: Dispatching) {
-    this.#components = components
-    const { flows, rows } = components.state.table
+    const { clock, state, scheduler, roster } = (this.#components = components)
+    const { flows, rows } = state.table
+    const wakeAt = (): number => Math.ceil(scheduler.places.wakeAt - clock.now() + clock.monotonic())
+    this.#wakeup = new Wakeup(clock, wakeAt, this.#fillDue)
+    scheduler.places.onFreed = this.#schedule
     for (const flow of flows.values()) {
-      if (flow.queue.size === 0) continue
-      const window = this.queued(flow)
-      if (!components.roster.awaits(flow.agent)) continue
-      const held = (window.held = new Set())
-      for (let row = flow.queue.head; row !== NONE && held.size < flow.reach; row = rows.next[row]!) held.add(row)
+      const mayBeSent = roster.awaits(flow.agent) ? flow.reach : 0
+      let position = 0
+      for (const row of flow.queue.rowsIn(rows)) {
+        const window = this.queued(flow, row)
+        const isRunning = rows.status[row] === Status.running
+        if (position++ >= mayBeSent && !isRunning) continue
+        ;(window.held ??= []).push(row)
+        scheduler.skip(row)
+        if (isRunning) scheduler.places.hold(row, false)
+      }
     }
   }
 
-  queued(flow: Flow): Window {
+  queued(flow: Flow, row: number, isFirst = false): Window {
+    const queue = this.#components.scheduler.add(flow, row, isFirst)
     let window = this.#windows.get(flow)
-    if (window === undefined) this.#windows.set(flow, (window = new Window(flow, this.#wake)))
+    if (window === undefined) this.#windows.set(flow, (window = new Window(queue, this.#wake)))
     this.#wake(window)
     return window
   }
 
   leaving(flow: Flow, row: number): void {
-    const window = this.#windows.get(flow)
-    if (window === undefined) return
-    if (window.cursor === row) window.cursor = this.#components.state.table.rows.previous[row]!
-    window.passed.delete(row)
-    window.held?.delete(row)
+    this.#components.scheduler.remove(row)
     if (flow.queue.size === 1) this.#windows.delete(flow)
-    else this.#wake(window)
   }
 
-  /** Returns to the jobs that were skipped, once their reason has gone. */
-  review(now: number): void {
+  /** The flow may have a job to send. */
+  wake({ flow }: FlowQueue): void {
+    const window = this.#windows.get(flow)
+    if (window !== undefined) this.#wake(window)
+  }
+
+  /** Returns to the jobs that were skipped once their reason has gone, and shrinks the windows that are too large. */
+  review(): void {
+    const now = this.#components.clock.monotonic()
+    const { roster, scheduler, dispatcher, sending } = this.#components
+    let loaded: Map<Occupancy | undefined, JobSend[]> | undefined
     for (const window of this.#windows.values()) {
-      const isReleased = window.held !== undefined && !this.#components.roster.awaits(window.flow.agent)
-      if (isReleased) window.held = undefined
-      if (isReleased || now >= window.retryAt) {
+      const { queue, held } = window
+      if (held !== undefined && !roster.awaits(queue.flow.agent)) {
+        window.held = undefined
+        void this.#release(window, held)
+      }
+      if (now >= window.retryAt) {
         window.retryAt = Number.POSITIVE_INFINITY
-        window.rewind()
-      } else if (window.held !== undefined) this.#wake(window)
-      else if (this.#needsNewest(window, now)) void this.#wait(window, this.#loadNewest(window, now))
+        void this.#release(window, window.unreadable.splice(0))
+      }
+      if (!this.#isFailing(window, now)) {
+        window.probes = 0
+        const workers = sending.router.group(queue.flow.agent)?.targets.size ?? 0
+        const sends = window.mayHaveSurplus && (loaded ??= dispatcher.unstarted()).get(window)
+        if (sends) dispatcher.recall(window.trim(sends, workers, now))
+      } else if (now >= window.probesAt) [window.probes, window.probesAt] = [PROBES.jobs, now + PROBES.intervalMs]
+      if (queue.taken < queue.flow.queue.size) this.#wake(window)
     }
+    if (scheduler.places.wakeAt < Number.POSITIVE_INFINITY) this.#schedule()
   }
 
   stop(): void {
     this.#stopped = true
+    this.#wakeup.stop()
+  }
+
+  readonly #wake = (window: Window): void => {
+    this.#due.add(window)
+    this.#schedule()
   }
 
   /** Deferred, because the table calls it while it applies a command. */
-  readonly #wake = (window: Window): void => {
-    if (this.#due.size === 0) queueMicrotask(this.#fillDue)
-    this.#due.add(window)
+  readonly #schedule = (): void => {
+    if (!this.#isScheduled) queueMicrotask(this.#fillDue)
+    this.#isScheduled = true
   }
 
   readonly #fillDue = (): void => {
-    const due = this.#due
+    const { clock, state, scheduler } = this.#components
+    if (this.#stopped) return
+    if (scheduler.places.wakeAt < Number.POSITIVE_INFINITY) scheduler.places.poll(clock.now())
+    const due = [...this.#due]
     this.#due = new Set()
+    this.#isScheduled = false
+    if (state.table.limits.size > 0)
+      due.sort(({ queue: a }, { queue: b }) => rankOf(a) - rankOf(b) || a.servedAt - b.servedAt)
     for (const window of due) {
-      if (window.flow.queue.size - window.passed.size < MANY_JOBS) this.#fill(window)
-      else this.#components.clock.endOfIteration(() => this.#fill(window))
+      const { flow, taken, scopes } = window.queue
+      if (flow.queue.size - taken < MANY_JOBS || scopes.length > 0) this.#fill(window)
+      else clock.endOfIteration(() => this.#fill(window))
     }
+    if (scheduler.places.wakeAt < Number.POSITIVE_INFINITY) this.#wakeup.arm()
   }
 
   #isOpen(window: Window): boolean {
-    return !this.#stopped && this.#windows.get(window.flow) === window
+    return !this.#stopped && this.#windows.get(window.queue.flow) === window
   }
 
-  #next({ cursor, flow }: Window): number {
-    return cursor === NONE ? flow.queue.head : this.#components.state.table.rows.next[cursor]!
+  #isFailing({ queue: { flow } }: Window, now: number): boolean {
+    return this.#components.sending.router.isFailing({ name: flow.agent, operation: jobOperationOf(flow.type) }, now)
   }
 
   #fill(window: Window): void {
-    const { clock, state, roster, dispatcher, proposer } = this.#components
-    const { flow, passed } = window
+    const { clock, state, roster, scheduler, dispatcher, proposer } = this.#components
+    const { queue } = window
+    const { flow } = queue
     if (!this.#isOpen(window) || window.waiting) return
     if (window.held !== undefined && clock.monotonic() - roster.since < REPORT_GRACE_MS) return
-    const jobs = Math.min(FLOW_JOBS, Math.max(MINIMUM.jobs, TOTAL.jobs / this.#windows.size))
+    const demand = this.#demandOf(window)
+    const jobs = Math.min(demand, Math.max(MINIMUM.jobs, TOTAL.jobs / this.#windows.size))
     const bytes = Math.max(MINIMUM.bytes, TOTAL.bytes / this.#windows.size)
-    for (
-      let row = this.#next(window);
-      row !== NONE && window.jobs < jobs && window.bytes < bytes;
-      row = this.#next(window)
-    ) {
-      if (passed.size >= flow.reach) {
-        proposer.add({ kind: 'reach', flow: flow.name, reach: flow.reach + 2 * FLOW_JOBS })
+    for (const now = clock.now(); ; ) {
+      const isProbe = window.jobs >= jobs || window.bytes >= bytes
+      if (isProbe && (window.probes === 0 || window.jobs >= 2 * MAX_JOBS)) return
+      const row = scheduler.next(queue, now, isProbe)
+      if (row === NONE) return
+      const reach = scheduler.reachOf(row)
+      if (reach > flow.reach) {
+        // A contended flow needs the reach of its whole queue, which may be growing fast.
+        proposer.add({ kind: 'reach', flow: flow.name, reach: reach + (queue.isContended ? reach : 0) + 2 * MAX_JOBS })
         void this.#wait(window, proposer.committed)
         return
       }
-      if (!window.held?.has(row) && dispatcher.get(row) === undefined) {
-        const stored = state.peek(row)
-        if (stored === undefined) {
-          void this.#wait(window, this.#load(window, row))
-          return
-        }
-        dispatcher.start(row, stored, window)
+      if (isProbe) window.probes--
+      scheduler.take(row)
+      const stored = state.peek(row)
+      if (stored === undefined) {
+        void this.#wait(window, this.#load(window, row))
+        return
       }
-      window.pass(row)
+      dispatcher.start(row, stored, window)
     }
   }
 
-  #needsNewest(window: Window, now: number): boolean {
-    if (window.waiting || now < window.newestAt || window.jobs >= 2 * FLOW_JOBS || this.#next(window) === NONE)
-      return false
-    return this.#components.dispatcher.isFailing(window.flow.queue.head, now)
-  }
-
-  /** Gives the probes of a failing pool a choice of new jobs, so that a bad batch cannot hold up the jobs behind it. */
-  async #loadNewest(window: Window, now: number): Promise<void> {
-    const { state, dispatcher, proposer } = this.#components
-    const { table } = state
-    const { sequence, previous } = table.rows
-    const { flow } = window
-    window.newestAt = now + NEWEST.intervalMs
-    if (flow.reach < flow.queue.size) {
-      proposer.add({ kind: 'reach', flow: flow.name, reach: flow.queue.size + 2 * FLOW_JOBS })
-      await proposer.committed
-    }
-    const isWanted = (row: number): boolean => dispatcher.get(row) === undefined && !window.passed.has(row)
-    const rows: number[] = []
-    for (let row = flow.queue.tail, left = NEWEST.scannedRows; row !== NONE && left-- > 0; row = previous[row]!) {
-      if (isWanted(row)) rows.push(row)
-    }
-    for (const row of rows.sort((a, b) => sequence[a]! - sequence[b]!).slice(-NEWEST.jobs)) {
-      await state.read(row, (stored) => {
-        const isInReach = table.isQueued(row) && table.flowOf(row) === flow && flow.queue.size <= flow.reach
-        if (this.#isOpen(window) && isInReach && isWanted(row)) dispatcher.start(row, stored, window)
-      })
-    }
+  /** A failing pool needs a wide choice of probes. Its jobs hold no places while they wait. */
+  #demandOf(window: Window): number {
+    const { clock, dispatcher } = this.#components
+    if (!window.queue.isContended) window.size = undefined
+    else if (this.#isFailing(window, clock.monotonic())) return MAX_JOBS
+    else if (window.size === undefined)
+      dispatcher.recall(window.contend((window.jobs > 0 && dispatcher.unstarted().get(window)) || []))
+    return window.size ?? MAX_JOBS
   }
 
   async #wait(window: Window, work: Promise<unknown>): Promise<void> {
@@ -205,22 +187,37 @@ export class Feeder {
     this.#wake(window)
   }
 
+  /** Returns skipped jobs to their lanes. A job that the log shows as running is loaded, whatever the limits are. */
+  async #release(window: Window, rows: readonly number[]): Promise<void> {
+    const { state, scheduler } = this.#components
+    const isRunning = (row: number): boolean => state.table.rows.status[row] === Status.running
+    for (const row of rows.toReversed()) if (this.#isSkipped(window, row) && !isRunning(row)) scheduler.putBack(row)
+    this.#wake(window)
+    for (const row of rows.filter(isRunning)) if (this.#isSkipped(window, row)) await this.#load(window, row)
+  }
+
+  #isSkipped(window: Window, row: number): boolean {
+    const { state, scheduler, dispatcher } = this.#components
+    const isTaken = this.#isOpen(window) && scheduler.isTaken(row) && state.table.flowOf(row) === window.queue.flow
+    return isTaken && dispatcher.get(row) === undefined
+  }
+
   async #load(window: Window, row: number): Promise<void> {
-    const { clock, state, dispatcher, emit } = this.#components
-    const isNext = (): boolean => this.#isOpen(window) && this.#next(window) === row
+    const { clock, state, scheduler, dispatcher, emit } = this.#components
     try {
-      await state.read(row, (stored) => {
-        if (!isNext() || dispatcher.get(row) !== undefined) return
-        dispatcher.start(row, stored, window)
-        window.pass(row)
-      })
+      await state.read(row, (stored) => this.#isSkipped(window, row) && dispatcher.start(row, stored, window))
     } catch (error) {
-      if (!isNext()) return
+      if (!this.#isSkipped(window, row)) return
       const { code, message } = toRemoteShape(error)
       if (window.retryAt === Number.POSITIVE_INFINITY)
-        emit({ kind: 'job-unreadable', agent: window.flow.agent, code, message })
+        emit({ kind: 'job-unreadable', agent: window.queue.flow.agent, code, message })
       window.retryAt = Math.min(window.retryAt, clock.monotonic() + UNREADABLE_RETRY_MS)
-      window.pass(row)
+      window.unreadable.push(row)
+      scheduler.places.release(row)
     }
   }
+}
+
+function rankOf({ flow }: FlowQueue): number {
+  return PRIORITIES.indexOf(flow.name.slice(0, flow.name.indexOf(' ')))
 }

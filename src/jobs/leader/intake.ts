@@ -13,31 +13,39 @@ import type {
   Admissions,
   Batch,
   ExistingJob,
+  Position,
   Submission,
   SubmitReply,
   Submitter
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { agentOf, isForeign } from '../../messaging/source.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE } from '../core/rows.ts'
+import { TERMS_CALL } from '../records.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
+import { replacedKeys, settleStarts } from './replacements.ts'
 import { checkAttempt } from './step-reader.ts'
+
+/** More than the submissions that one command can skip before their answers are written. */
+const MAX_SKIPPED = 65_536
 
 /** The table knows only that an id is taken. Comparing the data needs its page, so the leader does that afterwards. */
 export class Intake {
   readonly #components: Dispatching
+  /** By agent and id. */
+  readonly #skipped = new BoundedMap<string, Position>(MAX_SKIPPED)
 
   constructor(components: Dispatching) {
     this.#components = components
   }
 
   async submit(peer: string, body: Uint8Array): Promise<SubmitReply> {
-    const { state, proposer, confirm } = this.#components
     let total = 0
     const batches = splitBatches(body, MAX_ITEMS).map((bytes) => {
       const batch = decodeBatch(bytes)
@@ -45,8 +53,32 @@ export class Intake {
       if (total > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} jobs`)
       return { bytes, batch }
     })
+    const keys = batches.flatMap(({ batch }) => replacedKeys(this.#components, peer, batch))
+    if (keys.length === 0) return this.#store(peer, batches, body.length)
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#components.dispatcher.holdKeys(keys, promise)
+    try {
+      await settleStarts(this.#components, keys)
+      return await this.#store(peer, batches, body.length)
+    } finally {
+      resolve()
+    }
+  }
+
+  /** The table has skipped a job because of the one in `row`. */
+  skipped(id: string, row: number): void {
+    const { table } = this.#components.state
+    this.#skipped.touch(`${table.flowOf(row).agent}\0${id}`, [row, table.rows.sequence[row]!])
+  }
+
+  async #store(
+    peer: string,
+    batches: readonly { bytes: Uint8Array; batch: Batch }[],
+    size: number
+  ): Promise<SubmitReply> {
+    const { state, proposer, confirm } = this.#components
     // An earlier attempt of the call may be in flight, or stored by a later leader.
-    const isFull = proposer.refusal(state, body.length) !== undefined
+    const isFull = proposer.refusal(state, size) !== undefined
     if (isFull) await proposer.committed.then(confirm)
     const proposed = batches.map(({ bytes, batch }) => {
       const owned = (): number => state.pinnedBytesOf(batch.attributes.routing!.target!)
@@ -69,8 +101,10 @@ export class Intake {
       }
       const { batch, first, applied } = one
       const results = (await applied).results.slice(first, first + batch.jobs.length)
-      for (let i = results.indexOf(Admission.duplicate); i >= 0; i = results.indexOf(Admission.duplicate, i + 1))
-        results[i] = await this.#compare(peer, batch, batch.jobs[i]!, existing)
+      for (let i = 0; i < results.length; i++) {
+        if (results[i] === Admission.duplicate) results[i] = await this.#compare(peer, batch, batch.jobs[i]!, existing)
+        else if (results[i] === Admission.skipped) existing.push(await this.#skippedFor(batch, batch.jobs[i]!))
+      }
       admissions.push(results)
     }
     return [...admissions, existing]
@@ -99,9 +133,9 @@ export class Intake {
   check(
     peer: string,
     attributes: AttributeSet,
-    jobs: readonly Pick<Submission, 'code' | 'data' | 'note'>[]
+    jobs: readonly Pick<Submission, 'code' | 'data' | 'note' | 'terms'>[]
   ): Submitter {
-    const { access, decoding, sending } = this.#components
+    const { access, decoding, sending, proposer } = this.#components
     if (!attributes.source.startsWith(`phoenix://${peer}/`))
       throw new MeshError('ERR_UNTRUSTED', `The source ${attributes.source} does not belong to ${peer}.`)
     // Every replica keeps the agents and types of its jobs in memory.
@@ -117,8 +151,22 @@ export class Intake {
           `The job has ${sizeOf(job)} bytes, more than the leader's limits.messageBytes.`
         )
       if (code > DataCode.bytes) checkPayload(data, code, decoding)
+      if (job.terms === undefined) continue
+      proposer.requireWaits(TERMS_CALL)
+      proposer.hasRules = access.hasRules
     }
     return submitter
+  }
+
+  async #skippedFor({ attributes }: Batch, { id }: Submission): Promise<ExistingJob> {
+    const { state } = this.#components
+    const { status, sequence } = state.table.rows
+    const [row = NONE, known] = this.#skipped.get(`${attributes.routing!.target}\0${id}`) ?? []
+    const describe = ({ job }: StoredJob): ExistingJob => [STATE_OF[status[row]!]!, 0, false, job.id]
+    const existing = row !== NONE && sequence[row] === known && (await state.readPartly(row, undefined, describe))
+    if (existing) return existing
+    // The client repeats the call.
+    throw new MeshError('ERR_OVERLOADED', `The job for which job "${id}" was skipped has been deleted meanwhile.`)
   }
 
   /** Adds an entry to `existing` if the job is a duplicate. */

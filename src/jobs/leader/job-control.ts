@@ -3,7 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { BulkReply, Call, Position, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
+import type { BulkReply, Call, CallOf, Position, Scan, WireState } from '../../../protocols/replicated-jobs/messages.ts'
 import { handled } from '../../base/deadline.ts'
 import { STATE_OF } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
@@ -31,18 +31,20 @@ export class JobControl {
     this.#components = components
   }
 
-  async one(peer: string, call: Extract<Call, { op: 'cancel' | 'retry' | 'restart' }>): Promise<ControlReply> {
+  async one(peer: string, call: CallOf<'cancel' | 'retry' | 'restart' | 'extend'>): Promise<ControlReply> {
     const { state, proposer, queries } = this.#components
     const { op, agent, id } = call
     const { table } = state
     const row = await queries.ownRow(peer, call)
     if (op === 'restart') proposer.requireVoters('discardSteps')
+    if (op === 'extend') proposer.requireWaits('A budget')
+    const discardSteps = op === 'restart' || (op === 'extend' && call.discardSteps)
     const finishedAt = op === 'retry' ? call.finishedAt : undefined
     const mayRetry = (stored: StoredJob): boolean => {
       if (stored.job.id !== id || !this.#hasFailed(row)) return false
       if (finishedAt !== undefined && finishedAt !== table.rows.endsAt[row]) return false
       // The retry deletes the id of an evicted job, and the send with `rerun` then submits it again.
-      if (op === 'retry' && finishedAt === undefined && this.#awaitsUndo(row))
+      if (!discardSteps && finishedAt === undefined && this.#awaitsUndo(row))
         throw new MeshError(
           'ERR_CONFLICT',
           `A child of job "${id}" is being undone. Retry the job once that has ended.`
@@ -53,8 +55,13 @@ export class JobControl {
     }
     const effects: Effect[] = []
     if (row === NONE) return { changed: false, state: undefined }
+    // The descendants are queued before the job, and must find its new budget.
+    if (op === 'extend' && (await this.#read(row, mayRetry, id))) {
+      const address = { agent, id, sequence: table.rows.sequence[row]!, attempt: 0, worker: '', amount: 0 }
+      proposer.add({ kind: 'budgeted', ...address, ...NO_VALUE, setbacks: { budget: call.budget } })
+    }
     if (op === 'cancel') await this.#cancelUnfinished(row, id, effects)
-    else await this.#retry(row, { id, discardSteps: op === 'restart' }, mayRetry, effects, new WantedChildren(state))
+    else await this.#retry(row, { id, discardSteps }, mayRetry, effects, new WantedChildren(state))
     const changed = (await Promise.all(effects)).includes(true)
     const current = table.find(agent, id)
     const status = (op === 'cancel' && table.undoing.get(current)) || table.rows.status[current]!

@@ -23,6 +23,7 @@ import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/at
 import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
 import { aliasOf } from '../core/id-index.ts'
 import { seriesOf } from '../core/retry-plan.ts'
+import type { Scheduler } from '../core/scheduler.ts'
 import { childOf, MAY_HAVE_COMMITTED } from '../records.ts'
 import type { StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
@@ -36,6 +37,7 @@ import type { WorkerRoster } from './worker-roster.ts'
 /** A leadership with the parts that hand out jobs. */
 export interface Dispatching extends Term {
   readonly roster: WorkerRoster
+  readonly scheduler: Scheduler
   readonly dispatcher: JobDispatcher
 }
 
@@ -91,6 +93,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       for (const send of this.#sends.values()) this.#unload(send)
     }
   )
+  /** The keys whose unstarted jobs may be about to be replaced, each with the end of that. */
+  readonly #heldKeys = new Map<number, Promise<unknown>>()
   #stopped = false
 
   constructor(components: Omit<Dispatching, 'dispatcher'>) {
@@ -109,10 +113,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     for (const { template, holder } of this.#sends.values()) if (holder !== undefined) yield [template.name, holder]
   }
 
-  /** Whether the job is loaded and not paused, and the pool of its type is failing. */
-  isFailing(row: number, now: number): boolean {
-    const send = this.#sends.get(row)
-    return send?.isParked === false && this.#components.sending.router.isFailing(send.template, now)
+  /** The jobs that are known to run, or to wait on their workers. */
+  started(): Iterable<JobSend> {
+    return this.#sends.values().filter((send) => hasStarted(send))
   }
 
   /** Builds the send of a job. It is in no queue yet. */
@@ -132,6 +135,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (state.table.steps.has(row)) send.announceSteps()
     if (send.undo === undefined && state.table.undoing.has(row)) send.restart(undoOf(state.table, row, update))
     send.announceRun()
+    send.tenant = state.table.tenantOf(row)
     send.isAlias = unreadable !== undefined && job.id === aliasOf(state.table.rows, row)
     return send
   }
@@ -154,7 +158,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** Takes over an attempt that another leader, or a lost link, has left with a worker. Returns the job's new send. */
   adopt(former: JobSend, peer: string, attempt: number): JobSend {
     const send = former.detached()
+    const { scheduler } = this.#components
     if (this.#sends.get(send.row) === former) this.#settle(former)
+    scheduler.skip(send.row)
+    scheduler.places.hold(send.row, send.recorded.kind !== 'running')
     this.#sends.set(send.row, send)
     this.#adopted.add(send)
     this.#runner.add(send)
@@ -198,36 +205,126 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     else this.#runner.judge(send, outcome, error, delay)
   }
 
-  // ---- pauses ------------------------------------------------------------------------------------------------------
+  // ---- scheduling --------------------------------------------------------------------------------------------------
 
-  /** Parks the paused jobs that no worker holds, and releases those that are no longer paused, oldest first. */
-  applyPauses(): void {
-    const { table } = this.#components.state
-    const changed = this.#sends.values().filter((send) => send.isParked !== table.isPaused(send.row))
-    for (const send of changed.toArray()) {
-      if (send.gone || send.holder !== undefined) continue
-      if (send.isParked) this.ready(send)
-      else this.#park(send)
+  /** Whether a job that has not started may do so now. If so, it has a place. */
+  mayStart({ row, isRecalled }: JobSend): boolean {
+    const { clock, state, scheduler } = this.#components
+    const { pauses, limits } = state.table
+    if (isRecalled || this.#holdOf(row) !== undefined) return false
+    return pauses.size + limits.size === 0 || scheduler.admit(row, clock.now())
+  }
+
+  /** A pause or a limit has changed. The running jobs keep their places, and the others get what is left, oldest first. */
+  review(): void {
+    const sends = [...this.#sends.values()].filter(({ gone }) => !gone).sort((a, b) => a.ticket - b.ticket)
+    for (const send of sends)
+      if (hasStarted(send) && !send.isResting) this.#components.scheduler.places.hold(send.row, false)
+    this.recall(sends.filter((send) => !hasStarted(send) && !this.mayStart(send)))
+  }
+
+  /** The jobs in each window, oldest first. A job whose worker has not answered its recall leaves its window. */
+  unstarted(): Map<Occupancy | undefined, JobSend[]> {
+    const sends: JobSend[] = []
+    for (const send of this.#sends.values()) {
+      if (send.window === undefined || send.gone) continue
+      if (send.isRecalled) this.#leaveWindow(send)
+      else sends.push(send)
+    }
+    return Map.groupBy(
+      sends.sort((a, b) => a.ticket - b.ticket),
+      ({ window }) => window
+    )
+  }
+
+  /** Puts the jobs back, and asks their workers for those that have been sent. */
+  recall(sends: readonly JobSend[]): void {
+    for (const send of sends.toReversed()) {
+      if (send.holder === undefined) this.#putBack(send)
+      else send.isRecalled = true
+    }
+    for (const peer of new Set(sends.map(({ holder }) => holder)))
+      if (peer !== undefined) this.#components.roster.ask(peer)
+  }
+
+  /** The workers that have a recalled job, and are not known to have started it. */
+  recalled(agent?: string): string[] {
+    const sends = this.#sends
+      .values()
+      .filter((send) => send.isRecalled && send.template.name === (agent ?? send.template.name))
+    return [...new Set(sends.flatMap(({ holder }) => (holder === undefined ? [] : [holder])))]
+  }
+
+  /** Starts no job with one of these keys that could be replaced, until `end` has settled. */
+  holdKeys(keys: readonly number[], end: Promise<unknown>): void {
+    for (const key of keys) {
+      const all: Promise<unknown> = Promise.allSettled([this.#heldKeys.get(key), end]).then(() => {
+        if (this.#heldKeys.get(key) === all) this.#heldKeys.delete(key)
+      })
+      this.#heldKeys.set(key, all)
     }
   }
 
-  /** The workers that hold a paused job of the agent, and are not known to have started it. */
-  pausedHolders(agent: string): Set<string | undefined> {
-    const { table } = this.#components.state
-    const isHeld = ({ template, recorded, row }: JobSend): boolean =>
-      template.name === agent && recorded.kind !== 'running' && table.isPaused(row)
-    return new Set(Array.from(this.#sends.values().filter(isHeld), ({ holder }) => holder))
+  #holdOf(row: number): Promise<unknown> | undefined {
+    const { clock, state } = this.#components
+    const hold = this.#heldKeys.size === 0 ? undefined : this.#heldKeys.get(state.table.rows.key[row]!)
+    return hold && state.table.isReplaceable(row, clock.now()) ? hold : undefined
   }
 
-  /** The runner's queues let go only of a settled send, so a copy takes its place, also in the window. */
-  #park(former: JobSend): void {
-    const { window, ticket, attemptsMade: attempts } = former
-    const send = former.detached()
-    former.window = undefined
-    this.#settle(former)
-    this.#sends.set(send.row, send)
-    this.#runner.add(send)
-    Object.assign(send, { window, ticket, attempts, bytes: former.bytes, isParked: true })
+  /** Returns a job that no worker holds to the scheduler, once the table has everything that its next send needs. */
+  #putBack(send: JobSend): void {
+    const { proposer, scheduler } = this.#components
+    const { row, window, bytes, recorded } = send
+    const isStale = recorded.kind === 'running' || send.attemptsMade > recorded.attempt
+    if (isStale || send.bound !== recorded.setbacks?.bound) this.record(send, 'waiting')
+    // It keeps its room in the window meanwhile, so that no later job overtakes it.
+    send.window = undefined
+    this.#settle(send)
+    const finish = (): void => {
+      if (this.#sends.get(row) === send) {
+        this.#sends.delete(row)
+        scheduler.putBack(row)
+      }
+      window?.leave(bytes)
+    }
+    const hold = this.#holdOf(row)
+    if (send.hasUpdates || hold !== undefined) Promise.all([proposer.committed, hold]).then(finish, () => {})
+    else finish()
+  }
+
+  /** The current attempt has started, or may have. */
+  #started(send: JobSend): void {
+    const { sending, scheduler, proposer } = this.#components
+    const { template, id, isAlias, sequence, worker, wakes, attempts } = send
+    send.isRecalled = false
+    if (send.window !== undefined) this.#leaveWindow(send, sending.links.iteration.monotonic - send.since)
+    const recorded = scheduler.places.started(send.row)
+    if (recorded === undefined) return
+    // A run that resumes after a wait continues its attempt.
+    if (wakes?.[1] === attempts - 1) recorded()
+    else {
+      const update = { agent: template.name, id, isAlias, sequence, attempt: attempts, worker, amount: 0 }
+      proposer.onApplied(proposer.add({ kind: 'spent', ...update, ...NO_VALUE, setbacks: undefined }), recorded)
+    }
+  }
+
+  /** Follows what a running job's report says about its place. Returns whether the run may go on. */
+  place(send: JobSend, need: 'held' | 'released' | 'wanted'): boolean {
+    const { places } = this.#components.scheduler
+    if (need === 'held') places.hold(send.row, false)
+    else if (need === 'released') places.release(send.row)
+    send.isResting = need === 'wanted' ? !places.resume(send.row) : need === 'released'
+    return !send.isResting
+  }
+
+  /** Tells the job's worker to ask again: for the step with this key, or without one for its place. It also polls. */
+  proceed(row: number, key = ''): void {
+    const { channel, sending } = this.#components
+    const send = this.#sends.get(row)
+    if (send?.holder === undefined) return
+    if (key === '') send.isResting = false
+    const call = { op: 'proceed', agent: send.template.name, id: send.id, time: send.time, key } as const
+    channel.call(send.holder, call, undefined, sending.limits.deliveryTimeout).catch(() => {})
   }
 
   // ---- what workers report -----------------------------------------------------------------------------------------
@@ -264,6 +361,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     // The job's current attempt is another one, so only the setbacks change.
     const { template, id, sequence, recorded, storedSetbacks: setbacks } = send
     const kind = recorded.kind === 'running' ? 'running' : 'waiting'
+    send.hasUpdates = true
     proposer.add({ ...recorded, ...NO_VALUE, kind, agent: template.name, id, sequence, amount: 0, setbacks })
   }
 
@@ -271,7 +369,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   running(send: JobSend, portable?: Portable): void {
     const isNews = portable !== undefined && String(portable) !== String(send.portable)
     if (isNews) send.portable = portable
-    this.#leaveWindow(send)
+    this.#started(send)
     this.#unload(send)
     if (isNews || send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
   }
@@ -308,6 +406,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   succeeded(send: JobSend, result: Value, trace?: string): void {
     const { attempt, error } = send
     const unfinished = error?.code === 'ERR_UNFINISHED'
+    this.#started(send)
     if (send.attempts > 1 || (send.log ?? error) !== undefined)
       this.#log(send, send.undo ? 'undone' : unfinished ? 'unfinished' : 'succeeded', error, trace)
     // A handler that throws after its commit is as broken as one that throws before it.
@@ -337,9 +436,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       return
     }
     const outcome = outcomeOfError(error)
-    const hasStarted = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
-    if (hasStarted) send.closed = send.attempts
-    if (isFinal || (send.startsOnce && hasStarted && REPEATED_OUTCOMES.includes(outcome))) {
+    const hasRun = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
+    if (hasRun) send.closed = send.attempts
+    if (isFinal || (send.startsOnce && hasRun && REPEATED_OUTCOMES.includes(outcome))) {
       this.#note(send, error, trace)
       this.fail(send, isFinal ? error : TURN_LOST)
     } else if (send.adoptedAt === undefined) this.failed(attempt!, error, delay, trace)
@@ -350,6 +449,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The run has ended to wait. That costs the job nothing, and is no entry of its history. */
   #parkInTable(send: JobSend, error: unknown, awaited: AwaitedEvents, seen: number): void {
     const { attempt, attempts, wakes, draft } = send
+    this.#started(send)
     if (attempt?.ended === false) this.#runner.end(attempt, error)
     send.wakes = [(wakes?.[0] ?? 0) + 1, attempts]
     send.closed = attempts
@@ -389,6 +489,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   #log(send: JobSend, outcome: JobAttempt['outcome'], error?: unknown, trace?: string): void {
     const { clock, router } = this.#components.sending
     const endedAt = Math.floor(clock.now())
+    this.#started(send)
     // Most starts are not reported, so the time at which the job was sent stands in.
     const sentAt = send.attempt && endedAt - Math.floor(clock.monotonic() - send.attempt.began)
     const { worker, startedAt = sentAt } = send
@@ -437,6 +538,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     let setbacks = send.storedSetbacks
     if (template.attributes.guarantee!.job!.turn) setbacks = { ...setbacks, isTurn: true }
     if (own !== undefined) setbacks = { ...setbacks, ...own }
+    send.hasUpdates = true
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
     const update = { kind, agent, id, isAlias, sequence, attempt, worker, amount, setbacks, code, data }
@@ -491,6 +593,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   #settle(send: JobSend): void {
     send.aborting?.resolve(false)
+    this.#components.scheduler.places.release(send.row)
     if (send.attempt !== undefined) this.#runner.sender.end(send.attempt, undefined, 'neutral')
     this.#runner.settle(send)
     if (send.adoptedAt !== undefined) this.#adopted.delete(send)
@@ -499,8 +602,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#leaveWindow(send)
   }
 
-  #leaveWindow(send: JobSend): void {
-    send.window?.leave(send.bytes)
+  #leaveWindow(send: JobSend, startedAfter?: number): void {
+    send.window?.leave(send.bytes, startedAfter)
     send.window = undefined
   }
 
@@ -536,9 +639,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.fail(send, BLOCKS_WORKERS)
       return
     }
-    // It is in none of the runner's queues now, so it needs no copy.
-    send.isParked = this.#components.state.table.isPaused(send.row)
-    if (send.isParked) return
+    if (!this.mayStart(send)) {
+      this.#putBack(send)
+      return
+    }
     if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
     if (!this.#runner.begin(send)) return
     if (send.hasData) this.#runner.route(send)
@@ -597,8 +701,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   #transmit(attempt: Attempt<JobSend>, reports: boolean): void {
     const { send, peer } = attempt
-    if (this.#components.state.table.isPaused(send.row)) {
-      if (this.#runner.end(attempt, undefined, 'neutral')) this.#park(send)
+    if (!this.mayStart(send)) {
+      if (this.#runner.end(attempt, undefined, 'neutral')) this.#putBack(send)
       return
     }
     const refusal = this.#whyTooOld(attempt, reports)
@@ -651,6 +755,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (attempt.loss !== undefined && mayHaveRun) this.#log(send, run === 'stopped' ? 'interrupted' : 'crashed', error)
     const outcome = attempt.loss === undefined && run !== 'unsent' ? this.#note(send, error, trace) : undefined
     if (outcome === 'refused') this.#runner.judge(send, outcome, error)
+    else if (hasCode(error, 'ERR_RETURNED') && !this.mayStart(send)) this.#putBack(send)
     else if (outcome === 'shed') this.#runner.judge(send, 'not-started', error, undefined, attempt)
     else this.#runner.failed(attempt, error, delay)
   }
@@ -673,7 +778,11 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       return
     }
     send.attempts = Math.max(send.attempts, send.closed)
-    if (delay === undefined) this.#unload(send)
+    if (delay === undefined) {
+      // It waits for a worker, or for a failing pool to recover. Other jobs may be able to use its place.
+      this.#components.scheduler.places.release(send.row)
+      this.#unload(send)
+    }
     if (send.bound !== undefined) this.#leaveWindow(send)
     if (recorded.kind === 'running' || send.attempts > recorded.attempt) this.record(send, 'waiting')
   }
@@ -718,6 +827,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const event = { kind, agent: template.name, id, attempts, code: error!.code, message: error!.message }
     proposer.onApplied(index, (result) => result === UpdateResult.applied && emit(event))
   }
+}
+
+function hasStarted({ gone, holder, recorded }: JobSend): boolean {
+  return !gone && holder !== undefined && recorded.kind === 'running'
 }
 
 /** Rewords the runner's errors, which speak of messages and dead letters. */

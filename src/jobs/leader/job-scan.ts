@@ -113,6 +113,7 @@ export class JobScan {
     const { action, agent, type, state: wanted, errorCode, idPrefix, index = Number.POSITIVE_INFINITY } = this.#call
     const flow = table.flowOf(row)
     if (agent !== undefined && flow.agent !== agent) return false
+    if (this.#call.tenant !== undefined && table.tenantOf(row) !== this.#call.tenant) return false
     if (action === 'cancel' && table.undoing.has(row)) return false
     if (this.#call.waitingFor !== undefined && !table.parked.has(row) && !dispatcher.get(row)?.awaited) return false
     const found = stateOf(row)

@@ -35,7 +35,8 @@ const NO_ATTEMPT: Recorded = { kind: 'waiting', attempt: 0, worker: '', setbacks
 /** The jobs of one flow that wait in memory. */
 export interface Occupancy {
   enter(bytes: number): void
-  leave(bytes: number): void
+  /** `startedAfter` is the time from loading the job to hearing of its start, in ms. */
+  leave(bytes: number, startedAfter?: number): void
 }
 
 /** It never expires in the runner, because the table has the lifetimes of all jobs. */
@@ -76,10 +77,15 @@ export class JobSend extends PendingSend {
   adoptedAt: number | undefined
   /** The process that said so, once this node knows it. */
   adoptedFrom: Member | undefined
+  override tenant = ''
   /** Its submission cannot be read, and `id` is an alias. */
   isAlias = false
-  /** It waits for the end of a pause, and is in none of the runner's queues. */
-  isParked = false
+  /** Its worker is to return it, unless it has started. */
+  isRecalled = false
+  /** An update of it may be on its way into the log. */
+  hasUpdates = false
+  /** Its run only waits, and holds no place. */
+  isResting = false
   /** The handler has failed or postponed the open attempt. */
   answered = false
   /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */
@@ -168,7 +174,9 @@ export class JobSend extends PendingSend {
     const attempts = { worker, closed, bound, coordinated, home, portable, error, log, startedAt }
     return Object.assign(copy, attempts, {
       hasData,
+      hasUpdates: this.hasUpdates,
       setbacks,
+      tenant: this.tenant,
       resumeBy: this.resumeBy,
       wakes: this.wakes,
       undo: this.undo,

@@ -6,9 +6,14 @@ import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Flow, TableObserver } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
+import { Scheduler } from '../core/scheduler.ts'
+import { listLimits, setLimit } from '../limits/limit-calls.ts'
+import { describeLimits, sortedLimits } from '../limits/limit-use.ts'
+import { Quotas } from '../limits/quotas.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { ScheduleCalls } from '../schedules/schedule-calls.ts'
 import { Ticker } from '../schedules/ticker.ts'
+import type { JobLimit } from '../types.ts'
 import { Feeder } from './feeder.ts'
 import { Intake } from './intake.ts'
 import { JobControl } from './job-control.ts'
@@ -24,7 +29,15 @@ import type { Term } from './term.ts'
 import { WorkerRoster } from './worker-roster.ts'
 
 /** The calls that an overloaded leader refuses. */
-const ADDING_CALLS: ReadonlySet<Call['op']> = new Set(['submit', 'report', 'schedule', 'run', 'notify'])
+const ADDING_CALLS: ReadonlySet<Call['op']> = new Set([
+  'submit',
+  'enqueue',
+  'report',
+  'acquire',
+  'schedule',
+  'run',
+  'notify'
+])
 const TICK_MS = 100
 /** How often the table is searched for expired jobs, and how many are failed at a time. */
 const EXPIRY_MS = 500
@@ -55,17 +68,25 @@ export class Leadership implements TableObserver {
   #stopped = false
 
   constructor(term: Term) {
-    const { clock, state, proposer } = term
-    const roster = new WorkerRoster(term, () => this.#feeder.review(clock.monotonic()))
-    const dispatcher = (this.#dispatcher = new JobDispatcher({ ...term, roster }))
-    const dispatching = { ...term, roster, dispatcher }
+    const { state, proposer, access } = term
+    const roster = new WorkerRoster(term, () => this.#feeder.review())
+    const scheduler = new Scheduler({
+      table: state.table,
+      hasRules: () => access.hasRules,
+      awaits: (agent) => roster.awaits(agent),
+      unblocked: (queue) => this.#feeder.wake(queue),
+      placed: (row) => this.#dispatcher.proceed(row)
+    })
+    const dispatcher = (this.#dispatcher = new JobDispatcher({ ...term, roster, scheduler }))
+    const dispatching = { ...term, roster, scheduler, dispatcher }
+    const quotas = new Quotas(dispatching)
     this.#state = state
     this.#proposer = proposer
     this.#feeder = new Feeder(dispatching)
     this.#intake = new Intake(dispatching)
     this.#reports = new ReportHandler(dispatching)
-    this.queries = new Queries(dispatching)
-    this.#term = { ...dispatching, queries: this.queries }
+    this.queries = new Queries({ ...dispatching, quotas })
+    this.#term = { ...dispatching, quotas, feeder: this.#feeder, queries: this.queries }
     this.#control = new JobControl(this.#term)
     const ticker = (this.#ticker = new Ticker(dispatching))
     this.#schedules = new ScheduleCalls({ ...dispatching, intake: this.#intake, ticker })
@@ -79,9 +100,11 @@ export class Leadership implements TableObserver {
     if (ADDING_CALLS.has(call.op) && this.#proposer.full)
       throw new MeshError('ERR_OVERLOADED', 'The leader of the replicated jobs has too many uncommitted changes.')
     if (NEW_CALLS.includes(call.op)) this.#proposer.requireVoters('This call or option')
-    if (queries.holdsCalls || (call.op !== 'submit' && call.op !== 'report')) this.#proposer.hurry()
+    if (queries.holdsCalls || (call.op !== 'submit' && call.op !== 'enqueue' && call.op !== 'report'))
+      this.#proposer.hurry()
     switch (call.op) {
       case 'submit':
+      case 'enqueue':
         return this.#intake.submit(peer, body)
       case 'report':
         if (call.epoch === leadershipIndex) return this.#reports.handle(peer, call, body)
@@ -92,6 +115,8 @@ export class Leadership implements TableObserver {
         return loadSteps(this.#term, peer, call)
       case 'inbox':
         return readInbox(this.#term, peer, call)
+      case 'acquire':
+        return this.#term.quotas.acquire(peer, call)
       case 'notify':
         return notify(this.#term, peer, call, body)
       case 'takeover':
@@ -115,6 +140,7 @@ export class Leadership implements TableObserver {
       case 'cancel':
       case 'retry':
       case 'restart':
+      case 'extend':
         await confirm()
         return this.#control.one(peer, call)
       case 'schedule':
@@ -130,9 +156,17 @@ export class Leadership implements TableObserver {
         return setPause(this.#term, peer, call)
       case 'pauses':
         return queries.scan(isWanted, () => listPauses(this.#term, peer, call))
+      case 'limit':
+        return setLimit(this.#term, peer, call)
+      case 'limits':
+        return queries.scan(isWanted, () => listLimits(this.#term, peer, call))
       default:
         throw new MeshError('ERR_UNSUPPORTED', `The leader has no operation "${call.op}".`)
     }
+  }
+
+  limits(): JobLimit[] {
+    return describeLimits(this.#term, sortedLimits(this.#state.table.limits))
   }
 
   #tick(): void {
@@ -140,8 +174,8 @@ export class Leadership implements TableObserver {
     const now = clock.monotonic()
     this.#term.roster.tick(now, () => this.#dispatcher.holders())
     this.#dispatcher.expireLeases(now, limits.deliveryTimeout)
-    if (this.#state.table.pauses.size > 0) this.#dispatcher.applyPauses()
-    this.#feeder.review(now)
+    this.#feeder.review()
+    this.#term.quotas.queue.review(clock.now())
     if (now >= this.#expireAt) void this.#expire()
     this.#sweep(now)
     const untilDue = this.#sweeping ? TICK_MS : this.#state.table.due.next - clock.now()
@@ -229,8 +263,13 @@ export class Leadership implements TableObserver {
 
   // ---- TableObserver -----------------------------------------------------------------------------------------------
 
-  queued(flow: Flow): void {
-    this.#feeder.queued(flow)
+  /** Room is kept for a job that is woken for a quota, so it goes first. */
+  queued(flow: Flow, row: number): void {
+    this.#feeder.queued(flow, row, this.#term.quotas.queue.has(row))
+  }
+
+  skipped(id: string, row: number): void {
+    this.#intake.skipped(id, row)
   }
 
   leaving(flow: Flow, row: number): void {
@@ -242,6 +281,7 @@ export class Leadership implements TableObserver {
     const { inboxes, rows } = this.#state.table
     const count = inboxes.size > 0 && rows.status[row] === Status.succeeded && inboxes.get(row)?.unread.size
     this.queries.changed(row)
+    this.#term.quotas.changed(row)
     if (!count) return
     const { agent } = this.#state.table.flowOf(row)
     void this.#state.readPartly(row, undefined, ({ job: { id } }) =>

@@ -5,17 +5,18 @@ import { MAX_PAUSES, PauseResult } from '../../../protocols/replicated-jobs/cons
 import type { Actor, CallOf, Pause } from '../../../protocols/replicated-jobs/messages.ts'
 import { sleep } from '../../base/deadline.ts'
 import type { JobPause } from '../types.ts'
+import type { Dispatching } from './job-dispatcher.ts'
 import type { Serving } from './queries.ts'
 
-/** How long a pause waits for the workers to return their jobs. It is shorter than one attempt of the call. */
+/** How long a call waits for the workers to return their jobs. It is shorter than one attempt of the call. */
 const RECALL_MS = 1_500
-const RECALL_POLL_MS = 20
+const RECALL_POLL_MS = 10
 
 /** Resolves with whether the call has changed anything. */
 export async function setPause(parts: Serving, peer: string, call: CallOf<'pause'>): Promise<boolean> {
-  const { state, access, proposer, dispatcher, queries, confirm, emit } = parts
+  const { state, access, proposer, dispatcher, feeder, queries, confirm, emit } = parts
   const { agent, type, paused } = call
-  const by = access.pauser(peer, call, agent)
+  const by = access.pauser(peer, call, agent, 'A pause')
   // Without pauses the group may still be of version 1, which keeps a rollback open.
   if (!paused && state.table.pauses.size === 0) return confirm().then(() => false)
   proposer.requireUpgrade('A pause')
@@ -25,7 +26,8 @@ export async function setPause(parts: Serving, peer: string, call: CallOf<'pause
     throw new MeshError('ERR_LIMIT', `The control plane keeps about ${MAX_PAUSES} pauses. Resume some agents first.`)
   if (result === PauseResult.covered)
     throw new MeshError('ERR_CONFLICT', `All jobs of agent "${agent}" are paused. Resume it without a type.`)
-  dispatcher.applyPauses()
+  dispatcher.review()
+  feeder.review()
   queries.wake()
   const silent = paused ? await recall(parts, agent) : []
   if (result === PauseResult.changed) emit({ kind: paused ? 'jobs-paused' : 'jobs-resumed', agent, type, by, silent })
@@ -38,16 +40,24 @@ export async function setPause(parts: Serving, peer: string, call: CallOf<'pause
  * Asks for reports, whose verdicts recall the paused jobs. Every worker is asked once, because it may hold a job that the
  * leader takes for lost. Resolves with the workers that may still start one.
  */
-async function recall({ clock, state, roster, dispatcher }: Serving, agent: string): Promise<string[]> {
+function recall(parts: Serving, agent: string): Promise<string[]> {
+  const { state, roster, dispatcher } = parts
   const workers = (): string[] => [...(state.table.workers.get(agent) ?? [])]
-  let peers = workers()
-  for (const end = clock.monotonic() + RECALL_MS; peers.length > 0 && clock.monotonic() < end; ) {
-    for (const peer of peers) roster.expect(peer)
+  for (const peer of workers()) roster.expect(peer)
+  return awaitRecalls(parts, () => {
+    const holders = dispatcher.recalled(agent)
+    return workers().filter((peer) => holders.includes(peer) || roster.silent.has(peer))
+  })
+}
+
+/** Asks the workers that `pending` lists for reports until there are none. Resolves with those that are left. */
+export async function awaitRecalls({ clock, roster }: Dispatching, pending: () => string[]): Promise<string[]> {
+  const end = clock.monotonic() + RECALL_MS
+  for (let peers = pending(); ; peers = pending()) {
+    if (peers.length === 0 || clock.monotonic() >= end) return peers
+    for (const peer of peers) roster.ask(peer)
     await sleep(clock, RECALL_POLL_MS)
-    const holders = dispatcher.pausedHolders(agent)
-    peers = workers().filter((peer) => holders.has(peer) || roster.silent.has(peer))
   }
-  return peers
 }
 
 /** Under access rules, a client sees only the pauses that it may lift, and those that hold its jobs. Call within `Queries.scan`. */

@@ -25,6 +25,8 @@ const LINGER = { jobs: 32, ms: 15 }
 const HURRY_MS = 100
 
 export class JobProposer extends Proposer<Section> {
+  /** Whether the leader had access rules when it last admitted a job with `onKey`. */
+  hasRules = false
   readonly #limits: CommandLimits
   readonly #state: JobState
   readonly #clock: Clock
@@ -99,7 +101,7 @@ export class JobProposer extends Proposer<Section> {
   }
 
   add(change: Change): number {
-    if (change.kind !== 'succeeded' && change.kind !== 'reach') this.hurry()
+    if (change.kind !== 'succeeded' && change.kind !== 'reach' && change.kind !== 'spent') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
     return this.addSection(
       change,
@@ -136,8 +138,8 @@ export class JobProposer extends Proposer<Section> {
     const onDisk = Math.floor(Math.max(progressBytes + room, this.disks.maxPending))
     const progress = Math.min(MAX_ALL_PROGRESS, Math.floor(limits.backlogBytes / 4) + MAX_PROGRESS_BYTES, onDisk)
     const allowed = within(backlogBytes - progressBytes + room)
-    const version = this.#wanted
-    return encodeCommand(time, { ...limits, backlogBytes: allowed, progressBytes: progress, version }, sections, size)
+    const own = { backlogBytes: allowed, progressBytes: progress, version: this.#wanted, hasRules: this.hasRules }
+    return encodeCommand(time, { ...limits, ...own }, sections, size)
   }
 
   /** Below its limits the table needs no version 2, and its voters can still be rolled back. */

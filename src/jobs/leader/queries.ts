@@ -23,17 +23,21 @@ import {
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { Limiter } from '../../base/limiter.ts'
 import { type Flow, STATE_OF } from '../core/job-table.ts'
+import { selectorOf } from '../core/limit-table.ts'
 import { NONE, Status } from '../core/rows.ts'
+import { tenantsByAgent } from '../limits/limit-use.ts'
+import type { Quotas } from '../limits/quotas.ts'
 import { seenOf } from '../records.ts'
 import type { StoredJob, Unreadable } from '../replica/job-state.ts'
 import type { JobCounts, JobFailureGroup } from '../types.ts'
+import type { Feeder } from './feeder.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
 import { describeSteps, nameSteps } from './step-reader.ts'
 import { describeUndo, undoOf } from './undo-log.ts'
 
-type JobCall = CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart' | 'notify'>
+type JobCall = CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart' | 'extend' | 'notify'>
 type FlowCounts = Pick<Flow, 'agent' | 'type' | 'counts'>
 
 export interface FailuresReply extends Pick<ListReply, 'before'> {
@@ -56,11 +60,15 @@ const MAX_READING = 4
 
 /** A leadership with the parts that answer clients. */
 export interface Serving extends Dispatching {
+  readonly feeder: Feeder
+  readonly quotas: Quotas
   readonly queries: Queries
 }
 
+type QueriesComponents = Omit<Serving, 'feeder' | 'queries'>
+
 export class Queries {
-  readonly #components: Dispatching
+  readonly #components: QueriesComponents
   /** The functions that end held calls: by row, and by the peer and group of a `wait`. */
   readonly #watchers = new Map<number, Map<Check, () => void>>()
   readonly #groups = new Map<string, () => void>()
@@ -68,7 +76,7 @@ export class Queries {
   readonly #scans = new Limiter(1)
   readonly #summaries = new Map<number, JobSummary>()
 
-  constructor(components: Dispatching) {
+  constructor(components: QueriesComponents) {
     this.#components = components
   }
 
@@ -262,7 +270,12 @@ export class Queries {
       if (paused > 0) sums.paused = (sums.paused ?? 0) + paused
       byAgent.set(agent, sums)
     }
-    const all = Array.from(byAgent, ([agent, sums]) => ({ agent, ...sums }))
+    const tenants = rights?.allowsAll === false ? undefined : tenantsByAgent(this.#components)
+    const all = Array.from(byAgent, ([agent, sums]) => ({
+      agent,
+      ...sums,
+      ...(tenants?.has(agent) && { tenants: tenants.get(agent)! })
+    }))
     return all
       .filter((sums) => sums.paused || JOB_STATES.some((name) => sums[name] > 0))
       .sort((a, b) => (a.agent < b.agent ? -1 : 1))
@@ -431,6 +444,7 @@ export class Queries {
       ...(awaited && {
         waitingFor: { notifications: awaited.notifications, sleeps: awaited.sleeps, until: timeOf(awaited.until) }
       }),
+      ...this.#limitsOf(row, name),
       ...(unread && { unreadNotifications: unread }),
       ...(undo && { undo: describeUndo(undo, table.isFinished(row)) }),
       attempts: send?.shown(send.attemptsMade) ?? shownAttempt(update?.attempt ?? 0, update?.setbacks?.wakes),
@@ -449,6 +463,24 @@ export class Queries {
       traceId: traceparent.slice(3, 35),
       data: data && !unreadable?.submission ? { code: job.code, data: job.data } : undefined,
       truncated: false
+    }
+  }
+
+  #limitsOf(
+    row: number,
+    name: WireState
+  ): Pick<WireRecord, 'tenant' | 'limitedBy' | 'usage' | 'totalUsage' | 'budget'> {
+    const { clock, state, scheduler, quotas } = this.#components
+    const { own, total, budgets } = state.table.usage
+    const tenant = state.table.tenantOf(row)
+    const needsPlace = name === 'waiting' || scheduler.places.isReturning(row)
+    const limit = (needsPlace ? scheduler.limitOf(row, clock.now()) : undefined) ?? quotas.limitOf(row)
+    return {
+      ...(tenant && { tenant }),
+      ...(limit && { limitedBy: selectorOf(limit) }),
+      ...(own.has(row) && { usage: [...own.get(row)!] }),
+      ...(total.has(row) && { totalUsage: [...total.get(row)!] }),
+      ...(budgets.has(row) && { budget: [...budgets.get(row)!] })
     }
   }
 

@@ -48,7 +48,7 @@ export class ReportHandler {
   }
 
   async handle(peer: string, header: ReportHeader, body: Uint8Array): Promise<ReportReply> {
-    const { leadershipIndex, state, proposer, roster, dispatcher, access, checkLeading } = this.#components
+    const { leadershipIndex, state, proposer, roster, scheduler, dispatcher, access, checkLeading } = this.#components
     const { serial, complete, stateful = [] } = header
     const { table } = state
     const runs = decodeRuns(body)
@@ -97,6 +97,7 @@ export class ReportHandler {
       if ((await applied).results[index] === 0) verdicts[position] = Verdict.drop
     checkLeading()
     const notified: [number, number][] = []
+    const places: [number, boolean][] = []
     for (const [i, row] of rows.entries()) {
       if (row === FORBIDDEN) continue
       if (row === NONE || table.rows.sequence[row] !== sequences[i] || table.rows.status[row] === Status.succeeded) {
@@ -106,9 +107,12 @@ export class ReportHandler {
         verdicts[i] = Verdict.moved
       const inbox = runs[i]!.steps?.awaited && table.inboxes.get(row)
       if (inbox) notified.push([i, inbox.count])
+      const { place, isWaiting } = runs[i]!.steps ?? {}
+      if (place === 'wanted' || (isWaiting && place === undefined && scheduler.isLimited(row)))
+        places.push([i, place === 'wanted' && dispatcher.get(row)?.isResting === false])
     }
     const news = { ...(header.portables && { portables: true }), ...(notified.length > 0 && { notified }) }
-    return { epoch: leadershipIndex, serial, verdicts, ...news }
+    return { epoch: leadershipIndex, serial, verdicts, ...news, ...(places.length > 0 && { places }) }
   }
 
   #apply(
@@ -142,9 +146,15 @@ export class ReportHandler {
     }
     // A worker of 0.2.0 would not confirm that a claimed job has not started.
     const isRecalled = (phase === 'queued' || phase === 'claiming') && (header.recalls || send.bound === undefined)
-    if (isRecalled && state.table.isPaused(send.row)) return Verdict.recall
+    if (isRecalled && !dispatcher.mayStart(send)) {
+      send.isRecalled = true
+      return Verdict.recall
+    }
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
-    else if (phase === 'running') dispatcher.running(send, portable)
+    else if (phase === 'running') {
+      dispatcher.running(send, portable)
+      dispatcher.place(send, run.steps?.place ?? (run.steps?.isWaiting ? 'released' : 'held'))
+    }
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send
     dispatcher.waits(send, run.steps?.isWaiting === true, verdict === Verdict.keep ? run.steps?.awaited : undefined)
@@ -243,10 +253,11 @@ export class ReportHandler {
 
 /** What the table must know about a step, which it does not decode. */
 function factsOf(step: Uint8Array): Setbacks | undefined {
-  const { details } = decodeStep(step)
+  const { key, details } = decodeStep(step)
   if (details === undefined) return undefined
   if (details.notification > 0) return { takes: details.notification }
-  return details.hasUndo ? { undoing: 'has' } : isUndoStep(details) ? { undoing: 'is' } : undefined
+  const usage = details.usage && { usage: { ...details.usage, key } }
+  return details.hasUndo || isUndoStep(details) ? { ...usage, undoing: details.hasUndo ? 'has' : 'is' } : usage
 }
 
 function withShownAttempt(send: JobSend, setbacks: Setbacks | undefined): Setbacks | undefined {

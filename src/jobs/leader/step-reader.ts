@@ -63,7 +63,7 @@ export async function loadSteps(
   peer: string,
   call: Extract<Call, { op: 'steps' }>
 ): Promise<StepsReply> {
-  const { state, proposer, access, confirm } = components
+  const { state, proposer, scheduler, access, confirm } = components
   const { agent, from, version = 2 } = call
   const mayHost = access.mayHost(peer, agent)
   if (mayHost) proposer.requireUpgrade(STEP_CALLS)
@@ -84,6 +84,8 @@ export async function loadSteps(
     count,
     isFull,
     version: state.version,
+    hasBudget: state.table.usage.hasBudget(row),
+    isLimited: scheduler.isLimited(row),
     steps: [] as Uint8Array[]
   }
   let size = 0
@@ -117,7 +119,8 @@ export async function describeSteps(state: JobState, row: number, outcomes: bool
   for await (const { key, name, isChild, ms, value, details, attempt, time } of storedSteps(state, row, first)) {
     const { kind } = details ?? NO_DETAILS
     if (isChild || (kind !== 'value' && (kind !== 'error' || !outcomes))) continue
-    const step = { name, attempt, startedAt: time - ms, endedAt: time, bytes: value.data.length }
+    const usage = details?.usage?.used.length ? { usage: Object.fromEntries(details.usage.used) } : undefined
+    const step = { name, attempt, startedAt: time - ms, endedAt: time, bytes: value.data.length, ...usage }
     latest.delete(key)
     latest.set(key, outcomes ? { ...step, ...(kind === 'error' ? shownError(value) : shownValue(value)) } : step)
   }

@@ -44,10 +44,17 @@ export class WorkerRoster {
     if (this.silent.has(peer)) return
     const { clock, limits } = this.#components.sending
     this.silent.set(peer, clock.monotonic() + limits.deliveryTimeout)
-    this.#resync(peer).catch(() => {})
+    this.ask(peer)
   }
 
-  /** Asks the worker to report all its runs. */
+  /** Asks the worker to report all its runs, without waiting for that. */
+  ask(peer: string): void {
+    if (this.#asking.has(peer)) return
+    const answered = (): boolean => this.#asking.delete(peer)
+    this.#asking.add(peer)
+    this.#resync(peer).then(answered, answered)
+  }
+
   #resync(peer: string): Promise<unknown> {
     const { channel, sending, leadershipIndex } = this.#components
     return channel.call(peer, { op: 'resync', epoch: leadershipIndex }, undefined, sending.limits.deliveryTimeout)
@@ -109,12 +116,7 @@ export class WorkerRoster {
     for (const [peer, until] of this.silent) if (now >= until) this.reported(peer)
     if (now - this.#askedAt < RESYNC_MS) return
     this.#askedAt = now
-    for (const peer of this.silent.keys()) {
-      if (this.#asking.has(peer)) continue
-      const answered = (): boolean => this.#asking.delete(peer)
-      this.#asking.add(peer)
-      this.#resync(peer).then(answered, answered)
-    }
+    for (const peer of this.silent.keys()) this.ask(peer)
   }
 
   #sweep(holders: () => Iterable<[agent: string, peer: string]>): void {

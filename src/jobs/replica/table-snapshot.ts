@@ -16,6 +16,7 @@ import { type Flow, JobTable } from '../core/job-table.ts'
 import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
 import { Steps } from '../core/steps.ts'
+import { readLimits, writeLimits } from './limits-snapshot.ts'
 
 /**
  * The room reserved for a row, which usually takes about 25 bytes. Memory that is never written takes no space, and
@@ -33,7 +34,7 @@ const HAS_KEY = 16
  * of each list, progress and schedules. Neighbouring rows are alike, so most columns are stored as differences. A row's
  * owner is its position among the owners so far, followed by its name if it is new. Version 2
  * continues with the steps, the parent of each child, and the pauses. Version 3 continues with the inboxes, and with one
- * number for each job that is parked, is being undone, or has steps to undo.
+ * number for each job that is parked, is being undone, or has steps to undo. `writeLimits` ends it.
  */
 export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint8Array {
   const { rows } = table
@@ -81,7 +82,9 @@ export function encodeTable({ table, fragments }: TableSnapshot<JobTable>): Uint
   out.number(table.pauses.size)
   for (const { agent, type, owner, since } of table.pauses.values())
     out.text(agent).text(type).text(owner).number(since)
-  if (table.version > 2) writeWaits(out, table, positions)
+  if (table.version === 2) return out.view()
+  writeWaits(out, table, positions)
+  writeLimits(out, table, positions)
   return out.view()
 }
 
@@ -190,6 +193,7 @@ function readTable(input: ByteReader): TableSnapshot<JobTable> {
     times(rows.size, () => table.parked.set(row(), input.number()))
     times(rows.size, () => table.undoing.set(row(), input.number(Status.cancelled, Status.failed)))
     times(rows.size, () => Object.assign(table.steps.get(row())!, { undoable: input.number() }))
+    readLimits(input, table)
   }
   for (let row = 0; row < rows.size; row++) table.register(row)
   for (const { head, size } of finished) {

@@ -6,6 +6,7 @@ import { invalidOption, optionError } from '../../base/core/option-errors.ts'
 import { checkObject } from '../../consensus/options.ts'
 import { checkMessage, checkWaitKeys } from '../../messaging/options/options.ts'
 import type { Templates } from '../../messaging/options/templates.ts'
+import { termsOf } from '../../messaging/options/terms.ts'
 import { checkText } from '../client/filter.ts'
 import type { ScheduledJobOptions, ScheduleOptions } from '../types.ts'
 import { encodeValue } from '../values.ts'
@@ -13,7 +14,7 @@ import { checkScheduleSize, encodeScheduledJob } from './scheduled-job.ts'
 import { Ticks } from './ticks.ts'
 
 const JOB_OPTIONS: readonly (keyof ScheduledJobOptions)[] = [
-  ...(['type', 'key', 'priority', 'ttl', 'delivery'] as const),
+  ...(['type', 'key', 'priority', 'ttl', 'delivery', 'tenant', 'budget'] as const),
   ...(['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay', 'retryFor'] as const)
 ]
 
@@ -28,14 +29,22 @@ export function declarationOf(
   checkObject(options)
   checkWaitKeys(options, 'cron', 'timezone', 'agent', 'data', 'overlap', ...JOB_OPTIONS)
   checkMessage(options)
-  const { cron, timezone = 'UTC', overlap = 'skip', agent, data, key, ttl, signal: _, timeout: __, ...shared } = options
+  const { cron, timezone = 'UTC', overlap = 'skip', agent, data, key, ttl, ...rest } = options
+  const { signal: _, timeout: __, tenant, budget, ...shared } = rest
+  const terms = termsOf({ tenant, budget }, true)
   new Ticks(cron, timezone)
   if (!OVERLAPS.includes(overlap)) throw invalidOption('overlap', `one of ${OVERLAPS.join(', ')}`)
   if (typeof agent !== 'string' || agent === '')
     throw invalidOption('agent', 'the name of the agent that runs the jobs')
   const { attributes } = templates.for(agent, { ...shared, durable: 'replicated' })
   const value = encodeValue(data, 'data of the schedule', messageBytes)
-  const body = encodeScheduledJob({ attributes, key, ttl: ttl === undefined ? undefined : Math.ceil(ttl), ...value })
+  const body = encodeScheduledJob({
+    attributes,
+    key,
+    terms,
+    ttl: ttl === undefined ? undefined : Math.ceil(ttl),
+    ...value
+  })
   checkScheduleSize(name, body)
   return { call: { op: 'schedule', name, cron: cron.trim().split(/\s+/).join(' '), timezone, overlap }, body }
 }

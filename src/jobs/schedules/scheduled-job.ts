@@ -9,21 +9,23 @@ import { MAX_SCHEDULE_BYTES } from '../../../protocols/replicated-jobs/constants
 import type { ScheduleDefinition, Submission } from '../../../protocols/replicated-jobs/messages.ts'
 import { isEqualValue } from '../values.ts'
 
-export interface ScheduledJob extends Pick<Submission, 'ttl' | 'key' | 'code' | 'data'> {
+export interface ScheduledJob extends Pick<Submission, 'ttl' | 'key' | 'terms' | 'code' | 'data'> {
   readonly attributes: AttributeSet
 }
 
-export function encodeScheduledJob({ attributes, ttl, key, code, data }: ScheduledJob, id = '-', time = 0): Uint8Array {
+export function encodeScheduledJob(job: ScheduledJob, id = '-', time = 0): Uint8Array {
+  const { attributes, ttl, key, terms, code, data } = job
   const out = new ByteWriter(data.length + 512)
-  writeBatch(out, attributes, [{ id, time, delay: 0, at: 0, ttl, key, extra: undefined, code, data }])
+  writeBatch(out, attributes, [{ id, time, delay: 0, at: 0, ttl, key, extra: undefined, terms, code, data }])
   return out.view()
 }
 
 /** Throws `ERR_MALFORMED`. */
 export function decodeScheduledJob(bytes: Uint8Array): ScheduledJob {
   const { attributes, jobs } = decodeBatch(bytes)
-  const { ttl, key, code, data } = jobs[0]!
-  return { attributes, ttl, key, code, data }
+  const { ttl, key, terms, code, data } = jobs[0]!
+  // A tick cancels no job.
+  return { attributes, ttl, key, terms: terms && { tenant: terms.tenant, budget: terms.budget }, code, data }
 }
 
 const decoded = new WeakMap<ScheduleDefinition, AttributeSet>()
@@ -42,12 +44,14 @@ export function checkScheduleSize(name: string, { length }: Uint8Array): void {
 
 /** Ignores which process declared the job. */
 export function isSameJob(a: ScheduledJob, b: ScheduledJob): boolean {
-  const shared = ({ attributes: { type, guarantee, routing }, ttl, key }: ScheduledJob): unknown[] => [
+  const shared = ({ attributes: { type, guarantee, routing }, ttl, key, terms }: ScheduledJob): unknown[] => [
     type,
     { ...guarantee },
     { ...routing },
     ttl,
-    key
+    key,
+    terms?.tenant,
+    terms?.budget
   ]
   return isDeepStrictEqual(shared(a), shared(b)) && isEqualValue(a, b)
 }

@@ -1,7 +1,7 @@
 /** Decides what becomes of a run that has open calls, but no active one. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { AwaitedEvents } from '../../../protocols/replicated-jobs/messages.ts'
+import type { AwaitedEvents, ReportedSteps } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { RunSlot } from '../../messaging/step.ts'
 import type { JobWaits } from './job-waits.ts'
@@ -52,6 +52,8 @@ export interface IdleRunComponents {
   readonly calls: ReadonlyMap<unknown, OpenCall>
   /** Calls `act` again if the run is still idle. */
   review(): void
+  /** The run has something to report now. */
+  changed(): void
   /** Ends the attempt as an interruption does. Without a `delay`, it hands the job over. */
   end(reason: MeshError, delay?: number): void
 }
@@ -60,10 +62,13 @@ export interface IdleRunComponents {
 export class IdleRun {
   /** Set once the run has ended to wait at the voters. `seen` is the number of notifications that it knew of. */
   parked: { readonly awaited: AwaitedEvents; readonly seen: number } | undefined
+  /** Set while the run has given up its place under a concurrency limit. */
+  place: ReportedSteps['place']
   readonly #components: IdleRunComponents
   /** Set while the run has no slot. */
   #waiting: { readonly bytes: number; readonly since: number } | undefined
   #parkTimer: Timer | undefined
+  #placed: PromiseWithResolvers<void> | undefined
 
   constructor(components: IdleRunComponents) {
     this.#components = components
@@ -84,17 +89,40 @@ export class IdleRun {
     return calls.values().some((call) => call.hasOwnWork(worker.clock.monotonic()))
   }
 
-  /** The handler's code runs only while the run has its slot. */
+  /** The handler's code runs only while the run has its place and its slot. */
   reclaim(): Promise<void> | undefined {
-    const { run, worker } = this.#components
+    const { run, worker, changed } = this.#components
     worker.waitingBytes -= this.#waiting?.bytes ?? 0
     this.#waiting = undefined
     this.#parkTimer?.cancel()
-    return run.slot?.reclaim()
+    if (this.place === undefined) return run.slot?.reclaim()
+    if (this.place === 'released') changed()
+    this.place = 'wanted'
+    return (this.#placed ??= Promise.withResolvers()).promise.then(() => run.slot?.reclaim())
+  }
+
+  /** The leader has answered a report. If the run has no place, a limit may have been declared since it began. */
+  placed(mayGoOn: boolean): void {
+    if (!mayGoOn) {
+      this.#components.store.isLimited = true
+      if (this.#waiting !== undefined) this.place ??= 'released'
+    } else if (this.place === 'wanted') this.stop()
+  }
+
+  /** The run waits for no place any more. */
+  stop(): void {
+    this.#placed?.resolve()
+    this.place = this.#placed = undefined
+  }
+
+  /** A run that is still to get its place has not gone on, so another worker can do that instead. */
+  leave(): void {
+    const { run, end } = this.#components
+    if (this.place === 'wanted' && run.isLeaving && run.mayRestart && !this.hasOwnWork) end(HANDED_OVER)
   }
 
   act(): void {
-    const { run, worker, store, waits, calls, end } = this.#components
+    const { run, worker, store, waits, calls, changed, end } = this.#components
     const bytes = RUN_BYTES + run.bytes + store.bytes
     const wantsNewAttempt = calls.values().some(({ wantsNewAttempt }) => wantsNewAttempt)
     if (run.isLeaving && run.mayRestart) {
@@ -110,6 +138,9 @@ export class IdleRun {
       this.#parkLater(this.#waiting.since)
       run.onWaiting?.()
       run.slot?.release()
+      if (!store.isLimited || this.place !== undefined) return
+      this.place = 'released'
+      changed()
     }
   }
 

@@ -92,7 +92,9 @@ export interface ReportedRun extends RunAddress {
   /** For a success: the stored steps that were not reached, as in a report's header. */
   readonly unreached?: readonly number[] | undefined
   readonly portable?: Portable | undefined
-  readonly steps?: Pick<JobSteps<JobRun>, 'store' | 'isWaiting' | 'awaited' | 'notified'> | undefined
+  readonly steps?:
+    | Pick<JobSteps<JobRun>, 'store' | 'isWaiting' | 'awaited' | 'notified' | 'place' | 'placed' | 'proceed'>
+    | undefined
   readonly isUndo?: boolean
 }
 
@@ -373,7 +375,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   leave(): void {
     this.#isLeaving = true
-    this.steps?.review()
+    this.steps?.leave()
   }
 
   get mayRestart(): boolean {

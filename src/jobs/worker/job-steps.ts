@@ -8,6 +8,8 @@ import {
   type RetryAdvice,
   toRemoteShape
 } from '../../../protocols/errors.ts'
+import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
+import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
   AwaitedEvents,
   InboxReply,
@@ -32,6 +34,7 @@ import type { RunAddress } from './commit-records.ts'
 import { HANDED_OVER, IdleRun, type IdlingRun, isPostponement } from './idle-run.ts'
 import { JobWaits, type JobWaitsHost, type Waiter } from './job-waits.ts'
 import { decodeStepError } from './step-error.ts'
+import { StepMeter } from './step-meter.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
 import { StepReplay, type StepWarning } from './step-replay.ts'
 import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
@@ -45,6 +48,9 @@ const TIMER_LEAD_MS = 600_000
 /** The longest delay of a replayed error. The second is for a late one, and for a job suspected of crashing workers. */
 const ERROR_DELAY_MS = 1_000
 const LONG_ERROR_DELAY_MS = 10_000
+
+/** How often a step that waits on its worker asks for its estimate, in case the leader's call was lost. */
+const QUOTA_POLL_MS = 3_000
 
 const OUTER_FAILED = new MeshError('ERR_ABORTED', 'The step around this wait has failed, and runs again.')
 const UNDO_RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
@@ -78,6 +84,8 @@ export interface StepsHost<Run> {
   readSteps(run: Run, from: number, signal: AbortSignal): Promise<StepsReply>
   /** Like `readSteps`. */
   readInbox(run: Run, after: number, signal: AbortSignal): Promise<InboxReply>
+  /** Like `readSteps`. */
+  acquire(run: Run, estimate: Estimate, signal: AbortSignal): Promise<AcquireReply>
   changed(run: Run, urgent: boolean): void
   resultDropped(run: Run, error: RemoteErrorShape): void
   warn(run: Run, warning: StepWarning): void
@@ -104,6 +112,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #open = new Map<Step, OpenCall>()
   readonly #active = new Set<OpenCall | StepOrder>()
   readonly #waits = new JobWaits(this)
+  /** Wakes the steps that wait for their estimates, by key. */
+  readonly #asking = new Map<string, () => void>()
+  /** Set once the leader has refused a step. The job fails, whatever its handler would catch. */
+  #refusal: MeshError | undefined
   #undo: StepUndo | undefined
   readonly #idle: IdleRun
   #loaded: Promise<void> | undefined
@@ -143,6 +155,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       waits: this.#waits,
       calls: this.#open,
       review: () => this.review(),
+      changed: () => host.changed(run, true),
       end: (reason, delay) => this.#interrupt(reason, delay)
     })
   }
@@ -171,6 +184,26 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   get awaited(): AwaitedEvents | undefined {
     return this.parked?.awaited ?? (this.#waits.isOpen ? this.#waits.awaited : undefined)
+  }
+
+  get place(): IdleRun['place'] {
+    return this.#idle.place
+  }
+
+  placed(mayGoOn: boolean): void {
+    this.#idle.placed(mayGoOn)
+  }
+
+  /** The leader has room for the step with this key, or without one for the run. */
+  proceed(key: string): void {
+    if (key === '') this.#host.changed(this.#run, true)
+    else this.#asking.get(key)?.()
+  }
+
+  /** The worker is stopping. */
+  leave(): void {
+    this.#idle.leave()
+    this.review()
   }
 
   /** The job has this many notifications. */
@@ -299,11 +332,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.#opened(call)
     try {
       await this.load()
-      if ((step.isWait || step.undo) && !this.store.keepsDetails) throw needsWaits(step)
+      if ((step.isWait || step.undo || step.uses) && !this.store.keepsDetails) throw needsWaits(step)
       const digest = child && this.#replay.digestOf(child)
       let { key, idempotencyKey, known } = this.#replay.begin(call, racedMs)
       const wait = typeof work === 'function' ? undefined : work
-      const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey })
+      const used: StepContext['used'] = (amounts) => (call.meter ??= new StepMeter([], 0)).add(amounts)
+      const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey, used })
       if (isReplayOnly) known = this.#undo!.outcomeOf(known)
       if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined
       if (known === undefined)
@@ -376,6 +410,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       await replay.whenDecided()
       signal.throwIfAborted()
       if (replay.store.refusal !== undefined) throw replay.store.refusal
+      dueAt = 0
+      if ((call.step.uses || replay.store.hasBudget) && !(await this.#acquire(call, key))) continue
       const startedAt = (call.ownSince = this.clock.monotonic())
       const elapsed = (): number => Math.round(this.clock.monotonic() - startedAt)
       let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
@@ -407,6 +443,49 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       await this.#awaitTurn(call, known, true, saved)
       return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
     }
+  }
+
+  /** Asks the leader whether the step may run. Resolves with false once it has waited and should ask again. */
+  async #acquire(call: OpenCall, key: string): Promise<boolean> {
+    const { step, controller } = call
+    const { uses = [] } = step
+    const woken = Promise.withResolvers<void>()
+    let timer: Timer | undefined
+    this.#asking.set(key, woken.resolve)
+    try {
+      const nonce = Math.floor(this.#host.random() * 2 ** 52)
+      const asked = this.#host.acquire(this.#run, { key, nonce, uses }, controller.signal)
+      const reply = await abortable(asked, controller.signal)
+      if (reply.status === 'refused')
+        await this.#refuse(call, new MeshError(reply.code, `Step "${step.name}" cannot run. ${reply.why}`))
+      if (reply.status === 'granted') {
+        if (uses.length === 0) return true
+        call.meter = new StepMeter(uses, reply.at)
+        // The job may have been parked for this very step.
+        return (this.hasAdvanced = true)
+      }
+      const waiter = { name: step.name, names: [], dueAt: NEVER, interest: new WaitInterest(), isQuota: true }
+      waiter.interest.hold()
+      timer = this.clock.after(QUOTA_POLL_MS, woken.resolve)
+      await this.#waitAs(call, waiter, woken.promise)
+      return false
+    } finally {
+      timer?.cancel()
+      this.#asking.delete(key)
+    }
+  }
+
+  /** Fails the job once its running steps have finished. Nothing is stored, so a retry goes on with this step. */
+  #refuse(call: OpenCall, refusal: MeshError): Promise<never> {
+    // The error of an undo fails only that step.
+    if (this.#undo !== undefined) throw refusal
+    const ended = this.#wait(call, new Promise<never>(() => {}))
+    for (let at = call.outer; at !== undefined; at = at.outer) at.isVoid = true
+    if (this.#end === undefined) {
+      this.#replay.markFinal((this.#refusal = refusal))
+      this.#run.refuse(refusal)
+    }
+    return ended
   }
 
   /** Throws, or returns the wait for the next worker, if the error is not the call's own outcome. */
@@ -545,6 +624,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       reason.code === 'ERR_STOPPED' ||
       isPostponement(reason) ||
       this.#run.hasMoved ||
+      this.#refusal !== undefined ||
       ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
     if (!goesOn || this.#run.portable !== undefined) return Promise.reject(reason)
@@ -580,8 +660,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   async #waitAs<T>(call: OpenCall, waiter: Waiter, promise: Promise<T>): Promise<T> {
-    // The timeout of an outer step is not stored.
+    // Neither the timeout nor the estimate of an outer step is stored.
     call.mayPark = call.step.expiry === undefined
+    for (let at = call.outer; at !== undefined; at = at.outer) call.mayPark &&= at.step.uses === undefined
     call.interest = waiter.end && waiter.interest
     this.#waits.add(waiter)
     try {
@@ -655,7 +736,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const refusal = await this.#host.readSteps(this.#run, position, signal).catch((error: unknown) => error)
     if (propertyOf(refusal, 'code') !== 'ERR_ABORTED') return
     try {
-      await call.step.undo!(value, { signal, idempotencyKey: this.#replay.undoKeyOf(call, key, position) })
+      await call.step.undo!(value, { signal, idempotencyKey: this.#replay.undoKeyOf(call, key, position), used() {} })
     } catch (error) {
       this.#report([call], `returned after its job had ended, and its undo failed. ${toRemoteShape(error).message}`)
     }
@@ -857,19 +938,21 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.#waits.stop()
     this.#undo?.stop()
     this.#run.slot?.close()
+    this.#idle.stop()
     void this.#idle.reclaim()
     this.store.abort(reason)
     for (const { controller } of [{ controller: this.#abort }, ...calls]) controller.abort(reason)
     for (const { order } of new Set(calls.map(({ scope }) => scope))) order.stop()
     end?.timer.cancel()
     end?.finish()
+    if (this.#refusal !== undefined) queueMicrotask(() => this.#run.slot?.interrupt(this.#refusal!))
     if (this.#undo !== undefined) queueMicrotask(() => this.#run.strand(reason))
   }
 }
 
 type Work = (call: OpenCall, context: StepContext) => Promise<unknown>
 
-function needsWaits({ isWait }: Step): MeshError {
-  const what = isWait ? 'A job that calls ctx.sleep() or ctx.waitFor()' : 'A step with "undo"'
+function needsWaits({ isWait, uses }: Step): MeshError {
+  const what = isWait ? 'A job that calls ctx.sleep() or ctx.waitFor()' : `A step with "${uses ? 'uses' : 'undo'}"`
   return new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.4.0'))
 }

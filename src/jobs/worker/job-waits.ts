@@ -15,8 +15,10 @@ export interface Waiter {
   /** By the leader's clock, or `NEVER`. */
   readonly dueAt: number
   readonly interest: WaitInterest
-  /** Undefined for the delay of a step's own retry, which has its own timer. */
+  /** Undefined for the delay of a step's own retry and for a quota, which end by themselves. */
   readonly end?: WaitEnd
+  /** It is a step that waits for its estimate. */
+  readonly isQuota?: boolean
 }
 
 export interface WaitEnd {
@@ -104,7 +106,8 @@ export class JobWaits {
     return {
       notifications: first(wanted.flatMap(({ names }) => names)),
       sleeps: first(wanted.flatMap(({ name, names }) => (names.length === 0 ? name : []))),
-      until: wanted.reduce((earliest, { dueAt }) => Math.min(earliest, dueAt), NEVER)
+      until: wanted.reduce((earliest, { dueAt }) => Math.min(earliest, dueAt), NEVER),
+      ...(wanted.some(({ isQuota }) => isQuota) && { quota: true })
     }
   }
 

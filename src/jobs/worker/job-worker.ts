@@ -5,6 +5,7 @@ import type { WireMessage } from '../../../protocols/envelope/header/wire-messag
 import { msOf } from '../../../protocols/envelope/message/iso-time.ts'
 import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
 import { COMMAND_VERSION, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
   BlockedRun,
   Call,
@@ -134,6 +135,10 @@ export class JobWorker implements RunHost {
 
   notified({ agent, id, time, count }: CallOf<'notified'>): void {
     this.#runs.get(runKey(agent, id, time))?.steps?.notified(count)
+  }
+
+  proceed({ agent, id, time, key }: CallOf<'proceed'>): void {
+    this.#runs.get(runKey(agent, id, time))?.steps?.proceed(key)
   }
 
   accept(inbound: Inbound): void {
@@ -392,6 +397,11 @@ export class JobWorker implements RunHost {
   readInbox(run: JobRun, after: number, signal: AbortSignal): Promise<InboxReply> {
     const { agent, id, attempt } = run
     return this.#read(run, { op: 'inbox', agent, id, attempt, after }, signal)
+  }
+
+  acquire(run: JobRun, estimate: Estimate, signal: AbortSignal): Promise<AcquireReply> {
+    const { agent, id, attempt } = run
+    return this.#read(run, { op: 'acquire', agent, id, attempt, ...estimate }, signal)
   }
 
   #read<Reply>(run: JobRun, call: Call, signal: AbortSignal): Promise<Reply> {

@@ -151,7 +151,7 @@ export class Reporter<R extends ReportedRun> {
       // The outcome follows the last step and part, and never shares a report with a large one.
       const isWhole =
         steps + count === unsaved.length + run.parts.length && (steps + count === 0 || bytes < REPORT_BYTES)
-      const { isWaiting = false, awaited } = run.steps ?? {}
+      const { isWaiting = false, awaited, place } = run.steps ?? {}
       if (awaited !== undefined) bytes += awaited.notifications.join().length + awaited.sleeps.join().length
       const { agent, id, time, attempt, phase, firstPart, portable } = run
       const outcome = isWhole ? run.outcome : undefined
@@ -167,8 +167,8 @@ export class Reporter<R extends ReportedRun> {
         outcome,
         portable,
         steps:
-          steps > 0 || isWaiting || labelsParts || awaited
-            ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts, awaited }
+          steps > 0 || isWaiting || labelsParts || awaited || place
+            ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts, awaited, place }
             : undefined
       })
       parts += run.unreached?.length ?? 0
@@ -216,6 +216,7 @@ export class Reporter<R extends ReportedRun> {
     if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
     for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.notified(count)
+    for (const [position, mayGoOn] of reply.places ?? []) reported[position]?.steps?.placed(mayGoOn)
     let i = 0
     for (const [run, report] of taken) {
       unknown?.delete(run)

@@ -238,7 +238,9 @@ export class StepReplay {
       const parts = this.#partsOf(call, value)
       const seen = scope.hasError ? call.seen : 0
       const { undo, undoes: retried = NO_DETAILS.retried } = step
-      const isPlain = !isChild && !undo && byteTypes === '' && seen + parts.length + retried.length + notification === 0
+      const usage = call.meter?.returned()
+      const isPlain =
+        !isChild && !undo && !usage && byteTypes === '' && seen + parts.length + retried.length + notification === 0
       const details: StepDetails | undefined = isPlain
         ? undefined
         : {
@@ -250,7 +252,8 @@ export class StepReplay {
             digest: digest ?? EMPTY,
             retried,
             notification,
-            hasUndo: !!undo
+            hasUndo: !!undo,
+            usage
           }
       return this.#add({ key, name: step.name, isChild, ms, value: isReference ? NO_VALUE : value, details })
     } catch (error) {
@@ -294,15 +297,19 @@ export class StepReplay {
       seen,
       parts: this.#partsOf(call, value),
       digest: digest ?? EMPTY,
+      usage: call.meter?.threw(error, this.#components.clock.now()),
       ...failure
     } as const
-    return this.#saveDecision(key, step.name, isChild, ms, value, details)
+    const known = this.#saveDecision(key, step.name, isChild, ms, value, details)
+    // Other steps wait for its refund, or have to wait for its provider.
+    if (details.usage !== undefined) this.#components.changed(true)
+    return known
   }
 
   /** Stores a late error again, behind the outcomes that this attempt has had meanwhile. */
   saveAgain(known: KnownStep, lateMs: number): KnownStep {
     const { key, name, isChild, ms, value, details } = known
-    const copy = this.#saveDecision(key, name, isChild, ms, value, { ...details, lateMs }) ?? known
+    const copy = this.#saveDecision(key, name, isChild, ms, value, { ...details, lateMs, usage: undefined }) ?? known
     copy.isReached = false
     return copy
   }
@@ -371,7 +378,12 @@ export class StepReplay {
     const errors = Array.from(store.outcomes().filter(isRerun), ({ value }) => decodeStepError(value))
     // A handler that polls, or waits for an outage, fails in the same way for days and would fill the job's steps.
     const isRepetition = ({ isRepeat, isChild, isRetried, position, details }: KnownStep): boolean =>
-      isRepeat && !isChild && details.failures === 0 && (isRetried || all.has(position))
+      isRepeat &&
+      !isChild &&
+      details.failures === 0 &&
+      !details.usage?.holdMs &&
+      !details.usage?.used.length &&
+      (isRetried || all.has(position))
     const discarded = store.discard((last) => (isPostponed || isTransient) && isRepetition(last))
     // The error of an outer step lists the nested calls to retry.
     const requests = [...plans, ...discarded.map(({ details }) => details)]

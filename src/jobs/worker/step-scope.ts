@@ -5,6 +5,7 @@ import type { StepDetails } from '../../../protocols/replicated-jobs/messages.ts
 import type { Step } from '../../messaging/step.ts'
 import type { WaitInterest } from '../../messaging/wait-interest.ts'
 import { planRetry, type RetryPlan, type RetryRequest, type SeenCall, seriesOf } from '../core/retry-plan.ts'
+import type { StepMeter } from './step-meter.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
@@ -64,6 +65,8 @@ export class OpenCall {
   parts: StepDetails['parts'][number][] | undefined = []
   partBytes = 0
   isRunning = false
+  /** Set once the current call of its function has an estimate, or has reported its usage. */
+  meter: StepMeter | undefined
   /** Set from when its outcome is known, which the caller gets in its turn. */
   outcome: KnownStep | undefined
   /** For an outer step that has failed: see `RetryPlan`. */
@@ -127,7 +130,7 @@ export class OpenCall {
   /** Forgets the failed call of its function. Its nested calls have closed. `mayMove` if another attempt can go on. */
   restart(mayMove: boolean): void {
     this.wantsNewAttempt = mayMove && this.partBytes > 0
-    this.inner = this.conflict = this.onNestedClosed = undefined
+    this.inner = this.meter = this.conflict = this.onNestedClosed = undefined
     this.parts = []
     this.partBytes = this.ownMs = 0
   }

@@ -39,6 +39,9 @@ export class StepStore {
   bytes = 0
   /** False while a voter runs 0.3.0. Only values are stored then. */
   keepsDetails = false
+  /** See `StepsReply`. */
+  hasBudget = false
+  isLimited = false
   /** The run undoes its job. */
   isUndo = false
   /** For an undo: the replay follows the outcomes and races as they were when this position was stored. */
@@ -72,6 +75,8 @@ export class StepStore {
       this.bytes = reply.bytes
       this.reported = this.loaded = this.first
       this.keepsDetails = (reply.version ?? 2) > 2
+      this.hasBudget = reply.hasBudget === true
+      this.isLimited = reply.isLimited === true
       if (reply.isFull) this.refusal ??= NO_ROOM
       if (this.first >= reply.count) return reply
     }

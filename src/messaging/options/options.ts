@@ -77,6 +77,7 @@ const SEND_OPTIONS = new Set([
   ...MESSAGE_OPTIONS,
   ...PROTECTION,
   ...['delivery', 'key', 'durable', 'rerun', 'to', 'delay', 'at'],
+  ...['tenant', 'budget', 'onKey', 'maxDelay'],
   ...['maxRetries', 'retryStrategy', 'retryDelay', 'maxRetryDelay', 'retryFor'],
   ...['acknowledgmentRequired', 'duplicateDetection', 'guarantee', 'signal', 'timeout']
 ])

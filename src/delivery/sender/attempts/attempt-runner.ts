@@ -196,7 +196,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       origin: [
         attributes.guarantee?.job?.source ?? attributes.source,
         attributes.routing?.priority,
-        send.constraints?.key
+        send.constraints?.key,
+        send.tenant
       ].join('\0'),
       followers: () => this.#owner.followers?.(send) ?? 0,
       isOrdered: template.ordering === 'causal',

@@ -68,6 +68,9 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
     this.expires = expires
   }
 
+  /** The probes of a failing pool rotate over tenants. */
+  declare readonly tenant?: string
+
   abstract get id(): string
 
   get gone(): boolean {

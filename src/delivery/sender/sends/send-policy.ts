@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Lane } from '../../../../protocols/framing/constants.ts'
+import type { Terms } from '../../../../protocols/replicated-jobs/limits.ts'
 import type { Parent } from '../../../../protocols/replicated-jobs/messages.ts'
 import { describeProtection } from '../../../base/core/protection.ts'
 import type { Limits } from '../../../base/limits.ts'
@@ -60,6 +61,7 @@ export interface SendOverrides extends MessageOverrides {
   /** See `TURN_NOTE`. */
   note?: Uint8Array | undefined
   parentJob?: Parent | undefined
+  terms?: Terms | undefined
   rerun?: boolean | undefined
   /** See `RERUN_FAILED_BY`. */
   rerunFailedBy?: number | undefined

@@ -1,0 +1,105 @@
+/** The formats of tenants, limits, budgets and usage. Only version 3 has them. */
+
+import * as b from '../envelope/control/binary-fields.ts'
+import * as f from '../envelope/control/fields.ts'
+import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
+
+export const MAX_TENANT_BYTES = 256
+export const MAX_RESOURCE_BYTES = 128
+/** The resources in one `uses` or `budget`, and those that one step reports. */
+export const MAX_RESOURCES = 16
+export const MAX_AMOUNT = 2 ** 53
+/** Owners with few limits have a reserve beyond this. */
+export const MAX_LIMITS = 10_000
+/** The longest `per`, in ms. */
+export const MAX_PERIOD_MS = 366 * 86_400_000
+/** As the tenant of a limit, it stands for each tenant. */
+export const EACH_TENANT = '*'
+
+/** Amounts by resource. They may be fractions. */
+export type Amounts = readonly (readonly [resource: string, amount: number])[]
+
+const AMOUNT = f.number(0, MAX_AMOUNT)
+
+export const AMOUNTS: f.Field<Amounts> = f.list(f.tuple(f.name(MAX_RESOURCE_BYTES), AMOUNT), MAX_RESOURCES)
+
+/** A number that may be a fraction, as its shortest decimal text. */
+export const DECIMAL: b.BinaryField<number> = b.convert(b.name(32), {
+  decode: (text) => f.parse(f.number(0), Number(text), 'amount'),
+  encode: String
+})
+
+/** `max` bounds the number of resources. */
+export function binaryAmounts(max?: number): b.BinaryField<Amounts> {
+  return b.list(b.pair(b.name(MAX_RESOURCE_BYTES), DECIMAL), max)
+}
+
+export const ON_KEY = ['queue', 'skip', 'replace', 'restart'] as const
+
+export const TERMS = f.map({
+  tenant: f.optional(f.refine(f.name(MAX_TENANT_BYTES), 'the name of one tenant', (name) => name !== EACH_TENANT)),
+  budget: f.optional(AMOUNTS),
+  onKey: f.optional(f.oneOf(ON_KEY)),
+  maxDelay: f.optional(f.integer(0, 2 ** 41))
+})
+
+/** The options of a submission that say when it may run, and what it may use. */
+export type Terms = Readonly<f.Infer<typeof TERMS>>
+
+/** What one call of a step's function has used. */
+export const STEP_USAGE = b.struct({
+  used: binaryAmounts(2 * MAX_RESOURCES),
+  /** The estimate that the leader has granted, and when by its clock. */
+  granted: binaryAmounts(MAX_RESOURCES),
+  grantedAt: b.count,
+  /** The provider has refused the call, and wants no other for this many ms. */
+  holdMs: b.count
+})
+
+export type StepUsage = Readonly<b.Infer<typeof STEP_USAGE>>
+
+/** A `StepUsage` and the key of its step, in an update. */
+export const REPORTED_USAGE = f.map({
+  key: f.string,
+  used: f.list(f.tuple(f.string, f.number(0))),
+  granted: f.list(f.tuple(f.string, f.number(0))),
+  grantedAt: f.count,
+  holdMs: f.count
+})
+
+/** A step asks for its estimate. `key` is that of the step, and `nonce` identifies the call of its function. */
+export const ESTIMATE = { key: f.name(64), nonce: f.count, uses: AMOUNTS }
+
+export type Estimate = Readonly<f.MapShape<typeof ESTIMATE>>
+
+export type AcquireReply =
+  | { readonly status: 'granted'; readonly at: number }
+  | { readonly status: 'wait' }
+  | { readonly status: 'refused'; readonly code: 'ERR_BUDGET_EXCEEDED' | 'ERR_CONFIG'; readonly why: string }
+
+export const SELECTOR = {
+  agent: f.optional(f.name(MAX_ID_BYTES)),
+  type: f.optional(f.name(MAX_ID_BYTES)),
+  tenant: f.optional(f.name(MAX_TENANT_BYTES)),
+  resource: f.optional(f.name(MAX_RESOURCE_BYTES))
+}
+
+export type Selector = Readonly<f.MapShape<typeof SELECTOR>>
+
+export const SETTINGS = f.map({
+  concurrency: f.optional(f.integer(1)),
+  rate: f.optional(f.number(Number.MIN_VALUE, MAX_AMOUNT)),
+  per: f.optional(f.integer(1, MAX_PERIOD_MS)),
+  weight: f.optional(f.number(0.001, 1_000))
+})
+
+export type Settings = Readonly<f.Infer<typeof SETTINGS>>
+
+export const LIMIT = f.map({ ...SELECTOR, settings: f.optional(SETTINGS), owner: f.string })
+
+/** In a change, a limit without `settings` is deleted. Its `owner` pays for it, and has no other right to it. */
+export type Limit = Readonly<f.Infer<typeof LIMIT>>
+
+export type LimitChange = { readonly kind: 'limit'; readonly limit: Limit }
+
+export const LimitResult = { unchanged: 0, changed: 1, full: 2 } as const

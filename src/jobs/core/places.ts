@@ -1,0 +1,201 @@
+/** Tracks which jobs count towards the concurrency and the rate of limits, and who waits for those. */
+
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
+import { type Bound, roomAt } from './limit-table.ts'
+
+export interface PlacesComponents<Waiter> {
+  boundsOf(row: number): readonly Bound[]
+  unblocked(waiter: Waiter): void
+  /** The run that has asked for a place has one now. */
+  placed(row: number): void
+}
+
+/** The use of one bound. `at` is when its rate has room again. */
+class Meter<Waiter> implements Due {
+  readonly key: string
+  at = 0
+  slot = -1
+  readonly rows = new Set<number>()
+  /** The starts that the table does not have yet. Those of unstarted jobs count too, or they could all start at once. */
+  starts = 0
+  waiters: Set<Waiter> | undefined
+  /** The runs that want their places back, oldest first. They go ahead of new jobs. */
+  returning: Set<number> | undefined
+
+  constructor(key: string) {
+    this.key = key
+  }
+}
+
+interface Place<Waiter> {
+  readonly meters: readonly Meter<Waiter>[]
+  readonly hasRate: boolean
+  isUnstarted: boolean
+}
+
+/**
+ * The concurrency of a bound is the size of a set of rows, and not a counter that could miss a release. A meter exists
+ * only while it is used, so an idle tenant costs nothing. Times are ms since 1970.
+ */
+export class Places<Waiter> {
+  /** Called when `poll` has something to do at once. */
+  onFreed: () => void = () => {}
+  readonly #components: PlacesComponents<Waiter>
+  readonly #meters = new Map<string, Meter<Waiter>>()
+  readonly #places = new Map<number, Place<Waiter>>()
+  readonly #returning = new Map<number, Meter<Waiter>>()
+  /** The meters whose waiters may be able to go on, now or at a known time. */
+  readonly #due = new DeadlineHeap<Meter<Waiter>>()
+
+  constructor(components: PlacesComponents<Waiter>) {
+    this.#components = components
+  }
+
+  /** When `poll` has something to do. */
+  get wakeAt(): number {
+    return this.#due.next
+  }
+
+  has(row: number): boolean {
+    return this.#places.has(row)
+  }
+
+  /** Whether the job has a place that it has not used for a start. */
+  mayStart(row: number): boolean {
+    return this.#places.get(row)?.isUnstarted === true
+  }
+
+  isReturning(row: number): boolean {
+    return this.#returning.has(row)
+  }
+
+  /** The first bound that has no room for another start. */
+  refusal(bounds: readonly Bound[], now: number): Bound | undefined {
+    return bounds.find((bound) => this.isFull(bound) || this.#startAt(bound) > now)
+  }
+
+  isFull({ key, concurrency }: Bound): boolean {
+    const meter = concurrency && this.#meters.get(key)
+    return meter !== undefined && meter.rows.size + (meter.returning?.size ?? 0) >= concurrency!.settings!.concurrency!
+  }
+
+  #startAt(bound: Bound): number {
+    return bound.rate === undefined ? 0 : roomAt(bound, 1 + (this.#meters.get(bound.key)?.starts ?? 0))
+  }
+
+  /** `poll` reports the waiter once the bound may have room. */
+  wait(bound: Bound, waiter: Waiter, now: number): void {
+    const meter = this.#meterOf(bound)
+    const at = this.#startAt(bound)
+    ;(meter.waiters ??= new Set()).add(waiter)
+    if (at > now) this.#wake(meter, at)
+  }
+
+  /** Gives the job a place, even beyond the limits. */
+  hold(row: number, isUnstarted: boolean): void {
+    const bounds = this.#places.has(row) ? [] : this.#components.boundsOf(row)
+    if (bounds.length === 0) return
+    const meters = bounds.map((bound) => this.#meterOf(bound))
+    for (const meter of meters) {
+      meter.rows.add(row)
+      meter.starts += Number(isUnstarted)
+    }
+    this.#places.set(row, { meters, isUnstarted, hasRate: bounds.some(({ rate }) => rate !== undefined) })
+    this.#withdraw(row)
+  }
+
+  /** The job has started. If a rate counts that, it returns the function to call once the table has the start. */
+  started(row: number): (() => void) | undefined {
+    const place = this.#places.size === 0 ? undefined : this.#places.get(row)
+    if (!place?.isUnstarted) return undefined
+    place.isUnstarted = false
+    if (!place.hasRate) {
+      for (const meter of place.meters) meter.starts--
+      return undefined
+    }
+    return () => {
+      for (const meter of place.meters) this.#freed(meter, 1)
+    }
+  }
+
+  /** A run wants its place back. Returns whether it has one now. Otherwise `placed` follows. */
+  resume(row: number): boolean {
+    const isFull = ({ key, concurrency }: Bound): boolean =>
+      (this.#meters.get(key)?.rows.size ?? 0) >= (concurrency?.settings?.concurrency ?? Number.POSITIVE_INFINITY)
+    const full = this.#places.has(row) ? undefined : this.#components.boundsOf(row).find(isFull)
+    const meter = full && this.#meterOf(full)
+    if (meter !== this.#returning.get(row)) this.#withdraw(row)
+    if (meter === undefined) this.hold(row, false)
+    else {
+      ;(meter.returning ??= new Set()).add(row)
+      this.#returning.set(row, meter)
+    }
+    return meter === undefined
+  }
+
+  release(row: number): void {
+    if (this.#meters.size === 0) return
+    const { meters = [], isUnstarted = false } = this.#places.get(row) ?? {}
+    this.#places.delete(row)
+    this.#withdraw(row)
+    for (const meter of meters) {
+      meter.rows.delete(row)
+      this.#freed(meter, Number(isUnstarted))
+    }
+  }
+
+  clear(): void {
+    for (const row of [...this.#places.keys(), ...this.#returning.keys()]) this.release(row)
+    for (const meter of this.#meters.values()) this.#freed(meter, 0)
+  }
+
+  /** Hands out the room that has become free. */
+  poll(now: number): void {
+    const { placed, unblocked } = this.#components
+    for (let meter = this.#due.take(now); meter !== undefined; meter = this.#due.take(now)) {
+      for (const row of meter.returning ?? []) {
+        if (this.resume(row)) placed(row)
+        else if (this.#returning.get(row) === meter) break
+      }
+      const { waiters = [] } = meter
+      meter.waiters = undefined
+      for (const waiter of waiters) unblocked(waiter)
+      this.#deleteIfIdle(meter)
+    }
+  }
+
+  #withdraw(row: number): void {
+    const meter = this.#returning.get(row)
+    if (meter === undefined) return
+    this.#returning.delete(row)
+    meter.returning!.delete(row)
+    this.#freed(meter, 0)
+  }
+
+  #freed(meter: Meter<Waiter>, starts: number): void {
+    meter.starts -= starts
+    if (this.#deleteIfIdle(meter) || (meter.waiters === undefined && !meter.returning?.size)) return
+    this.#wake(meter, 0)
+    this.onFreed()
+  }
+
+  #wake(meter: Meter<Waiter>, at: number): void {
+    if (at === Number.POSITIVE_INFINITY || (meter.slot >= 0 && meter.at <= at)) return
+    this.#due.remove(meter)
+    meter.at = at
+    this.#due.add(meter)
+  }
+
+  #deleteIfIdle(meter: Meter<Waiter>): boolean {
+    if (meter.rows.size + meter.starts > 0 || meter.waiters !== undefined || meter.returning?.size) return false
+    this.#due.remove(meter)
+    this.#meters.delete(meter.key)
+    return true
+  }
+
+  #meterOf({ key }: Bound): Meter<Waiter> {
+    let meter = this.#meters.get(key)
+    if (meter === undefined) this.#meters.set(key, (meter = new Meter(key)))
+    return meter
+  }
+}

@@ -1,0 +1,232 @@
+/** Decides which of the steps that wait for resources goes next. Its state is in the leader's memory. */
+
+import type { Amounts, Selector } from '../../../protocols/replicated-jobs/limits.ts'
+import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
+import { FairQueue, Lane } from './fair-queue.ts'
+import type { JobTable } from './job-table.ts'
+import { type Bound, roomAt, type Subject, selectorOf } from './limit-table.ts'
+import { sum } from './rate-window.ts'
+
+/** How long room is kept for an invited step. Its job may need a worker, a slot and a replay first. */
+const INVITATION_MS = 5_000
+/** How often a tenant that is at its own limit is looked at, because a refund may have made room. */
+const RECHECK_MS = 500
+
+export interface QuotaQueueComponents {
+  readonly table: JobTable
+  ownerOf(row: number): string
+  /** The step should ask again. */
+  invited(row: number, key: string): void
+}
+
+/** One waiting step. `at` is when its invitation lapses. */
+export interface Ask extends Due {
+  readonly row: number
+  readonly key: string
+  readonly uses: Amounts
+  readonly subject: Subject
+  /** Set while it waits for its invitation. */
+  lane: AskLane | undefined
+  /** The room that is kept for it, by the key of each bound. */
+  kept: (readonly [key: string, amount: number])[]
+}
+
+class AskLane extends Lane {
+  readonly group: Group
+  /** Oldest first. */
+  asks = new Set<Ask>()
+  /** In the heap while the tenant is at its own limit. */
+  readonly recheck: Due & { lane: AskLane } = { at: 0, slot: -1, lane: this }
+
+  constructor(group: Group, owner: string, tenant: string) {
+    super(owner, tenant)
+    this.group = group
+  }
+}
+
+/** The steps of one agent and type that use the same resources. Groups take turns, and so do the tenants of each. */
+interface Group {
+  readonly key: string
+  readonly lanes: FairQueue<AskLane>
+  servedAt: number
+}
+
+/**
+ * A step is *invited* when its turn has come and its resources have room. It then asks again, and the table spends its
+ * estimate. A lapsed invitation keeps no room but stays valid, so a job that comes back late does not queue again. Times
+ * are ms since 1970.
+ *
+ * Invariant: no step overtakes one that waits for the same shared limit, so a large estimate cannot starve.
+ */
+export class QuotaQueue {
+  readonly #components: QuotaQueueComponents
+  /** By row and step. */
+  readonly #asks = new Map<number, Map<string, Ask>>()
+  readonly #groups = new Map<string, Group>()
+  readonly #kept = new Map<string, number>()
+  readonly #invitations = new DeadlineHeap<Ask>()
+  readonly #rechecks = new DeadlineHeap<AskLane['recheck']>()
+  #served = 0
+
+  constructor(components: QuotaQueueComponents) {
+    this.#components = components
+  }
+
+  has(row: number): boolean {
+    return this.#asks.size > 0 && this.#asks.has(row)
+  }
+
+  isInvited(row: number): boolean {
+    return this.#asksOf(row).some(({ lane }) => lane === undefined)
+  }
+
+  *waiting(): Generator<Ask> {
+    for (const asks of this.#asks.values()) yield* asks.values()
+  }
+
+  /** Queues the step unless it is known. Returns whether it is invited. */
+  ask(row: number, key: string, uses: Amounts, now: number): boolean {
+    const asks = this.#asks.get(row) ?? new Map<string, Ask>()
+    let ask = asks.get(key)
+    if (ask !== undefined && String(ask.uses) !== String(uses)) {
+      this.delete(row, key)
+      return this.ask(row, key, uses, now)
+    }
+    if (ask === undefined) {
+      const subject = this.#components.table.subjectOf(row)
+      this.#asks.set(
+        row,
+        asks.set(key, (ask = { row, key, uses, subject, lane: undefined, kept: [], at: 0, slot: -1 }))
+      )
+      this.#enqueue(ask, false)
+    }
+    this.review(now, ask)
+    return ask.lane === undefined
+  }
+
+  /** The table had no room after all. The step is the next of its tenant. */
+  putBack(row: number, key: string): void {
+    const ask = this.#asks.get(row)?.get(key)
+    if (ask === undefined || ask.lane !== undefined) return
+    this.#lapse(ask)
+    this.#enqueue(ask, true)
+  }
+
+  /** Without a `key`, it deletes all steps of the job. */
+  delete(row: number, key?: string): void {
+    const asks = this.#asks.get(row)
+    for (const ask of key === undefined ? this.#asksOf(row) : [asks?.get(key)]) {
+      if (ask === undefined) continue
+      this.#lapse(ask)
+      this.#dequeue(ask)
+      asks!.delete(ask.key)
+    }
+    if (asks?.size === 0) this.#asks.delete(row)
+  }
+
+  /** Invites the steps that have room now. `asking` need not be told. */
+  review(now: number, asking?: Ask): void {
+    for (let ask = this.#invitations.take(now); ask !== undefined; ask = this.#invitations.take(now)) this.#lapse(ask)
+    for (let due = this.#rechecks.take(now); due !== undefined; due = this.#rechecks.take(now)) this.#activate(due.lane)
+    const blocked = new Set<string>()
+    let groups = [...this.#groups.values()].sort((a, b) => a.servedAt - b.servedAt)
+    while (groups.length > 0) groups = groups.filter((group) => this.#inviteNext(group, blocked, now, asking))
+  }
+
+  /** Returns false if the group has to wait. It then adds the shared bound for which it waits to `blocked`. */
+  #inviteNext(group: Group, blocked: Set<string>, now: number, asking: Ask | undefined): boolean {
+    const { lanes } = group
+    for (let lane = lanes.first; lane !== undefined; lane = lanes.first) {
+      const ask = lane.asks.values().next().value!
+      if (this.#heldResource(ask, now) !== undefined) return false
+      // An estimate above a rate that was lowered is invited, so that it gets its error.
+      const needs = this.#needsOf(ask).filter(([bound, amount]) => roomAt(bound, amount) < Number.POSITIVE_INFINITY)
+      const full = needs.filter(([bound, amount]) => !this.#fits(bound, amount, now)).map(([bound]) => bound)
+      if (full.some(({ tenant }) => tenant !== '')) {
+        lanes.deactivate(lane)
+        lane.recheck.at = now + RECHECK_MS
+        this.#rechecks.add(lane.recheck)
+        continue
+      }
+      for (const { key } of full) blocked.add(key)
+      if (needs.some(([{ key }]) => blocked.has(key))) return false
+      lanes.charge(
+        lane,
+        ask.uses.reduce((cost, [, amount]) => cost + amount, 0)
+      )
+      group.servedAt = ++this.#served
+      this.#dequeue(ask)
+      ask.kept = needs.map(([{ key }, amount]) => [key, amount])
+      for (const [key, amount] of ask.kept) this.#kept.set(key, sum(this.#kept.get(key) ?? 0, amount))
+      ask.at = now + INVITATION_MS
+      this.#invitations.add(ask)
+      if (ask !== asking) this.#components.invited(ask.row, ask.key)
+      return true
+    }
+    return false
+  }
+
+  limitOf(row: number, now: number): Selector | undefined {
+    const ask = this.#asksOf(row).find(({ lane }) => lane !== undefined)
+    if (ask === undefined) return undefined
+    const resource = this.#heldResource(ask, now)
+    const needs = this.#needsOf(ask)
+    const [bound] = needs.find(([one, amount]) => !this.#fits(one, amount, now)) ?? needs.at(-1) ?? []
+    return resource === undefined ? bound && selectorOf(bound.rate!) : { resource }
+  }
+
+  #heldResource({ subject, uses }: Ask, now: number): string | undefined {
+    return uses.find(([resource]) => this.#components.table.limits.heldUntil(subject.agent, resource) > now)?.[0]
+  }
+
+  #needsOf({ subject, uses }: Ask): (readonly [Bound, number])[] {
+    const { limits } = this.#components.table
+    return uses.flatMap(([resource, amount]) =>
+      limits.boundsOf(subject, resource).map((bound) => [bound, amount] as const)
+    )
+  }
+
+  #fits(bound: Bound, amount: number, now: number): boolean {
+    return roomAt(bound, sum(amount, this.#kept.get(bound.key) ?? 0)) <= now
+  }
+
+  #asksOf(row: number): Ask[] {
+    return [...(this.#asks.get(row)?.values() ?? [])]
+  }
+
+  #enqueue(ask: Ask, isFirst: boolean): void {
+    const { agent, type, tenant } = ask.subject
+    const key = JSON.stringify([agent, type, ask.uses.map(([resource]) => resource)])
+    const group = this.#groups.get(key) ?? { key, lanes: new FairQueue<AskLane>(), servedAt: this.#served }
+    const owner = this.#components.ownerOf(ask.row)
+    const lane = (ask.lane = group.lanes.get(owner, tenant) ?? group.lanes.add(new AskLane(group, owner, tenant)))
+    this.#groups.set(key, group)
+    lane.asks = isFirst ? new Set([ask, ...lane.asks]) : lane.asks.add(ask)
+    if (lane.recheck.slot < 0) this.#activate(lane)
+  }
+
+  #activate(lane: AskLane): void {
+    const { subject } = lane.asks.values().next().value!
+    lane.group.lanes.activate(lane, this.#components.table.limits.weightOf(subject))
+  }
+
+  #dequeue(ask: Ask): void {
+    const { lane } = ask
+    ask.lane = undefined
+    if (!lane?.asks.delete(ask) || lane.asks.size > 0) return
+    this.#rechecks.remove(lane.recheck)
+    lane.group.lanes.delete(lane)
+    if (lane.group.lanes.size === 0) this.#groups.delete(lane.group.key)
+  }
+
+  #lapse(ask: Ask): void {
+    this.#invitations.remove(ask)
+    for (const [key, amount] of ask.kept.splice(0)) {
+      const left = sum(this.#kept.get(key) ?? 0, -amount)
+      if (left > 0) this.#kept.set(key, left)
+      else this.#kept.delete(key)
+    }
+    // Fractions may leave a remainder.
+    if (this.#invitations.size === 0) this.#kept.clear()
+  }
+}

@@ -1,0 +1,257 @@
+/** Decides which queued job is sent next, and when. Its state is in the leader's memory. */
+
+import type { Limit } from '../../../protocols/replicated-jobs/limits.ts'
+import { FairQueue, Lane } from './fair-queue.ts'
+import type { Flow, JobTable } from './job-table.ts'
+import { type Bound, boundsIn, type Scope, weightIn } from './limit-table.ts'
+import { Places } from './places.ts'
+import { NONE, RowList } from './rows.ts'
+
+/** In place of a row's link: the row is not in its lane. */
+const TAKEN = -2
+
+export interface SchedulerComponents {
+  readonly table: JobTable
+  /** Whether the table's owners are names that access rules vouch for. */
+  hasRules(): boolean
+  /** Whether a worker that has not reported may hold jobs of the agent. */
+  awaits(agent: string): boolean
+  /** The flow may have a job to send now. */
+  unblocked(queue: FlowQueue): void
+  /** The run that has asked for a place has one now. */
+  placed(row: number): void
+}
+
+class JobLane extends Lane {
+  readonly queue: FlowQueue
+  /** The rows that are not taken, in the order of the flow's queue. */
+  readonly rows = new RowList()
+  /** The number of all its rows. */
+  size = 0
+
+  constructor(queue: FlowQueue, owner: string, tenant: string) {
+    super(owner, tenant)
+    this.queue = queue
+  }
+}
+
+/** The queued jobs of one flow. */
+export class FlowQueue {
+  readonly flow: Flow
+  readonly lanes: FairQueue<JobLane> = new FairQueue()
+  /** The scopes with limits for its jobs. */
+  scopes: readonly Scope[]
+  taken = 0
+  /** Flows that share a limit take turns in this order. */
+  servedAt = 0
+
+  constructor(flow: Flow, scopes: readonly Scope[]) {
+    this.flow = flow
+    this.scopes = scopes
+  }
+
+  /** Whether anything but the order of the queue decides its next job. */
+  get isContended(): boolean {
+    return this.lanes.size > 1 || this.scopes.length > 0
+  }
+}
+
+/**
+ * A queued job is either in the lane of its tenant, or *taken*: loaded, held by a worker or skipped.
+ *
+ * Invariants:
+ * - Only a taken job has a place, and a job loses its place at the latest when it leaves the flow's queue.
+ * - A lane with rows is active, unless it waits for a limit of its tenant.
+ */
+export class Scheduler {
+  readonly places: Places<JobLane | FlowQueue>
+  readonly queues: Map<Flow, FlowQueue> = new Map()
+  readonly #components: SchedulerComponents
+  readonly #lanes: (JobLane | undefined)[] = []
+  /** By row. `order` rises along the flow's queue. */
+  #links = { previous: new Int32Array(0), next: new Int32Array(0), order: new Float64Array(0) }
+  #added = 0
+  #served = 0
+
+  constructor(components: SchedulerComponents) {
+    this.#components = components
+    this.places = new Places({
+      boundsOf: (row) => this.boundsOf(row),
+      placed: components.placed,
+      unblocked: (waiter) => {
+        if (waiter instanceof JobLane) this.#activate(waiter)
+        components.unblocked(waiter instanceof JobLane ? waiter.queue : waiter)
+      }
+    })
+  }
+
+  /**
+   * Returns the job to send next, or `NONE` if all have to wait. The caller then takes it. With `newest`, it is the last
+   * job of its lane. `now` is in ms since 1970.
+   */
+  next(queue: FlowQueue, now: number, newest = false): number {
+    const { table, awaits } = this.#components
+    const { flow, lanes, scopes } = queue
+    if (table.pauses.size > 0 && table.pauses.covers(flow)) return NONE
+    for (let lane = lanes.first; lane !== undefined; lane = lanes.first) {
+      const bounds = boundsIn(scopes, lane.tenant)
+      if (bounds.length > 0 && awaits(flow.agent)) return NONE
+      const full = bounds.length > 0 ? this.places.refusal(bounds, now) : undefined
+      if (full === undefined) return newest ? lane.rows.tail : lane.rows.head
+      this.places.wait(full, full.tenant === '' ? queue : lane, now)
+      if (full.tenant === '') return NONE
+      lanes.deactivate(lane)
+    }
+    return NONE
+  }
+
+  /** Takes the job that `next` has returned, and gives it a place. */
+  take(row: number): void {
+    const lane = this.#lanes[row]!
+    lane.queue.lanes.charge(lane, 1)
+    lane.queue.servedAt = ++this.#served
+    this.skip(row)
+    if (lane.queue.scopes.length > 0) this.places.hold(row, true)
+  }
+
+  /** Takes a job out of turn, without a place. */
+  skip(row: number): void {
+    const lane = this.#lanes[row]
+    if (lane === undefined || this.isTaken(row)) return
+    lane.rows.remove(this.#links, row)
+    this.#links.previous[row] = TAKEN
+    lane.queue.taken++
+    if (lane.rows.size === 0) lane.queue.lanes.deactivate(lane)
+  }
+
+  isTaken(row: number): boolean {
+    return this.#lanes[row] !== undefined && this.#links.previous[row] === TAKEN
+  }
+
+  /** Whether a taken job may start now. If so, it has a place. */
+  admit(row: number, now: number): boolean {
+    const { table, awaits } = this.#components
+    if (table.isPaused(row)) return false
+    const bounds = this.boundsOf(row)
+    if (bounds.length === 0 || this.places.mayStart(row)) return true
+    this.places.release(row)
+    if (awaits(table.flowOf(row).agent) || this.places.refusal(bounds, now) !== undefined) return false
+    this.places.hold(row, true)
+    return true
+  }
+
+  /** Returns a taken job to its position in its lane. */
+  putBack(row: number): void {
+    if (!this.isTaken(row)) return
+    const lane = this.#lanes[row]!
+    this.places.release(row)
+    lane.queue.taken--
+    lane.queue.lanes.refund(lane, 1)
+    this.#insert(lane, row)
+    this.#components.unblocked(lane.queue)
+  }
+
+  /** The row has entered its flow's queue. With `isFirst`, it goes ahead of its tenant's other jobs. */
+  add(flow: Flow, row: number, isFirst = false): FlowQueue {
+    const { table } = this.#components
+    let queue = this.queues.get(flow)
+    if (queue === undefined) this.queues.set(flow, (queue = new FlowQueue(flow, this.#scopesOf(flow))))
+    const tenant = table.tenantOf(row)
+    const owner = this.ownerOf(row)
+    const lane = queue.lanes.get(owner, tenant) ?? queue.lanes.add(new JobLane(queue, owner, tenant))
+    if (row >= this.#links.order.length) this.#grow(table.rows.status.length)
+    this.#lanes[row] = lane
+    this.#links.order[row] = isFirst ? -++this.#added : ++this.#added
+    lane.size++
+    this.#insert(lane, row)
+    return queue
+  }
+
+  /** The row is about to leave its flow's queue. */
+  remove(row: number): void {
+    const lane = this.#lanes[row]!
+    const { queue } = lane
+    this.skip(row)
+    this.places.release(row)
+    this.#lanes[row] = undefined
+    queue.taken--
+    if (--lane.size > 0) return
+    queue.lanes.delete(lane)
+    if (queue.lanes.size === 0) this.queues.delete(queue.flow)
+  }
+
+  /** A limit has changed. All places are free, so the caller must admit or hold each taken job again. */
+  reset(): void {
+    this.places.clear()
+    for (const queue of this.queues.values()) {
+      queue.scopes = this.#scopesOf(queue.flow)
+      for (const lane of queue.lanes.lanes()) {
+        queue.lanes.deactivate(lane)
+        this.#activate(lane)
+      }
+    }
+  }
+
+  /** The number of the flow's oldest jobs among which the job is. It may be too high. */
+  reachOf(row: number): number {
+    const { queue, rows } = this.#lanes[row]!
+    const isOldest = queue.lanes.size === 1 && rows.head === row && this.#links.order[row]! > 0
+    return isOldest ? queue.taken + 1 : queue.flow.queue.size
+  }
+
+  boundsOf(row: number): readonly Bound[] {
+    const lane = this.#lanes[row]
+    return lane === undefined ? [] : boundsIn(lane.queue.scopes, lane.tenant)
+  }
+
+  /** Whether a concurrency limit applies to a queued job. */
+  isLimited(row: number): boolean {
+    return this.boundsOf(row).some(({ concurrency }) => concurrency !== undefined)
+  }
+
+  /** The limit that keeps a queued job from starting or going on. */
+  limitOf(row: number, now: number): Limit | undefined {
+    const full = this.places.has(row) ? undefined : this.places.refusal(this.boundsOf(row), now)
+    return full && (this.places.isFull(full) ? full.concurrency : full.rate)
+  }
+
+  /**
+   * The owner whose share the job's tenant is part of. A child counts for the owner of its root. Without rules, an owner
+   * is only a process, and the jobs without a tenant always share one lane.
+   */
+  ownerOf(row: number): string {
+    const { table, hasRules } = this.#components
+    if (table.rows.tenant[row] === 0 || !hasRules()) return ''
+    let root = row
+    while (table.family.parentOf(root) !== NONE) root = table.family.parentOf(root)
+    return table.ownerOf(root)
+  }
+
+  #scopesOf(flow: Flow): readonly Scope[] {
+    const { limits } = this.#components.table
+    return limits.size === 0 ? [] : limits.scopesOf(flow)
+  }
+
+  /** A job that comes back is near the head, and a new one is at the tail. */
+  #insert(lane: JobLane, row: number): void {
+    const { next, order } = this.#links
+    const { rows } = lane
+    let after = rows.size === 0 || order[rows.tail]! < order[row]! ? NONE : rows.head
+    while (after !== NONE && order[after]! < order[row]!) after = next[after]!
+    rows.insert(this.#links, row, after)
+    this.#activate(lane)
+  }
+
+  #activate(lane: JobLane): void {
+    const { queue, rows, tenant, slot } = lane
+    if (slot < 0 && rows.size > 0) queue.lanes.activate(lane, weightIn(queue.scopes, tenant))
+  }
+
+  #grow(size: number): void {
+    const old = this.#links
+    this.#links = { previous: new Int32Array(size), next: new Int32Array(size), order: new Float64Array(size) }
+    for (const column of ['previous', 'next', 'order'] as const) this.#links[column].set(old[column])
+    // An array with a large gap would become a dictionary.
+    while (this.#lanes.length < size) this.#lanes.push(undefined)
+  }
+}

@@ -1,0 +1,78 @@
+/** Sizes the set of a flow's jobs that the leader has loaded and that have not started. */
+
+import type { FlowQueue } from '../core/scheduler.ts'
+import type { JobSend, Occupancy } from './job-send.ts'
+
+export const MAX_JOBS = 1_024
+const MIN_JOBS = 2
+/** A job that starts this much later than the quickest one has waited for a slot. */
+const WAIT_MS = 50
+/** A longer time from loading a job to hearing of its start is a wait, and not a round trip. */
+const MAX_ROUND_TRIP_MS = 500
+/** The jobs that may wait for particular workers, for each other worker, without keeping further jobs from the pool. */
+const TIED_JOBS = 8
+
+/**
+ * A new tenant waits behind the loaded jobs, and they hold places. The window of a contended flow therefore follows the
+ * demand: it grows with each job that starts at once, and shrinks with each that has waited. Times are monotonic ms.
+ */
+export class Window implements Occupancy {
+  readonly queue: FlowQueue
+  jobs = 0
+  bytes = 0
+  /** Undefined while the flow is not contended. */
+  size: number | undefined
+  /** The jobs that an earlier leader has started, or may have sent to a worker that has not reported. */
+  held: number[] | undefined
+  /** The jobs that could not be read, and when they are tried again. */
+  unreadable: number[] = []
+  retryAt = Number.POSITIVE_INFINITY
+  /** The window waits for a page, or for a longer reach. */
+  waiting = false
+  /** The newest jobs that it may load beyond its size, and when it next gets more of them. */
+  probes = 0
+  probesAt = 0
+  #least = MIN_JOBS
+  #roundTrip = MAX_ROUND_TRIP_MS
+  readonly #wake: (window: Window) => void
+
+  constructor(queue: FlowQueue, wake: (window: Window) => void) {
+    this.queue = queue
+    this.#wake = wake
+  }
+
+  enter(bytes: number): void {
+    this.jobs++
+    this.bytes += bytes
+  }
+
+  leave(bytes: number, startedAfter?: number): void {
+    if (this.size !== undefined && startedAfter !== undefined) {
+      this.#roundTrip = Math.min(this.#roundTrip, startedAfter)
+      if (startedAfter > this.#roundTrip + WAIT_MS) this.size = Math.max(this.#least, this.size - 1)
+      else if (2 * this.jobs >= this.size) this.size = Math.min(MAX_JOBS, this.size + 1)
+    }
+    this.jobs--
+    this.bytes -= bytes
+    this.#wake(this)
+  }
+
+  get mayHaveSurplus(): boolean {
+    return this.size !== undefined && (this.jobs > MIN_JOBS || this.jobs >= this.size)
+  }
+
+  /** The flow has become contended. Returns the jobs to put back. `sends` are the loaded ones, oldest first. */
+  contend(sends: readonly JobSend[]): JobSend[] {
+    return sends.slice((this.size = this.#least = MIN_JOBS))
+  }
+
+  /** Shrinks by the jobs that have waited too long, and returns as many to put back. */
+  trim(sends: readonly JobSend[], workers: number, now: number): JobSend[] {
+    const late = sends.filter(({ since }) => now - since > this.#roundTrip + 2 * WAIT_MS)
+    const tied = late.filter(({ holder, wanted }) => (holder ?? wanted?.peer ?? wanted?.key) !== undefined).length
+    this.#least = MIN_JOBS + Math.min(tied, TIED_JOBS * Math.max(0, workers - 1))
+    const kept = sends.length - Math.max(0, late.length - this.#least)
+    this.size = Math.max(this.#least, kept < sends.length ? Math.min(this.size!, kept) : this.size!)
+    return sends.slice(kept)
+  }
+}

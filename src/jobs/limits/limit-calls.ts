@@ -1,0 +1,57 @@
+/** The leader's side of the calls that set, remove and list limits. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { LimitResult, MAX_LIMITS } from '../../../protocols/replicated-jobs/limits.ts'
+import type { CallOf } from '../../../protocols/replicated-jobs/messages.ts'
+import { CONTROL_PLANE } from '../../base/core/control-plane.ts'
+import { selectorOf } from '../core/limit-table.ts'
+import { awaitRecalls } from '../leader/pause-calls.ts'
+import type { Serving } from '../leader/queries.ts'
+import type { JobLimit } from '../types.ts'
+import { checkSelector, checkSettings } from './declaration.ts'
+import { describeLimits, keyOf, sortedLimits } from './limit-use.ts'
+
+const PAGE_LIMITS = 200
+
+/** `after` continues the list, and is undefined at its end. */
+export interface LimitsReply {
+  readonly limits: readonly JobLimit[]
+  readonly after: string | undefined
+}
+
+/** Resolves with whether the call has changed anything. */
+export async function setLimit(parts: Serving, peer: string, call: CallOf<'limit'>): Promise<boolean> {
+  const { state, access, proposer, scheduler, dispatcher, feeder, confirm, emit } = parts
+  const selector = checkSelector(selectorOf(call))
+  const settings = call.settings && checkSettings(selector, call.settings)
+  const owner = access.pauser(peer, call, selector.agent ?? CONTROL_PLANE, 'A limit')
+  // Without limits the group may still be of an earlier version, which keeps a rollback open.
+  if (settings === undefined && state.table.limits.size === 0) return confirm().then(() => false)
+  proposer.requireWaits('A limit')
+  const index = proposer.add({ kind: 'limit', limit: { ...selector, settings, owner } })
+  const result = (await proposer.committed).results[index]
+  if (result === LimitResult.full)
+    throw new MeshError(
+      'ERR_CONFIG',
+      `The control plane keeps about ${MAX_LIMITS} limits. Use the tenant '*', or remove some.`
+    )
+  if (result === LimitResult.unchanged) return false
+  scheduler.reset()
+  dispatcher.review()
+  feeder.review()
+  emit({ kind: 'job-limit-changed', limit: selector, isRemoved: settings === undefined, by: owner })
+  await awaitRecalls(parts, () => dispatcher.recalled())
+  return true
+}
+
+/** Call within `Queries.scan`. */
+export function listLimits(parts: Serving, peer: string, call: CallOf<'limits'>): LimitsReply {
+  const { state, access } = parts
+  const shown = sortedLimits(state.table.limits)
+    .values()
+    .filter((limit) => keyOf(limit) > (call.after ?? ''))
+    .filter(({ agent = CONTROL_PLANE }) => !access.hasRules || access.mayPause(peer, call, agent))
+    .take(PAGE_LIMITS)
+    .toArray()
+  return { limits: describeLimits(parts, shown), after: shown.length < PAGE_LIMITS ? undefined : keyOf(shown.at(-1)!) }
+}

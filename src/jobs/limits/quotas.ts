@@ -1,0 +1,125 @@
+/** The leader's queues of the steps that wait for their `uses`. */
+
+import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import type { AcquireReply, Estimate, Selector } from '../../../protocols/replicated-jobs/limits.ts'
+import type { CallOf } from '../../../protocols/replicated-jobs/messages.ts'
+import { aliasOf } from '../core/id-index.ts'
+import { QuotaQueue } from '../core/quota-queue.ts'
+import { amountOf } from '../core/usage-table.ts'
+import type { Dispatching } from '../leader/job-dispatcher.ts'
+import { checkAttempt } from '../leader/step-reader.ts'
+import { describeJob } from '../records.ts'
+import { describeSelector } from './declaration.ts'
+
+const WAIT: AcquireReply = { status: 'wait' }
+
+/** The table spends each estimate, so no change of leader can exceed a rate or a budget. This only says who is next. */
+export class Quotas {
+  readonly queue: QuotaQueue
+  readonly #components: Dispatching
+
+  constructor(components: Dispatching) {
+    const { state, scheduler } = (this.#components = components)
+    this.queue = new QuotaQueue({
+      table: state.table,
+      ownerOf: (row) => scheduler.ownerOf(row),
+      invited: (row, key) => this.#tell(row, key)
+    })
+    for (const row of state.table.parked.keys()) this.changed(row)
+  }
+
+  async acquire(peer: string, call: CallOf<'acquire'>): Promise<AcquireReply> {
+    const { clock, state, proposer } = this.#components
+    const { agent, id, attempt, key, nonce, uses } = call
+    const { table } = state
+    const row = checkAttempt(this.#components, peer, { ...call, version: 3 })
+    const estimate = { key, nonce, uses }
+    const at = Math.floor(clock.now())
+    proposer.requireWaits('A step with "uses"')
+    if (table.usage.isGranted(row, estimate)) return { status: 'granted', at }
+    const refusal = this.#refusal(row, estimate)
+    if (refusal !== undefined) {
+      this.queue.delete(row, key)
+      return this.#explain(refusal)
+    }
+    if (uses.length === 0) return { status: 'granted', at }
+    if (!this.queue.ask(row, key, uses, at)) return WAIT
+    const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer, amount: 0 }
+    const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, setbacks: { estimate } })
+    const result = (await proposer.committed).results[index]
+    if (result === UpdateResult.full && this.#refusal(row, estimate) === undefined) {
+      this.queue.putBack(row, key)
+      return WAIT
+    }
+    this.queue.delete(row, key)
+    return result === UpdateResult.applied ? { status: 'granted', at } : this.acquire(peer, call)
+  }
+
+  #refusal(row: number, estimate: Estimate): Refusal | undefined {
+    const { table } = this.#components.state
+    for (const [resource, amount] of estimate.uses) {
+      for (const { rate } of table.limits.boundsOf(table.subjectOf(row), resource)) {
+        if (rate === undefined || amount <= rate.settings!.rate!) continue
+        const summary = `It uses ${amount} of "${resource}", but the limit for ${describeSelector(rate)} has a rate of ${rate.settings!.rate}.`
+        return {
+          code: 'ERR_CONFIG',
+          row,
+          why: () => `${summary} Lower the estimate or raise the limit, then retry the job.`
+        }
+      }
+    }
+    const excess = table.undoing.has(row) ? undefined : table.usage.excessOf(row, estimate)
+    if (excess === undefined) return undefined
+    const { resource, budget, used, inFlight } = excess
+    const needs = amountOf(estimate.uses, resource)
+    const use = `${used} used${inFlight > 0 ? `, ${inFlight} in running steps` : ''}${needs > 0 ? `, and ${needs} more needed` : ''}`
+    const why = (job: string): string =>
+      `${job} has a budget of ${budget} for "${resource}", with ${use}. Retry that job with a larger budget.`
+    return { code: 'ERR_BUDGET_EXCEEDED', row: excess.row, why }
+  }
+
+  async #explain({ code, row, why }: Refusal): Promise<AcquireReply> {
+    const { state } = this.#components
+    const { agent } = state.table.flowOf(row)
+    const id = await state.readPartly(row, undefined, ({ job }) => job.id)
+    return { status: 'refused', code, why: why(describeJob({ agent, id: id ?? '' })) }
+  }
+
+  /** The limit, or the held resource, for which a step of the job waits. */
+  limitOf(row: number): Selector | undefined {
+    return this.queue.limitOf(row, this.#components.clock.now())
+  }
+
+  /** Follows the table. A job may park just after its invitation, or with a request that only an earlier leader had. */
+  changed(row: number): void {
+    const { table } = this.#components.state
+    if (table.awaitsQuota(row)) {
+      if (!this.queue.has(row) || this.queue.isInvited(row)) queueMicrotask(() => this.#tell(row, ''))
+    } else if (this.queue.has(row) && !table.isQueued(row)) this.queue.delete(row)
+  }
+
+  #tell(row: number, key: string): void {
+    const { state, proposer, dispatcher } = this.#components
+    const { table } = state
+    if (!table.awaitsQuota(row)) {
+      if (key !== '') dispatcher.proceed(row, key)
+      return
+    }
+    // An alias needs no page.
+    const address = {
+      agent: table.flowOf(row).agent,
+      id: aliasOf(table.rows, row),
+      sequence: table.rows.sequence[row]!
+    }
+    const rest = { isAlias: true, attempt: 0, worker: '', amount: 0, setbacks: undefined }
+    if (table.observer !== undefined) proposer.add({ kind: 'woken', ...address, ...rest, ...NO_VALUE })
+  }
+}
+
+interface Refusal {
+  readonly code: Extract<AcquireReply, { status: 'refused' }>['code']
+  /** The job that the message names. */
+  readonly row: number
+  why(job: string): string
+}

@@ -1,0 +1,49 @@
+/** Records what one call of a step's function uses. */
+
+import { type Amounts, MAX_AMOUNT, MAX_RESOURCES, type StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
+import { optionError } from '../../base/core/option-errors.ts'
+import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
+import { transientOf } from '../../delivery/transient-error.ts'
+import { amountsOf } from '../../messaging/options/terms.ts'
+import type { StepContext } from '../../messaging/step.ts'
+import { sum } from '../core/rate-window.ts'
+
+/** How long a rate limit without `Retry-After` holds its resources. */
+const DEFAULT_HOLD_MS = 1_000
+
+export class StepMeter {
+  readonly #granted: Amounts
+  readonly #grantedAt: number
+  readonly #used = new Map<string, number>()
+
+  /** `grantedAt` is by the leader's clock. */
+  constructor(granted: Amounts, grantedAt: number) {
+    this.#granted = granted
+    this.#grantedAt = grantedAt
+  }
+
+  /** Throws `ERR_CONFIG`. */
+  add(amounts: Parameters<StepContext['used']>[0]): void {
+    for (const [resource, amount] of amountsOf('used', amounts)) {
+      if (this.#used.size === MAX_RESOURCES && !this.#used.has(resource))
+        throw optionError('used', `a step can report up to ${MAX_RESOURCES} resources.`)
+      this.#used.set(resource, Math.min(MAX_AMOUNT, sum(this.#used.get(resource) ?? 0, amount)))
+    }
+  }
+
+  /** The function has returned. An estimate counts unless it was corrected. */
+  returned(): StepUsage {
+    return this.#usage([...new Map([...this.#granted, ...this.#used])], 0)
+  }
+
+  /** The function has thrown. `now` is in ms since 1970. */
+  threw(error: unknown, now: number): StepUsage {
+    const { isRateLimit, retryAfter = DEFAULT_HOLD_MS } = transientOf(error, now) ?? {}
+    const holds = isRateLimit && this.#granted.length > 0
+    return this.#usage([...this.#used], holds ? Math.min(Math.ceil(retryAfter), MAX_RETRY_AFTER) : 0)
+  }
+
+  #usage(used: Amounts, holdMs: number): StepUsage {
+    return { used, granted: this.#granted, grantedAt: this.#grantedAt, holdMs }
+  }
+}
