@@ -8,6 +8,7 @@ import type { PositionRecord } from '../../protocols/replicated-topics/messages.
 import type {
   JobCounts,
   JobFailureGroup,
+  JobLimit,
   JobPause,
   JobRecord,
   JobState,
@@ -61,6 +62,7 @@ export interface Calls {
   pauses(params: Record<string, never>): JobPause[]
   /** Returns whether it changed anything. */
   setPaused(params: Queue & { isPaused: boolean }): boolean
+  limits(params: Record<string, never>): JobLimit[]
   schedules(params: Record<string, never>): ScheduleRecord[]
   scheduleData(params: { name: string }): Preview | null
   runSchedule(params: { name: string }): JobName
@@ -75,9 +77,17 @@ type JobName = Pick<JobRecord, 'agent' | 'id'>
 
 /** A `JobFilter` as the user has typed it. `id` is the prefix. */
 export type JobQuery = { state?: JobState | undefined } & {
-  [Key in 'agent' | 'id' | 'type' | 'errorCode' | 'waitingFor' | 'since' | 'until' | 'parentAgent' | 'parentId']?:
-    | string
-    | undefined
+  [Key in
+    | 'agent'
+    | 'id'
+    | 'type'
+    | 'tenant'
+    | 'errorCode'
+    | 'waitingFor'
+    | 'since'
+    | 'until'
+    | 'parentAgent'
+    | 'parentId']?: string | undefined
 }
 
 export type Queue = Pick<JobPause, 'agent' | 'type'>

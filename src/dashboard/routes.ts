@@ -65,6 +65,7 @@ export function routesOf(
     countJobs: forward('dashboardCountJobs'),
     pauses: forward('dashboardPauses'),
     setPaused: forward('dashboardSetPaused'),
+    limits: forward('jobs.limits'),
     changeJobs: stream('dashboardChangeJobs'),
     ordinaryJobs: forward('dashboardOrdinaryJobs'),
     positions: forward('dashboardPositions'),

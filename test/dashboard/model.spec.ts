@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { exampleOf, signatureOf } from '../../src/dashboard/web/model/example.ts'
 import { shareOf } from '../../src/dashboard/web/model/jobs.ts'
 import { labelPoints, layOut } from '../../src/dashboard/web/model/layout.ts'
+import { amountsText, periodText, usageRows } from '../../src/dashboard/web/model/limits.ts'
 import { Mesh } from '../../src/dashboard/web/model/mesh.ts'
 import { problemsOf } from '../../src/dashboard/web/model/problems.ts'
 import { foldSpans, type Span, timelineOf } from '../../src/dashboard/web/model/timeline.ts'
@@ -13,6 +14,18 @@ function span(spanId: string, more: Partial<Span> = {}): Span {
 }
 
 describe("the dashboard's page", () => {
+  it('shows small amounts, unused budgets, and resources named like inherited members', () => {
+    assert.equal(
+      amountsText({ dollars: 0.1 + 0.2, cents: 2e-5, tokens: 1_234_567 }),
+      '0.3 dollars, 0.00002 cents, 1,234,567 tokens'
+    )
+    assert.deepEqual(usageRows({ totalUsage: { constructor: 2 }, budget: { tokens: 5 } }), [
+      { resource: 'constructor', own: 0, total: 2, budget: undefined },
+      { resource: 'tokens', own: 0, total: 0, budget: 5 }
+    ])
+    assert.deepEqual([undefined, 60_000, 90_000].map(periodText), ['1 s', '1 min', '1 min 30 s'])
+  })
+
   it('draws progress as a bar only if its scale is known', () => {
     const share = (text: string, cut = 0) => shareOf({ text, cut })
     assert.deepEqual([share('{"percent":40}'), share('{"done":1,"total":4}')], [0.4, 0.25])

@@ -5,10 +5,16 @@ import type { Preview } from '../../api.ts'
 const NONE = '–'
 const WHOLE = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const PRECISE = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 })
+const FRACTION = new Intl.NumberFormat('en', { maximumSignificantDigits: 6 })
 const CLOCK = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' })
 
 export function count(value: number | undefined): string {
   return value === undefined ? NONE : WHOLE.format(value)
+}
+
+/** An amount of a resource, which may be a small fraction, such as a price. */
+export function amount(value: number | undefined): string {
+  return value !== undefined && value < 100_000 ? FRACTION.format(value) : count(value)
 }
 
 export function plural(value: number, noun: string): string {

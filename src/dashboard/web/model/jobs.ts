@@ -17,6 +17,7 @@ export interface JobTotals {
 /** The labels of the filters that 0.2.0 lacks. */
 export const REFINEMENTS = {
   type: 'Type',
+  tenant: 'Tenant',
   errorCode: 'Error code',
   waitingFor: 'Waiting for',
   since: 'Since',

@@ -10,9 +10,11 @@ import { type Column, Table } from '../components/table.tsx'
 import { useCall, useHold, usePoll } from '../hooks.ts'
 import { age, count, plural } from '../model/format.ts'
 import { actionOn, isRefined, queueName, shareOf } from '../model/jobs.ts'
+import { limitName } from '../model/limits.ts'
 import type { Mesh, Tone } from '../model/mesh.ts'
 import { href, updateQuery } from '../route.ts'
 import { type JobActions, type JobsCardProps, VERBS } from './job-actions.tsx'
+import { TenantLink } from './job-limits.tsx'
 import { JOB_POLL_MS, JobLink, SLOW_POLL_MS, StateBadge, Time } from './job-parts.tsx'
 
 type Row = JobSummary & { hasLeft?: boolean }
@@ -102,7 +104,19 @@ export const AGENT_COLUMN: Column<Pick<JobSummary, 'agent' | 'type'>> = {
 
 function replicatedColumns(mesh: Mesh, actions: JobActions): Column<Row>[] {
   return [
-    { title: 'ID', cell: (job) => <JobLink {...job} /> },
+    {
+      title: 'ID',
+      cell: ({ agent, id, tenant }) => (
+        <>
+          <JobLink agent={agent} id={id} />
+          {tenant !== undefined && (
+            <small>
+              for <TenantLink agent={agent} tenant={tenant} />
+            </small>
+          )}
+        </>
+      )
+    },
     AGENT_COLUMN,
     {
       title: 'State',
@@ -152,13 +166,14 @@ function ErrorText({ code, message, tone }: Failure & { tone: Tone }) {
   )
 }
 
-function Remarks({ job: { error, progress, state, waitingFor, unreadNotifications } }: { job: JobSummary }) {
+function Remarks({ job: { error, progress, state, waitingFor, limitedBy, unreadNotifications } }: { job: JobSummary }) {
   const share = progress && shareOf(progress)
   return (
     <>
       {waitingFor && (
         <div class="clamped">Waits for {[...waitingFor.notifications, ...waitingFor.sleeps].join(', ')}</div>
       )}
+      {limitedBy && <div class="clamped">Limit: {limitName(limitedBy)}</div>}
       {unreadNotifications && <div>{plural(unreadNotifications, 'unread notification')}</div>}
       {error && <ErrorText {...error} tone={state === 'failed' ? 'bad' : 'warn'} />}
       {progress && state !== 'succeeded' && (

@@ -12,10 +12,10 @@ export const JOB_POLL_MS = 2_000
 /** For the calls that ask every node, or that may read many jobs. */
 export const SLOW_POLL_MS = 5_000
 
-export function StateBadge(job: Pick<JobSummary, 'state' | 'paused' | 'poolFailing' | 'undo'>) {
+export function StateBadge(job: Pick<JobSummary, 'state' | 'paused' | 'poolFailing' | 'limitedBy' | 'undo'>) {
   const { label, tone } = JOB_STATES[job.state]
   const undo = job.undo && UNDO_STATES[job.undo.state]
-  const obstacle = job.paused ? 'paused' : job.poolFailing && 'pool failing'
+  const obstacle = job.paused ? 'paused' : job.poolFailing ? 'pool failing' : job.limitedBy && 'limited'
   const text = [label, undo?.label, obstacle].filter(Boolean).join(', ')
   return <Badge tone={obstacle ? 'warn' : undo && undo.tone !== 'neutral' ? undo.tone : tone}>{text}</Badge>
 }

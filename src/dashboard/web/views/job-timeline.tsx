@@ -8,6 +8,7 @@ import { type Polled, useCall } from '../hooks.ts'
 import { duration, matches, previewText } from '../model/format.ts'
 import { type TimelineRow, timelineRows } from '../model/job-timeline.ts'
 import { traceText } from '../model/jobs.ts'
+import { amountsText } from '../model/limits.ts'
 import { href } from '../route.ts'
 import { JobLink, StateBadge } from './job-parts.tsx'
 
@@ -34,7 +35,15 @@ export function Timeline({ job, polled, now, search }: TimelineProps) {
       title: 'Name',
       cell: ({ name, child }) => (child ? <JobLink {...child} label={name} /> : <span title={name}>{name}</span>)
     },
-    { title: 'Outcome', cell: ({ outcome, child }) => (child ? <StateBadge {...child} /> : outcome) },
+    {
+      title: 'Outcome',
+      cell: ({ outcome, child, step }) => (
+        <>
+          {child ? <StateBadge {...child} /> : outcome}
+          <small>{amountsText(child?.totalUsage ?? step?.usage)}</small>
+        </>
+      )
+    },
     { title: 'Value or error', kind: 'wrap', cell: ({ step }) => step && <StepOutcome job={job} step={step} /> },
     { title: `0 to ${duration(length)}`, kind: 'wrap', cell: (row) => <span class="job-track">{bar(row)}</span> },
     { title: 'Start', number: ({ start }) => start && start - origin, format: duration },

@@ -9,9 +9,11 @@ import { AgentLink, NodeLink, TraceLink } from '../components/links.tsx'
 import { useCall } from '../hooks.ts'
 import { count, duration, percent } from '../model/format.ts'
 import { actionOn, gapText, outcomeOf, relative, shareOf, traceText } from '../model/jobs.ts'
+import { limitName } from '../model/limits.ts'
 import type { Mesh } from '../model/mesh.ts'
 import { href } from '../route.ts'
 import { type JobActions, useJobActions } from './job-actions.tsx'
+import { TenantLink, Usage } from './job-limits.tsx'
 import { Data, JOB_POLL_MS, JobLink, JobsFailure, SLOW_POLL_MS, StateBadge, Value } from './job-parts.tsx'
 import { Timeline } from './job-timeline.tsx'
 import { UndoNotice, Waits } from './job-waits.tsx'
@@ -76,6 +78,11 @@ function Details({ mesh, job, actions, children }: DetailsProps) {
           {waitReason} {dueAt !== undefined && `The next attempt is due at ${time(dueAt)}.`}
         </Notice>
       )}
+      {job.limitedBy && (
+        <Notice tone="neutral" title="Held by a limit">
+          The job waits for room under <a href={href('jobs', { agent })}>{limitName(job.limitedBy)}</a>.
+        </Notice>
+      )}
       {error && (
         <Notice tone={state === 'failed' ? 'bad' : 'warn'} title={error.code}>
           {state !== 'failed' && state !== 'succeeded' && `${failedAttempt} failed: `}
@@ -104,6 +111,7 @@ function Details({ mesh, job, actions, children }: DetailsProps) {
               facts={{
                 Agent: <AgentLink name={agent} />,
                 Type: <code>{job.type}</code>,
+                Tenant: job.tenant && <TenantLink agent={agent} tenant={job.tenant} />,
                 Paused: job.paused && <a href={href('jobs', { agent })}>until its queue is resumed</a>,
                 Parent: job.parent && <JobLink {...job.parent} />,
                 Attempts: submittedAt && count(job.attempts),
@@ -123,6 +131,7 @@ function Details({ mesh, job, actions, children }: DetailsProps) {
           </div>
         </Card>
         <div class="view">
+          <Usage job={job} />
           {progress && (
             <Card
               title="Progress"

@@ -12,6 +12,7 @@ import { isRefined, JOB_STATES, queueName, REFINEMENTS, STATE_NAMES } from '../m
 import { href, updateQuery } from '../route.ts'
 import { JobPage } from './job.tsx'
 import { type JobActions, type JobsCardProps, useJobActions } from './job-actions.tsx'
+import { Limits, Tenants } from './job-limits.tsx'
 import { FailureGroups, OrdinaryJobs, ReplicatedJobs } from './job-lists.tsx'
 import { JOB_POLL_MS, JobsFailure, SLOW_POLL_MS } from './job-parts.tsx'
 import { Schedules } from './schedules.tsx'
@@ -83,6 +84,8 @@ function Overview({ mesh, query }: Pick<ViewProps, 'mesh' | 'query'>) {
           <Loading>Asking the control plane…</Loading>
         </Card>
       )}
+      {selected && <Limits {...props} />}
+      {selected && <Tenants counts={selected} filter={filter} />}
       {!isRefined(filter) && <OrdinaryJobs mesh={mesh} filter={filter} />}
       {selected && selected.length > 0 && <AgentCounts counts={selected} actions={actions} />}
       {selected && <Schedules {...props} />}
