@@ -1,5 +1,5 @@
 /** The agents module of a worker. */
-import { type Context, defineAgent, type Message, type Node } from 'phoenix-mesh'
+import { type Context, defineAgent, type Message, type Node, type StepContext } from 'phoenix-mesh'
 import * as v from 'valibot'
 
 const { MODEL_URL = 'http://127.0.0.1:9000', DIGEST_CRON = '0 2 * * *' } = process.env
@@ -14,20 +14,24 @@ const assistant = defineAgent({
 
 export default async function start(node: Node): Promise<void> {
   await node.ready()
-  node.rateLimits.create('model', { capacity: 50, refillRate: 50, distributed: true })
+  await node.jobs.limit({ agent: 'assistant', resource: 'tokens' }, { rate: 400_000, per: 60_000 })
 
   /** Calls the model within the pool's quota, and stores each part of the reply as the job's progress. */
-  async function ask(prompts: string[], ctx: Context): Promise<string> {
-    await node.rateLimits.acquire('model', 1, { wait: true, signal: ctx.signal })
-    const response = await fetch(MODEL_URL, { method: 'POST', body: JSON.stringify(prompts), signal: ctx.signal })
-    // With the response as the cause, a 429 or a 503 counts as transient, and `Retry-After` applies.
-    if (!response.ok) throw new Error(`The model answered with status ${response.status}.`, { cause: response })
-    let reply = ''
-    for await (const part of response.body!.pipeThrough(new TextDecoderStream())) {
-      ctx.progress(part)
-      reply += part
+  function ask(prompts: string[], ctx: Context): Promise<string> {
+    async function call({ signal, used }: StepContext): Promise<string> {
+      const response = await fetch(MODEL_URL, { method: 'POST', body: JSON.stringify(prompts), signal })
+      // With the response as the cause, a 429 or a 503 counts as transient, and `Retry-After` applies.
+      if (!response.ok) throw new Error(`The model answered with status ${response.status}.`, { cause: response })
+      let reply = ''
+      for await (const part of response.body!.pipeThrough(new TextDecoderStream())) {
+        ctx.progress(part)
+        reply += part
+      }
+      // A real provider reports its usage. For the mock, a word is a token.
+      used({ tokens: reply.split(' ').length })
+      return reply
     }
-    return reply
+    return ctx.step('ask', call, { uses: { tokens: 1_000 } })
   }
 
   /** Jobs with one key run in order. A job may run twice, so it first looks for its own reply. */

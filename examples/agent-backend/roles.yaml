@@ -2,10 +2,10 @@
 - { effect: allow, action: vote, from: voter, to: control-plane }
 - { effect: allow, action: admin, from: voter, to: control-plane }
 
-# Workers run the assistant, share the model's quota and declare the nightly job.
+# Workers run the assistant, and declare its quota and the nightly job. `admin` also lets them pause it.
 - { effect: allow, action: host, from: worker, to: assistant }
 - { effect: allow, action: state, from: worker, to: assistant }
-- { effect: allow, action: limit, from: worker, to: model }
+- { effect: allow, action: admin, from: worker, to: assistant }
 - { effect: allow, action: send, from: worker, to: assistant, type: digest }
 
 # Front ends act for the two HTTP clients, which are named by their tokens.

@@ -184,15 +184,19 @@ describe('the recipes under failures [slow]', () => {
   it('keeps the quota and spends no retry while every worker is replaced, and then killed', async () => {
     await using kit = await jobsMesh({ workers: 6 })
     const { mesh, front, jobs, until } = kit
-    const [capacity, refillRate] = [2, 2]
+    // The window has room for 10 estimates of 4,000 tokens, and for 19 calls that each use 2,000.
+    const [rate, per, tokens] = [40_000, 10_000, 2_000]
     const calls: number[] = []
+    const refusals: number[] = []
     const start = async (i: number): Promise<void> => {
       const worker = mesh.nodes[i]!
-      worker.rateLimits.create('model', { capacity, refillRate, distributed: true })
-      const model = (): void => {
-        if (calls.push(mesh.now) % 10 === 0) throw Object.assign(new Error('Too many requests.'), { status: 429 })
+      await worker.jobs.limit({ resource: 'tokens' }, { rate, per })
+      const model = (text: string): object => {
+        if (calls.push(mesh.now) % 25 !== 0) return { text, tokens }
+        refusals.push(mesh.now)
+        throw Object.assign(new Error('Too many requests.'), { status: 429, retryAfter: 3_000 })
       }
-      const ask = recipeHandler('ask', { worker, model })
+      const ask = recipeHandler('ask', { model })
       await worker.agent('assistant', { receive: { ask: [ask, { concurrency: 2 }] } })
     }
     const ids = Array.from({ length: 60 }, (_, i) => `ask-${i}`)
@@ -211,9 +215,18 @@ describe('the recipes under failures [slow]', () => {
       await start(i + 2)
     }
     assert.ok(calls.length < ids.length)
-    for (const id of ids) await jobs.result('assistant', id, { timeout: 2 * MINUTE })
-    const busiest = Math.max(...calls.map((from) => calls.filter((at) => at >= from && at < from + 10_000).length))
-    assert.ok(busiest <= capacity + refillRate * 12 + 2, `${busiest} calls in 10 s`)
+    for (const id of ids) {
+      assert.equal(await jobs.result('assistant', id, { timeout: 2 * MINUTE }), id)
+      assert.deepEqual((await jobs.get('assistant', id))!.usage, { tokens })
+    }
+    const callsIn = (from: number, to: number): number => calls.filter((at) => at >= from && at < to).length
+    const busiest = Math.max(...calls.map((from) => callsIn(from, from + per)))
+    assert.ok(busiest > rate / 4_000 && busiest <= rate / tokens, `${busiest} calls in 10 s`)
+    // Calls that were granted before the leader heard of the 429 still go ahead.
+    assert.deepEqual(
+      refusals.map((at) => callsIn(at + 500, at + 3_000)),
+      [0, 0]
+    )
   })
 
   it('sends each type only to the workers that have it, and fails data that no schema accepts', async () => {

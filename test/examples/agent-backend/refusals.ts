@@ -40,10 +40,12 @@ export async function assertRolesRefused(mesh: Deployment): Promise<void> {
     await assert.rejects(agent.send('assistant', null, { durable: 'replicated', type: 'approve', ...WAIT }), FORBIDDEN)
   }
   await assert.rejects(worker.jobs.get('assistant', 'draft', WAIT), FORBIDDEN)
+  await assert.rejects(web.jobs.limit({ agent: 'assistant' }, { concurrency: 1, ...WAIT }), FORBIDDEN)
+  await assert.rejects(worker.jobs.limit({ resource: 'tokens' }, { rate: 1, ...WAIT }), FORBIDDEN)
   await assert.rejects(worker.placement.place('assistant', worker.peerId, WAIT), FORBIDDEN)
 
   await using judge = await createNode({ authority: join(mesh.path, 'roles.yaml'), start: false })
-  const allowed = (action: 'vote' | 'limit', to: string): string[] =>
+  const allowed = (action: 'vote' | 'admin', to: string): string[] =>
     ['voter', 'web', 'worker'].filter((role) => judge.authority.explain(role, action, to, { role }).allowed)
-  assert.deepEqual([allowed('vote', 'control-plane'), allowed('limit', 'model')], [['voter'], ['worker']])
+  assert.deepEqual([allowed('vote', 'control-plane'), allowed('admin', 'assistant')], [['voter'], ['worker']])
 }
