@@ -73,7 +73,7 @@ export const ESTIMATE = { key: f.name(64), nonce: f.count, uses: AMOUNTS }
 export type Estimate = Readonly<f.MapShape<typeof ESTIMATE>>
 
 export type AcquireReply =
-  | { readonly status: 'granted'; readonly at: number }
+  | { readonly status: 'granted'; readonly at: number; readonly uses: Amounts }
   | { readonly status: 'wait' }
   | { readonly status: 'refused'; readonly code: 'ERR_BUDGET_EXCEEDED' | 'ERR_CONFIG'; readonly why: string }
 

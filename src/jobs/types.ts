@@ -209,7 +209,7 @@ export interface LimitUse {
 /** A limit and its use. For the tenant `'*'`, the use is the sum over all tenants. */
 export interface JobLimit extends LimitSelector, Readonly<Omit<JobLimitOptions, keyof WaitOptions>>, LimitUse {
   /** The 10 tenants with the most running and waiting work under the limit, largest first. */
-  readonly tenants: readonly (LimitUse & { readonly tenant: string })[]
+  readonly tenants: readonly JobTenant[]
   /** For a resource: the end of a provider's `Retry-After`, in ms since 1970. */
   readonly heldUntil?: number
 }
@@ -219,6 +219,8 @@ export interface JobTenant {
   readonly tenant: string
   readonly waiting: number
   readonly running: number
+  /** In a limit with a `tenant` and a `rate`: how much of its rate the tenant has used. */
+  readonly used?: number
 }
 
 export interface NotifyOptions extends WaitOptions {

@@ -111,6 +111,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     const parent = { agent: 'worker', id: 'a', sequence: 1, attempt: 1 }
     await assert.rejects(call({ op: 'steps', ...parent, from: 0 }), FORBIDDEN)
     await assert.rejects(call({ op: 'inbox', ...parent, after: 0 }), FORBIDDEN)
+    await assert.rejects(call({ op: 'acquire', ...parent, key: 'k', nonce: 1, uses: [] }), FORBIDDEN)
     await assert.rejects(call({ op: 'takeover', ...parent, key: 'guess' }), FORBIDDEN)
     const [answer] = (await call({ op: 'submit' }, submission([attributes('public.a')], 1, parent))) as {
       code: string
@@ -129,7 +130,8 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     await call({ op: 'resync', epoch: 1_000_000 })
     assert.equal(voter.counters().forbidden, before + 1)
     await call({ op: 'notified', agent: 'worker', id: 'a', time: 0, count: 1_000_000 })
-    assert.equal(voter.counters().forbidden, before + 2)
+    await call({ op: 'proceed', agent: 'worker', id: 'a', time: 0, key: '' })
+    assert.equal(voter.counters().forbidden, before + 3)
   })
 
   it('ignores outcomes from a peer that may not host the agent', async () => {

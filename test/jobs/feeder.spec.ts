@@ -1,18 +1,24 @@
 import assert from 'node:assert/strict'
-import { NONE } from '../../src/jobs/core/rows.ts'
+import { JobTable } from '../../src/jobs/core/job-table.ts'
+import { Scheduler } from '../../src/jobs/core/scheduler.ts'
 import { Feeder } from '../../src/jobs/leader/feeder.ts'
 
 /** Queues `size` jobs at a leader, and returns once the microtasks have run in which the submitter is answered. */
 async function submitted(size: number) {
   const started: number[] = []
   const deferred: (() => void)[] = []
-  const next = Array.from({ length: size }, (_, row) => (row + 1 < size ? row + 1 : NONE))
+  const table = new JobTable()
   const feeder = new Feeder({
-    clock: { endOfIteration: (fn: () => void) => deferred.push(fn) },
-    state: { table: { flows: new Map(), rows: { next } }, peek: () => ({}) },
-    dispatcher: { get: () => undefined, start: (row: number) => started.push(row) }
+    clock: { now: () => 0, endOfIteration: (fn: () => void) => deferred.push(fn) },
+    state: { table, peek: () => ({}) },
+    scheduler: new Scheduler({ table } as never),
+    dispatcher: { start: (row: number) => started.push(row) }
   } as never)
-  feeder.queued({ queue: { head: 0, size }, reach: size } as never)
+  const flow = table.addFlow('normal 6 worker work', 'worker')
+  for (let row = 0; row < size; row++) {
+    flow.queue.push(table.rows, row)
+    feeder.queued(flow, row)
+  }
   await new Promise(setImmediate)
   const endIteration = (): void => {
     for (const fn of deferred.splice(0)) fn()

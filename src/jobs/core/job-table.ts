@@ -521,7 +521,7 @@ export class JobTable {
     else if (!usage.isGranted(row, estimate)) {
       if (!this.undoing.has(row) && usage.excessOf(row, estimate) !== undefined) return UpdateResult.full
       if (!limits.take(this.subjectOf(row), estimate.uses, time)) return UpdateResult.full
-      usage.grant(row, estimate)
+      usage.grant(row, { ...estimate, at: time })
     }
     return UpdateResult.applied
   }

@@ -189,7 +189,7 @@ export class Places<Waiter> {
   #deleteIfIdle(meter: Meter<Waiter>): boolean {
     if (meter.rows.size + meter.starts > 0 || meter.waiters !== undefined || meter.returning?.size) return false
     this.#due.remove(meter)
-    this.#meters.delete(meter.key)
+    if (this.#meters.get(meter.key) === meter) this.#meters.delete(meter.key)
     return true
   }
 

@@ -7,6 +7,9 @@ import { NONE } from './rows.ts'
 
 type Totals = Map<number, Map<string, number>>
 
+/** `at` is in ms since 1970. */
+type Grant = Estimate & { readonly at: number }
+
 /** A budget that has no room for a step. `row` is the job that has the budget. */
 export interface Excess {
   readonly row: number
@@ -22,7 +25,7 @@ export class UsageTable {
   readonly total: Totals = new Map()
   readonly budgets: Totals = new Map()
   /** The estimates of the steps in flight, by their keys. */
-  readonly estimates: Map<number, Map<string, Estimate>> = new Map()
+  readonly estimates: Map<number, Map<string, Grant>> = new Map()
   readonly #family: Family
 
   constructor(family: Family) {
@@ -66,7 +69,7 @@ export class UsageTable {
     return this.estimates.get(row)?.get(key)?.nonce === nonce
   }
 
-  grant(row: number, estimate: Estimate): void {
+  grant(row: number, estimate: Grant): void {
     this.estimates.set(row, (this.estimates.get(row) ?? new Map()).set(estimate.key, estimate))
   }
 

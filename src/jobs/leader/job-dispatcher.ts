@@ -162,6 +162,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (this.#sends.get(send.row) === former) this.#settle(former)
     scheduler.skip(send.row)
     scheduler.places.hold(send.row, send.recorded.kind !== 'running')
+    send.isPlaceAssumed = true
     this.#sends.set(send.row, send)
     this.#adopted.add(send)
     this.#runner.add(send)
@@ -310,10 +311,14 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Follows what a running job's report says about its place. Returns whether the run may go on. */
   place(send: JobSend, need: 'held' | 'released' | 'wanted'): boolean {
-    const { places } = this.#components.scheduler
+    const { scheduler, roster } = this.#components
+    const { places } = scheduler
+    // A worker that has not reported may have runs that the table does not show.
+    const mustWait = need === 'wanted' && roster.awaits(send.template.name)
     if (need === 'held') places.hold(send.row, false)
-    else if (need === 'released') places.release(send.row)
-    send.isResting = need === 'wanted' ? !places.resume(send.row) : need === 'released'
+    else if (need === 'released' || mustWait || send.isPlaceAssumed) places.release(send.row)
+    send.isPlaceAssumed = false
+    send.isResting = need === 'wanted' ? mustWait || !places.resume(send.row) : need === 'released'
     return !send.isResting
   }
 

@@ -86,6 +86,8 @@ export class JobSend extends PendingSend {
   hasUpdates = false
   /** Its run only waits, and holds no place. */
   isResting = false
+  /** It was adopted with a place, but its run may have given that up. */
+  isPlaceAssumed = false
   /** The handler has failed or postponed the open attempt. */
   answered = false
   /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */

@@ -39,7 +39,8 @@ export async function takeOver(
   const progress = table.progress.get(row)
   const nextPart = progress?.attempt === reply.run.attempt ? progress.next : 0
   const parts = state.version > 2 ? await latestParts(state, row, nextPart) : []
-  const usesSteps = table.steps.has(row) || parts.some(({ step }) => step !== undefined)
+  const usesSteps =
+    table.steps.has(row) || table.usage.estimates.has(row) || parts.some(({ step }) => step !== undefined)
   return { ...reply, run: { ...reply.run, nextPart, parts: usesSteps ? parts : undefined } }
 }
 

@@ -59,7 +59,7 @@ export function describeLimits(parts: Parts, limits: readonly Limit[]): JobLimit
       running: total('running'),
       waiting: total('waiting'),
       used: selected === undefined ? usedOf('') : total('used'),
-      tenants: largest(all),
+      tenants: largest(selected && settings!.rate ? all : all.map(({ used: _, ...use }) => use)),
       ...(heldUntil > now && { heldUntil })
     }
   })
@@ -100,7 +100,7 @@ function visitJobs(
   }
 }
 
-function largest<T extends JobTenant & { used?: number }>(all: readonly T[]): T[] {
+function largest<T extends JobTenant>(all: readonly T[]): T[] {
   const sizeOf = ({ running, waiting }: T): number => running + waiting
   return all
     .filter((use) => use.tenant !== '' && (sizeOf(use) > 0 || use.used))

@@ -30,20 +30,23 @@ export class Quotas {
   }
 
   async acquire(peer: string, call: CallOf<'acquire'>): Promise<AcquireReply> {
-    const { clock, state, proposer } = this.#components
+    const { clock, state, proposer, dispatcher } = this.#components
     const { agent, id, attempt, key, nonce, uses } = call
     const { table } = state
     const row = checkAttempt(this.#components, peer, { ...call, version: 3 })
     const estimate = { key, nonce, uses }
     const at = Math.floor(clock.now())
     proposer.requireWaits('A step with "uses"')
-    if (table.usage.isGranted(row, estimate)) return { status: 'granted', at }
+    const known = table.usage.estimates.get(row)?.get(key)
+    // The step of an HTTP worker goes on while its job moves to another gateway.
+    if (known !== undefined && (known.nonce === nonce || dispatcher.get(row)?.portable))
+      return { status: 'granted', at: known.at, uses: known.uses }
     const refusal = this.#refusal(row, estimate)
     if (refusal !== undefined) {
       this.queue.delete(row, key)
       return this.#explain(refusal)
     }
-    if (uses.length === 0) return { status: 'granted', at }
+    if (uses.length === 0) return { status: 'granted', at, uses }
     if (!this.queue.ask(row, key, uses, at)) return WAIT
     const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer, amount: 0 }
     const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, setbacks: { estimate } })
@@ -53,7 +56,7 @@ export class Quotas {
       return WAIT
     }
     this.queue.delete(row, key)
-    return result === UpdateResult.applied ? { status: 'granted', at } : this.acquire(peer, call)
+    return result === UpdateResult.applied ? { status: 'granted', at, uses } : this.acquire(peer, call)
   }
 
   #refusal(row: number, estimate: Estimate): Refusal | undefined {

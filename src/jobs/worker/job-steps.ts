@@ -171,6 +171,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Continues an attempt that began on another gateway, which has produced `parts`. */
   async resume(parts: readonly Part[]): Promise<void> {
     await this.load()
+    // Its running steps may have estimates, which only the leader knows.
+    this.store.mustAsk ||= this.store.keepsDetails
     this.#replay.resume(this.#scope, parts)
   }
 
@@ -313,6 +315,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   async #call(step: Step, child: ChildCall | undefined, work: Work | WaitCall): Promise<unknown> {
     const outer = this.#open.get(step.outer!)
+    // A replayed loop that catches every error would otherwise never end.
+    if (this.#abort.signal.reason === UNDONE) return new Promise(() => {})
     if (this.#abort.signal.aborted) return this.#fail(this.#abort.signal.reason)
     if (this.#end?.isSuccess === false && !this.#hasOwnWork(outer)) {
       for (let at = outer; at !== undefined; at = at.outer) at.isVoid = true
@@ -411,7 +415,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       signal.throwIfAborted()
       if (replay.store.refusal !== undefined) throw replay.store.refusal
       dueAt = 0
-      if ((call.step.uses || replay.store.hasBudget) && !(await this.#acquire(call, key))) continue
+      if ((call.step.uses || replay.store.mustAsk) && !(await this.#acquire(call, key))) continue
       const startedAt = (call.ownSince = this.clock.monotonic())
       const elapsed = (): number => Math.round(this.clock.monotonic() - startedAt)
       let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
@@ -459,8 +463,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (reply.status === 'refused')
         await this.#refuse(call, new MeshError(reply.code, `Step "${step.name}" cannot run. ${reply.why}`))
       if (reply.status === 'granted') {
-        if (uses.length === 0) return true
-        call.meter = new StepMeter(uses, reply.at)
+        if (reply.uses.length === 0) return true
+        call.meter = new StepMeter(reply.uses, reply.at)
         // The job may have been parked for this very step.
         return (this.hasAdvanced = true)
       }

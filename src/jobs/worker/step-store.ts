@@ -39,8 +39,9 @@ export class StepStore {
   bytes = 0
   /** False while a voter runs 0.3.0. Only values are stored then. */
   keepsDetails = false
-  /** See `StepsReply`. */
-  hasBudget = false
+  /** Each step asks the leader before it runs, even without an estimate. */
+  mustAsk = false
+  /** A concurrency limit applies to the job. */
   isLimited = false
   /** The run undoes its job. */
   isUndo = false
@@ -75,7 +76,7 @@ export class StepStore {
       this.bytes = reply.bytes
       this.reported = this.loaded = this.first
       this.keepsDetails = (reply.version ?? 2) > 2
-      this.hasBudget = reply.hasBudget === true
+      this.mustAsk = reply.hasBudget === true
       this.isLimited = reply.isLimited === true
       if (reply.isFull) this.refusal ??= NO_ROOM
       if (this.first >= reply.count) return reply

@@ -108,7 +108,8 @@ export class StepUndo {
     return new Promise((pass, reject) => {
       if (mayPass && !this.hasBegun) this.#held.push({ call, pass })
       // A loop that catches the error must not block the event loop.
-      void this.#begun.promise.then(() => this.#host.clock.endOfIteration(() => reject(UNDONE)))
+      if (this.hasBegun) this.#host.clock.after(1, () => reject(UNDONE))
+      else void this.#begun.promise.then(() => reject(UNDONE))
     })
   }
 

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { limitsMesh } from './kit.ts'
+
+async function keyMesh() {
+  const kit = await limitsMesh({ workers: 1, concurrency: 1, ms: 3_000 })
+  return {
+    ...kit,
+    edit: (id: string, onKey?: string, options = {}) => kit.send({ id, key: 'doc', onKey, ...options }),
+    states: (...ids: string[]) => Promise.all(ids.map(async (id) => (await kit.get(id)).state)),
+    started: () => kit.starts.map(({ id }) => id)
+  }
+}
+
+describe('the option onKey', () => {
+  it("'skip' returns the unfinished job of the key, type and tenant", async () => {
+    await using kit = await keyMesh()
+    const receipts = await Promise.all([
+      kit.edit('a', 'skip'),
+      kit.edit('b', 'skip'),
+      kit.edit('c', 'skip', { tenant: 't' })
+    ])
+    assert.deepEqual(
+      receipts.map(({ id, status }) => `${id} ${status}`),
+      ['a stored', 'a duplicate', 'c stored']
+    )
+    await kit.succeeded(2)
+    assert.equal((await kit.edit('b', 'skip')).status, 'stored')
+  })
+
+  it("'replace' spares a job that has only just started, and a repeated id cancels nothing", async () => {
+    await using kit = await keyMesh()
+    for (const id of ['a', 'b', 'c']) await kit.edit(id, 'replace')
+    assert.equal((await kit.edit('b', 'replace')).status, 'duplicate')
+    await kit.result('c')
+    assert.deepEqual(await kit.states('a', 'b'), ['succeeded', 'cancelled'])
+    assert.deepEqual(kit.started(), ['a', 'c'])
+  })
+
+  it("'replace' cancels a job in the queue of a busy worker", async () => {
+    await using kit = await keyMesh()
+    await kit.send({ id: 'other' })
+    await kit.edit('a', 'replace')
+    await kit.mesh.advance(1_500)
+    await kit.edit('b', 'replace')
+    await kit.result('b')
+    assert.deepEqual(kit.started(), ['other', 'b'])
+  })
+
+  it("'restart' cancels a running job too", async () => {
+    await using kit = await keyMesh()
+    await kit.edit('a')
+    await kit.edit('b')
+    await kit.mesh.advance(100)
+    await kit.edit('c', 'restart')
+    await kit.result('c')
+    assert.deepEqual(await kit.states('a', 'b'), ['cancelled', 'cancelled'])
+    assert.deepEqual(kit.started(), ['a', 'c'])
+  })
+
+  it('debounces with a delay, for no longer than maxDelay', async () => {
+    await using kit = await keyMesh()
+    await kit.jobs.counts()
+    const first = kit.mesh.now
+    for (let i = 0; i < 15; i++) {
+      await kit.edit(`edit-${i}`, 'replace', { delay: 2_000, maxDelay: 9_500 })
+      await kit.mesh.advance(1_000)
+    }
+    await kit.result('edit-14')
+    assert.deepEqual(kit.started(), ['edit-9', 'edit-14'])
+    assert.ok(Math.abs(kit.starts[0]!.at - first - 9_500) <= 100)
+  })
+})
