@@ -13,7 +13,6 @@ import threading
 import time
 import traceback
 import types
-import urllib.parse
 
 import mesh
 
@@ -177,11 +176,17 @@ class Job:
         self._failures = []
         self._local = threading.local()
 
-    def step(self, name, work):
-        """Calls work(idempotency_key), unless an earlier attempt of this replicated job has stored its value or error."""
+    def step(self, name, work, uses=None):
+        """Calls work(idempotency_key), unless an earlier attempt of this replicated job has stored its value or error.
+
+        It first waits until the limits have room for `uses`, an estimate such as {"tokens": 4000}.
+        """
         name = self._unique(name)
+        query = {"name": name, "uses": uses or {}, **({"errors": "true"} if self._stores_errors else {})}
         try:
-            status, headers, value = self.call("step", name=name, **({"errors": "true"} if self._stores_errors else {}))
+            status = 202
+            while status == 202:
+                status, headers, value = self.call("step", **query)
         except mesh.MeshError as answer:
             if "error" not in answer.problem:
                 raise
@@ -189,17 +194,25 @@ class Job:
             raise self._failed(name, restore_error(stored, stored.get("message", answer.problem["detail"]))) from None
         if status != 204:
             return value
-        outer, self._local.step = getattr(self._local, "step", None), name
+        outer, used = dict(vars(self._local)), collections.Counter()
+        vars(self._local).update(step=name, used=used)
         try:
             value = work(headers["idempotency-key"])
         except Exception as error:
             if self._stores_errors and not isinstance(error, Postpone) and not self.cancelled.is_set():
-                self.call("store", describe_error(error), name=name, failed="true")
+                # A 429 holds the step's resources for as long as it asks.
+                verdict = classify(error)
+                hold = {"retryable": verdict["transient"], "retryAfter": verdict.get("delay")} if uses else {}
+                self.call("store", {**describe_error(error), **hold}, name=name, failed="true", used=used)
             raise self._failed(name, error)
         finally:
-            self._local.step = outer
-        self.call("store", value, name=name)
+            vars(self._local).update(step=outer.get("step"), used=outer.get("used"))
+        self.call("store", value, name=name, used=used)
         return value
+
+    def used(self, amounts):
+        """Reports what the running step has really used, such as {"tokens": 1234}. Repeated reports add up."""
+        self._local.used.update(amounts)
 
     def child(self, name, agent, data, **options):
         """Runs a replicated job once, and returns its result. The worker takes other jobs meanwhile."""
@@ -228,7 +241,7 @@ class Job:
         self._request("extend", None, self._lease_seconds / 6 if hold else 0, self._lease_seconds / 3)
 
     def call(self, action, data=None, **query):
-        return self._request(f"{action}?{urllib.parse.urlencode(query)}", data, 10, mesh.TIMEOUT_SECONDS)
+        return self._request(f"{action}?{mesh.query_of(query)}", data, 10, mesh.TIMEOUT_SECONDS)
 
     def _request(self, action, data, wait, timeout):
         """Any gateway takes the request, so it is repeated until one answers."""

@@ -51,8 +51,14 @@ def insist(path, data=None, headers=None, method="POST", seconds=60, timeout=TIM
         time.sleep(0.2)
 
 
+def query_of(options):
+    """A dict, such as a budget, becomes one parameter for each resource."""
+    texts = {key: [f"{k}:{v}" for k, v in one.items()] for key, one in options.items() if isinstance(one, dict)}
+    return urllib.parse.urlencode({**options, **texts}, doseq=True)
+
+
 def agent_path(agent, route, **query):
-    return f"/agents/{urllib.parse.quote(agent, safe='')}/{route}?{urllib.parse.urlencode(query, doseq=True)}"
+    return f"/agents/{urllib.parse.quote(agent, safe='')}/{route}?{query_of(query)}"
 
 
 def request(agent, data, **options):
@@ -66,8 +72,8 @@ def send(agent, data, **options):
 
 
 def submit(agent, data, **options):
-    """Stores a replicated job and returns its path. The options are query parameters, such as type and id."""
-    query = urllib.parse.urlencode(options)
+    """Stores a replicated job and returns its path. The options are query parameters, such as id and tenant."""
+    query = query_of(options)
     return post(f"/replicated/jobs/{urllib.parse.quote(agent, safe='')}?{query}", data)["location"]
 
 

@@ -54,7 +54,7 @@ const UPDATE = {
   wait: f.optional(f.count),
   /** The calling gateway could take over the job. */
   canTake: f.optional(f.flag),
-  /** Set for a sleep or wait. It identifies the call in a later `release`. */
+  /** Set for a sleep, a wait, or a step with `uses`. It identifies the call in a later `release`. */
   hold: f.optional(TEXT)
 }
 

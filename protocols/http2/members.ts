@@ -5,7 +5,7 @@ import { parsePlain } from '../envelope/json/json.ts'
 import { MeshError } from '../errors.ts'
 
 /** The JSON type of each member. The OpenAPI document is built from the same tables. */
-export type MemberTypes = Readonly<Record<string, 'string' | 'number' | 'boolean' | 'any'>>
+export type MemberTypes = Readonly<Record<string, 'string' | 'number' | 'boolean' | 'object' | 'any'>>
 
 /** All members are optional, and an empty body has none. `subject` starts the message of `ERR_MALFORMED`. */
 export function parseMembers(subject: string, types: MemberTypes, body: Uint8Array, limit?: DecodeLimit): object {

@@ -1,14 +1,19 @@
 /** Parses the query strings of the gateway's routes. */
 
 import { MeshError } from '../errors.ts'
+import { MAX_PERIOD_MS } from '../replicated-jobs/limits.ts'
 import { JOB_STATES } from '../replicated-jobs/messages.ts'
+import { decimalOf, parseAmounts } from './amounts.ts'
 
 interface ParameterValues {
   string: string
   integer: number
+  number: number
   boolean: boolean
   /** The parameter may be repeated. */
   array: string[]
+  /** The parameter is repeated for each resource. */
+  amounts: Record<string, number>
 }
 
 type Range = readonly [min: number, max: number]
@@ -53,10 +58,18 @@ const SUBMIT = {
   retryStrategy: ['string', 'How the delay between retries grows'],
   retryDelay: ['integer', 'The delay before the first retry, in ms', DURATION],
   maxRetryDelay: ['integer', 'The longest delay between retries, in ms', DURATION],
-  retryFor: ['integer', 'For how many ms transient errors cost no retry', DURATION]
+  retryFor: ['integer', 'For how many ms transient errors cost no retry', DURATION],
+  tenant: ['string', 'The customer for whom the job runs. Tenants take turns'],
+  budget: ['amounts', 'The most that the job and its descendants may use, such as tokens:2000000; repeatable'],
+  onKey: ['string', 'What to do with the unfinished jobs of the key: queue, skip, replace or restart'],
+  maxDelay: [
+    'integer',
+    'With replace or restart, the most ms after the first replaced job until this one is due',
+    DURATION
+  ]
 } as const
 
-const { id: _id, rerun: _rerun, timeout: _timeout, ...CHILD } = SUBMIT
+const { id: _id, rerun: _rerun, timeout: _timeout, onKey: _onKey, maxDelay: _maxDelay, ...CHILD } = SUBMIT
 const STEP = { name: ['string', 'Identifies the step within its job'] } as const
 
 /** The members of a job filter as text. The flags of `phoenix jobs` are built from the same table. */
@@ -66,6 +79,7 @@ export const JOB_FILTER = {
   state: ['string', `Only the jobs in this state: ${JOB_STATES.join(', ')}`],
   errorCode: ['string', 'Only the jobs whose error has this code'],
   idPrefix: ['string', 'Only the jobs whose id starts with this text'],
+  tenant: ['string', 'Only the jobs of this tenant'],
   waitingFor: ['string', 'Only the jobs that wait for the notification or in the sleep with this name; * for any wait'],
   parentAgent: ['string', "Only the children of one job: that job's agent"],
   parentId: ['string', "Only the children of one job: that job's id"],
@@ -80,6 +94,13 @@ const BULK = {
 } as const
 const RETRY = { discardSteps: ['boolean', 'Forget the stored steps, so that each runs again'] } as const
 
+const SELECTOR = {
+  agent: ['string', 'The agent whose jobs or steps are limited'],
+  type: ['string', 'One message type of the agent'],
+  tenant: ['string', 'One tenant, or * to give each tenant a limit of its own'],
+  resource: ['string', "A resource in the steps' uses, such as tokens"]
+} as const
+
 export const PARAMETERS = {
   topic: { ...MESSAGE, durable: ['string', 'With replicated, answer once a majority of the control plane has it'] },
   messages: { ...ADDRESSED, durable: DURABLE, delivery: ['string', 'at-most-once, at-least-once or exactly-once'] },
@@ -93,8 +114,16 @@ export const PARAMETERS = {
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
   },
-  step: { ...STEP, errors: ['boolean', 'Answer 409 for a stored error. Without it, the failed step runs again'] },
-  store: { ...STEP, failed: ['boolean', 'The body is the error of the step, as a JSON object'] },
+  step: {
+    ...STEP,
+    errors: ['boolean', 'Answer 409 for a stored error. Without it, the failed step runs again'],
+    uses: ['amounts', 'An estimate for which the step waits, such as tokens:4000; repeatable']
+  },
+  store: {
+    ...STEP,
+    failed: ['boolean', 'The body is the error of the step, as a JSON object'],
+    used: ['amounts', 'What the step has really used, such as tokens:1234; repeatable']
+  },
   parts: {
     index: ['integer', 'The number of parts and progress values before this one. A repeat is ignored', [0, 2 ** 40]],
     step: ['string', 'The running step that has produced it']
@@ -118,14 +147,32 @@ export const PARAMETERS = {
     after: ['string', 'The cursor from the previous page']
   },
   record: { data: ['boolean', "Include the job's data"], steps: ['boolean', 'Include the last 1,000 steps'] },
-  retry: RETRY,
+  retry: {
+    ...RETRY,
+    budget: ['amounts', "Set this amount of the job's budget first, such as tokens:3000000; repeatable"]
+  },
   failures: JOB_FILTER,
   cancelAll: BULK,
   purge: BULK,
   retryAll: { ...BULK, ...RETRY },
   pause: { type: JOB_FILTER.type },
+  limit: {
+    ...SELECTOR,
+    concurrency: ['integer', 'The most jobs that run at a time in the whole pool', [1, 2 ** 31 - 1]],
+    rate: ['number', 'The most jobs that start, or the most of the resource that is used, in any period'],
+    per: ['integer', 'The period of the rate, in ms. Default 1000', [1, MAX_PERIOD_MS]],
+    weight: ['number', "A named tenant's share of the starts. Other tenants have 1"]
+  },
+  unlimit: SELECTOR,
   schedule: { data: ['boolean', "Include the data of the schedule's job"] }
 } as const satisfies Record<string, QueryParameters>
+
+/** Splits the parameters of a limit into its selector and the other options. */
+export function splitLimit(parameters: object): [selector: Query<typeof SELECTOR>, options: object] {
+  const part = (isSelector: boolean): object =>
+    Object.fromEntries(Object.entries(parameters).filter(([name]) => Object.hasOwn(SELECTOR, name) === isSelector))
+  return [part(true), part(false)]
+}
 
 /** The longest delay of a timer. */
 const MAX_MS = 2 ** 31 - 1
@@ -142,18 +189,30 @@ export function parseQuery<P extends QueryParameters>(
     if (unknown === 'ignore' && !Object.hasOwn(parameters, name)) continue
     if (!Object.hasOwn(parameters, name)) throw invalid(name, `is unknown. Use ${Object.keys(parameters).join(', ')}`)
     const value = parseValue(name, text, parameters[name]!)
-    if (parameters[name]![0] === 'array') query[name] = [...((query[name] ?? []) as unknown[]), value]
+    if (isRepeatable(parameters[name]!)) query[name] = [...((query[name] ?? []) as unknown[]), value]
     else if (name in query) throw invalid(name, 'is given twice')
     else query[name] = value
   }
+  for (const name in query)
+    if (parameters[name]![0] === 'amounts')
+      query[name] = parseAmounts(query[name] as string[], `The query parameter "${name}"`)
   return query as Query<P>
+}
+
+export function isRepeatable([type]: Parameter): boolean {
+  return type === 'array' || type === 'amounts'
 }
 
 function parseValue(name: string, text: string, [type, , range]: Parameter): unknown {
   if (text === '') throw invalid(name, 'is empty')
   // Undecodable escapes all become U+FFFD, so two different ids would count as one.
   if (text.includes('\ufffd')) throw invalid(name, 'must be percent-encoded UTF-8')
-  if (type === 'string' || type === 'array') return text
+  if (type === 'string' || type === 'array' || type === 'amounts') return text
+  if (type === 'number') {
+    const value = decimalOf(text)
+    if (value === undefined) throw invalid(name, 'must be a number such as 20 or 0.5')
+    return value
+  }
   if (type === 'boolean') {
     if (!/^(?:true|false|1|0)$/i.test(text)) throw invalid(name, 'must be true or false')
     return /^[t1]/i.test(text)

@@ -6,7 +6,7 @@ import { type MemberTypes, parseMembers } from './members.ts'
 
 const JOB_ROUTES = ['result', 'events', 'cancel', 'retry'] as const
 /** They are not under `/jobs`, where any segment may be the name of an agent or the id of a job. */
-const MESH_ROUTES = ['schedules', 'pauses', 'failures', 'retry-all', 'cancel-all', 'purge'] as const
+const MESH_ROUTES = ['schedules', 'pauses', 'limits', 'counts', 'failures', 'retry-all', 'cancel-all', 'purge'] as const
 
 export type ReplicatedRoute =
   | { readonly kind: 'list' }
@@ -95,7 +95,9 @@ export const SCHEDULE_MEMBERS: MemberTypes = {
   retryStrategy: 'string',
   retryDelay: 'number',
   maxRetryDelay: 'number',
-  retryFor: 'number'
+  retryFor: 'number',
+  tenant: 'string',
+  budget: 'object'
 }
 
 /** Checks only the names and types of the members. `Jobs.schedule()` checks their values. Throws `ERR_MALFORMED`. */

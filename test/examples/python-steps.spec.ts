@@ -99,6 +99,31 @@ import hosting, mesh
 hosting.host("shop", {"order": lambda url, _: mesh._opener.open(url).read().decode()}, concurrency=8)
 `
 
+/** The first call of the model gets a 429. Each prints the time. */
+const SPENDER = `
+import time
+import hosting
+
+class Busy(Exception):
+    status_code, headers = 429, {"Retry-After": "1.5"}
+
+def order(_data, job):
+    def ask(is_busy):
+        print(time.time(), flush=True)
+        job.step(f"inner-{is_busy}", lambda _: job.used({"usd": 0.5}))
+        job.used({"tokens": 3})
+        if is_busy:
+            raise Busy()
+        job.used({"tokens": 4})
+
+    try:
+        job.step("ask", lambda _: ask(True), uses={"tokens": 50})
+    except Busy:
+        job.step("again", lambda _: ask(False), uses={"tokens": 50})
+
+hosting.host("shop", {"order": order})
+`
+
 /** The classes have the names and fields of those in openai, anthropic, httpx and requests. */
 const CLASSIFIED = `
 import json, types, urllib.error
@@ -216,6 +241,16 @@ needs('python3').describe('the steps of the Python worker [slow]', function () {
     start(CALLER)
     assert.equal(await result(), 'text')
     assert.ok(times[1]! - times[0]! >= 990)
+  })
+
+  it('report their usage, and wait while a 429 holds their resource', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { effects, start, result, record } = await shop(stack, {})
+    start(SPENDER)
+    await result()
+    assert.deepEqual((await record())!.usage, { tokens: 10, usd: 1 })
+    assert.equal(effects.length, 2)
+    assert.ok(Number(effects[1]) - Number(effects[0]) >= 1.49)
   })
 
   it('classify exceptions by their fields and classes', () => {

@@ -52,6 +52,8 @@ const METHODS: Record<Route['kind'], readonly string[]> = {
   'retry-all': ['POST'],
   'cancel-all': ['POST'],
   purge: ['POST'],
+  counts: ['GET'],
+  limits: ['GET', 'PUT', 'DELETE'],
   pauses: ['GET'],
   pause: ['PUT', 'DELETE'],
   run: ['POST'],

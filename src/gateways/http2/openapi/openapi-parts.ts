@@ -2,7 +2,7 @@
 
 import { Media } from '../../../../protocols/http2/constants.ts'
 import type { MemberTypes } from '../../../../protocols/http2/members.ts'
-import type { QueryParameters } from '../../../../protocols/http2/query.ts'
+import { isRepeatable, type QueryParameters } from '../../../../protocols/http2/query.ts'
 
 export const STRING = { type: 'string' }
 export const INTEGER = { type: 'integer' }
@@ -52,11 +52,11 @@ export function operation(
 }
 
 export function inQuery(parameters: QueryParameters, ...required: string[]): object[] {
-  return Object.entries(parameters).map(([name, [type, description, range]]) => ({
-    name,
-    in: 'query',
-    description,
-    required: required.includes(name),
-    schema: { type, items: type === 'array' ? { type: 'string' } : undefined, minimum: range?.[0], maximum: range?.[1] }
-  }))
+  return Object.entries(parameters).map(([name, parameter]) => {
+    const [type, description, range] = parameter
+    const schema = isRepeatable(parameter)
+      ? { type: 'array', items: STRING }
+      : { type, minimum: range?.[0], maximum: range?.[1] }
+    return { name, in: 'query', description, required: required.includes(name), schema }
+  })
 }

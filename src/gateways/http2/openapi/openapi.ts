@@ -175,7 +175,8 @@ function workerPaths(): Record<string, object> {
   const stored = { 200: { description: 'The value', content: DATA }, ...updated }
   const pull = [inPath('name'), ...inQuery(PARAMETERS.jobs), PREFER]
   const index = inQuery(PARAMETERS.parts)
-  const step = inQuery(PARAMETERS.step, 'name')
+  const step = [...inQuery(PARAMETERS.step, 'name'), PREFER]
+  const begun = { ...stored, 202: { description: 'The step waits for its uses. Ask again' } }
   const child = [...inQuery(PARAMETERS.child, 'name'), PREFER]
   const sleep = [...inQuery(PARAMETERS.sleep, 'name'), PREFER]
   const wait = [...inQuery(PARAMETERS.wait, 'name', 'for'), PREFER]
@@ -196,7 +197,7 @@ function workerPaths(): Record<string, object> {
     '/jobs/{id}/working': action('restartDuration', 'Restart maxDuration', []),
     '/jobs/{id}/parts': action('sendPart', 'Send one part of a stream', index, DATA),
     '/jobs/{id}/postpone': action('postponeJob', 'Run the job later, without using a retry', [], delay),
-    '/jobs/{id}/step': action('beginStep', stepSummary, step, undefined, stored),
+    '/jobs/{id}/step': action('beginStep', stepSummary, step, undefined, begun),
     '/jobs/{id}/store': action(
       'storeStep',
       'Store the value or error of a step',

@@ -7,7 +7,7 @@ import { gridValidationResponse, isGridValidation } from '../../../../protocols/
 import { notificationDataOf, notificationIdOf } from '../../../../protocols/http2/notifications.ts'
 import { toPlain } from '../../../../protocols/http2/plain.ts'
 import { type Problem, problemOf } from '../../../../protocols/http2/problem.ts'
-import { PARAMETERS, parseQuery, type QueryParameters } from '../../../../protocols/http2/query.ts'
+import { PARAMETERS, parseQuery, type QueryParameters, splitLimit } from '../../../../protocols/http2/query.ts'
 import {
   jobPath,
   parseJobEventId,
@@ -114,6 +114,13 @@ export async function serveJobRoute(call: JobCall, route: JobRoute, body: Uint8A
       return notify(call, route, body)
     case 'failures':
       return answerJson(exchange, { failures: await jobs.failures(options(PARAMETERS.failures)) })
+    case 'counts':
+      return answerJson(exchange, { counts: await jobs.counts({ signal }) })
+    case 'limits': {
+      if (exchange.method === 'GET') return answerJson(exchange, { limits: await jobs.limits({ signal }) })
+      const action = exchange.method === 'PUT' ? 'limit' : 'unlimit'
+      return answerJson(exchange, { changed: await jobs[action](...splitLimit(options(PARAMETERS[action]))) })
+    }
     case 'pauses':
       return answerJson(exchange, { pauses: await jobs.pauses({ signal }) })
     case 'pause': {

@@ -26,6 +26,15 @@ import {
 const TIME = { type: 'number', description: 'ms since 1970' }
 const FAILURE = { agent: STRING, type: STRING, code: STRING, message: STRING }
 const NAMES = { type: 'array', items: STRING }
+const NUMBER = { type: 'number' }
+const SELECTOR = { agent: STRING, type: STRING, tenant: STRING, resource: STRING }
+const LOAD = { running: INTEGER, waiting: INTEGER }
+const USE = { ...LOAD, used: { ...NUMBER, description: 'How much of the rate was used in the last period' } }
+const largest = (use: object): object => ({
+  type: 'array',
+  items: record({ tenant: STRING, ...use }),
+  description: 'The 10 largest tenants'
+})
 const listOf = (name: string): object => ({ type: 'array', items: ref(name) })
 
 export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
@@ -79,6 +88,11 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       parent: record({ agent: STRING, id: STRING }),
       paused: BOOLEAN,
       poolFailing: { ...BOOLEAN, description: 'The job waits because its pool is failing every job' },
+      limitedBy: { ...record({}, SELECTOR), description: 'The limit that holds the job or one of its steps' },
+      tenant: STRING,
+      usage: ref('Amounts'),
+      totalUsage: ref('Amounts'),
+      budget: ref('Amounts'),
       traceId: STRING,
       data: {},
       truncated: BOOLEAN,
@@ -100,10 +114,19 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   ),
   JobStep: record(
     { name: STRING, attempt: INTEGER, startedAt: TIME, endedAt: TIME, bytes: INTEGER },
-    { value: {}, error: ref('AttemptError'), truncated: BOOLEAN }
+    { value: {}, error: ref('AttemptError'), usage: ref('Amounts'), truncated: BOOLEAN }
   ),
   JobFailureGroup: record({ ...FAILURE, count: INTEGER, lastAt: TIME, lastId: STRING }),
   JobPause: record({ agent: STRING, since: TIME }, { type: STRING }),
+  Amounts: { type: 'object', additionalProperties: NUMBER, description: 'Amounts by resource' },
+  JobLimit: record(
+    { ...USE, tenants: largest(USE) },
+    { ...SELECTOR, concurrency: INTEGER, rate: NUMBER, per: INTEGER, weight: NUMBER, heldUntil: TIME }
+  ),
+  JobCounts: record(
+    { agent: STRING, ...Object.fromEntries(JOB_STATES.map((state) => [state, INTEGER])) },
+    { paused: INTEGER, tenants: largest(LOAD) }
+  ),
   JobPage: record({ jobs: listOf('JobRecord') }, { next: { ...STRING, description: 'The path of the next page' } }),
   ScheduleDefinition: { ...record({}, members(SCHEDULE_MEMBERS)), required: ['cron', 'agent'] },
   Schedule: record(
@@ -171,6 +194,8 @@ function controlPaths(): Record<string, object> {
     operation(`${action}Jobs`, summary, inQuery(PARAMETERS[action]), counted)
   const failures = { 200: ok('The groups, largest first', record({ failures: listOf('JobFailureGroup') })) }
   const pauses = { 200: ok('The pauses', record({ pauses: listOf('JobPause') })) }
+  const counts = { 200: ok('The numbers for each agent', record({ counts: listOf('JobCounts') })) }
+  const limits = { 200: ok('The limits with their use', record({ limits: listOf('JobLimit') })) }
   const pause = [inPath('agent'), ...inQuery(PARAMETERS.pause)]
   const changed = { 200: ok('Whether the call changed anything', record({ changed: BOOLEAN })) }
   return {
@@ -178,6 +203,12 @@ function controlPaths(): Record<string, object> {
     '/replicated/retry-all': { post: bulk('retryAll', 'Queue failed or cancelled jobs again') },
     '/replicated/cancel-all': { post: bulk('cancelAll', 'Cancel unfinished jobs') },
     '/replicated/purge': { post: bulk('purge', 'Delete finished jobs') },
+    '/replicated/counts': { get: operation('countJobs', 'Count jobs by agent, state and tenant', [], counts) },
+    '/replicated/limits': {
+      get: operation('listLimits', 'List the limits', [], limits),
+      put: operation('putLimit', 'Create or replace a limit', inQuery(PARAMETERS.limit), changed),
+      delete: operation('deleteLimit', 'Remove a limit', inQuery(PARAMETERS.unlimit), changed)
+    },
     '/replicated/pauses': { get: operation('listPauses', 'List the pauses', [], pauses) },
     '/replicated/pauses/{agent}': {
       put: operation('pauseJobs', 'Start no more jobs of an agent', pause, changed),

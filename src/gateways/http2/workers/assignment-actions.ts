@@ -24,6 +24,8 @@ export const GONE = 410
 /** The status of a step or child that has failed. */
 const FAILED = 409
 const ACCEPTED: WorkerAnswer = { status: 204 }
+/** For a step, 204 means that it has to run. */
+const STEP_WAITS: WorkerAnswer = { status: 202 }
 /** Even a request that does not want to wait needs time to fetch a stored notification. */
 const MIN_WAIT_MS = 100
 /** A job leaves its worker once it has only waited for about a second, so a short lease must not end the request sooner. */
@@ -33,11 +35,13 @@ export interface WorkerRequest extends WorkerCall {
   readonly action: JobAction
   readonly body: Uint8Array
   readonly limit: DecodeLimit
-  /** Set for a sleep or wait. It aborts when the worker disconnects. */
+  /** Set if the request `isWait`. It aborts when the worker disconnects. */
   readonly signal?: AbortSignal | undefined
 }
 
-export function isWait(action: JobAction): boolean {
+/** A step with `uses` may wait for them like a sleep. */
+export function isWait(action: JobAction, path: string): boolean {
+  if (action === 'step') return new URLSearchParams(path.replace(/^[^?]*/, '')).has('uses')
   return action === 'sleep' || action === 'wait'
 }
 
@@ -88,17 +92,19 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
       throw unstored()
     }
     case 'step': {
-      const { name, errors = false } = parseQuery(path, PARAMETERS.step)
-      const step = known(await assignment.hold(assignment.steps.begin(required('name', name), errors), STORE_MS))
+      const { name, errors = false, uses } = parseQuery(path, PARAMETERS.step)
+      const begun = assignment.steps.begin(required('name', name), errors, uses)
+      const step = uses ? await holdWait(assignment, request, begun) : known(await assignment.hold(begun, STORE_MS))
+      if (step === PENDING) return STEP_WAITS
       if (typeof step === 'string') return { ...ACCEPTED, idempotencyKey: step }
       // A stored step repeats its progress. The worker will not ask for the step again if this gateway stops.
       if (!(await assignment.stored())) throw unstored()
       return 'error' in step ? errorAnswer(step.error) : valueAnswer(step.value)
     }
     case 'store': {
-      const { name, failed } = parseQuery(path, PARAMETERS.store)
-      const outcome = failed ? { error: parseStepError(body, limit) } : { value: data() }
-      known(await assignment.hold(assignment.steps.store(required('name', name), outcome), STORE_MS))
+      const { name, failed, used } = parseQuery(path, PARAMETERS.store)
+      const outcome = failed ? { error: assignment.classified(parseStepError(body, limit)) } : { value: data() }
+      known(await assignment.hold(assignment.steps.store(required('name', name), outcome, used), STORE_MS))
       return ACCEPTED
     }
     case 'child':
@@ -146,15 +152,19 @@ async function child(assignment: Assignment, { path, wait }: WorkerRequest, data
 /** A sleep ends like a wait that has timed out. */
 async function waitAnswer(
   assignment: Assignment,
-  { wait = STORE_MS, signal }: WorkerRequest,
+  request: WorkerRequest,
   name: string,
   open: (steps: Steps) => OpenWait
 ): Promise<WorkerAnswer> {
-  const ms = Math.max(MIN_WAIT_MS, Math.min(wait, Math.max(assignment.leaseMs / 3, LEAVE_MS)))
-  const taken = await assignment.steps.wait(name, open, (outcome) => assignment.holdPatiently(outcome, ms, signal!))
+  const taken = await assignment.steps.wait(name, open, (outcome) => holdWait(assignment, request, outcome))
   if (taken === PENDING) return ACCEPTED
   if (taken === undefined) return valueAnswer({ timedOut: true })
   return valueAnswer({ timedOut: false, name: propertyOf(taken, 'name'), ...dataMemberOf(propertyOf(taken, 'data')) })
+}
+
+function holdWait<T>(assignment: Assignment, request: WorkerRequest, outcome: Promise<T>): Promise<T | typeof PENDING> {
+  const ms = Math.max(MIN_WAIT_MS, Math.min(request.wait ?? STORE_MS, Math.max(assignment.leaseMs / 3, LEAVE_MS)))
+  return assignment.holdPatiently(outcome, ms, request.signal!)
 }
 
 /** The leader has refused a step or child, because the job was cancelled or has moved. A child's error names its id. */

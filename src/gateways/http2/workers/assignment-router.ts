@@ -106,7 +106,7 @@ export class AssignmentRouter {
     const { op, caller, path, contentType, dataForm, wait, body, action, signal } = request
     // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
     if (ticket.job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
-    const held = action === 'extend' ? (wait ?? 0) : action === 'child' || isWait(action) ? (wait ?? STORE_MS) : 0
+    const held = action === 'extend' ? (wait ?? 0) : action === 'child' || isWait(action, path) ? (wait ?? STORE_MS) : 0
     const timeout = ticket.job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
     const hold = signal && randomUUID()
     const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
@@ -130,7 +130,7 @@ export class AssignmentRouter {
     if (call.canTake && this.#host.isLeaving && this.#host.assignments.get(key)?.mayMove) return unreachable()
     const limit = new DecodeReservation(decoding)
     const hold = `${peer} ${call.hold}`
-    const released = isWait(route.action) ? new AbortController() : undefined
+    const released = isWait(route.action, call.path) ? new AbortController() : undefined
     if (released !== undefined) this.#holds.set(hold, released)
     try {
       return await this.#apply(key, { ...call, action: route.action, body, limit, signal: released?.signal })

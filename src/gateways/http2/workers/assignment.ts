@@ -198,6 +198,14 @@ export class Assignment {
     this.abandon(Object.assign(new Error(message), { name, code, stack: `${name}: ${message}`, ...facts }))
   }
 
+  /** Adds what a step's error says in headers of any letter case. The members are hidden, so they are not stored. */
+  classified(error: object): object {
+    const transient = transientOf(withLowerCaseHeaders(error), this.#host.clock.now())
+    const facts = { retryable: transient !== undefined, retryAfter: transient?.retryAfter }
+    for (const [key, value] of Object.entries(facts)) if (!(key in error)) Object.defineProperty(error, key, { value })
+    return error
+  }
+
   /** Throws like `ctx.postpone()`, and the assignment then continues. */
   postpone(delay: number): void {
     this.context.postpone(delay)

@@ -14,10 +14,13 @@ const MAX_OPEN_CALLS = 16_384
 /** What a worker has stored. */
 export type StepOutcome = { readonly value: unknown } | { readonly error: unknown }
 
+type Amounts = Readonly<Record<string, number>>
+type StepReport = StepOutcome & { readonly used: Amounts | undefined }
+
 interface OpenCall {
   /** The step's idempotency key, once it is known that the step has to run. */
   readonly key: PromiseWithResolvers<string>
-  readonly value: PromiseWithResolvers<unknown>
+  readonly value: PromiseWithResolvers<StepReport>
   readonly done: Promise<unknown>
 }
 
@@ -38,17 +41,17 @@ export class LeasedSteps {
 
   /**
    * Resolves with the stored outcome, or with the key of a step that has to run. Without `errors`, a failed one has to.
+   * The key comes only once the step's `uses` are granted.
    */
-  begin(name: string, errors: boolean): Promise<StepOutcome | string> {
-    const { key, done } = this.#step(name, errors)
+  begin(name: string, errors: boolean, uses?: Amounts): Promise<StepOutcome | string> {
+    const { key, done } = this.#step(name, errors, uses)
     return Promise.race([key.promise, this.#outcomeOf(name, done, errors)])
   }
 
   /** Resolves once the voters have an outcome of the step. */
-  async store(name: string, outcome: StepOutcome): Promise<void> {
+  async store(name: string, outcome: StepOutcome, used?: Amounts): Promise<void> {
     const { value, done } = this.#step(name, 'error' in outcome)
-    if ('error' in outcome) value.reject(outcome.error)
-    else value.resolve(outcome.value)
+    value.resolve({ ...outcome, used })
     await this.#outcomeOf(name, done, 'error' in outcome)
   }
 
@@ -116,16 +119,19 @@ export class LeasedSteps {
     for (const { value } of this.#open.values()) value.reject(ATTEMPT_OVER)
   }
 
-  #step(name: string, errors: boolean): OpenCall {
+  #step(name: string, errors: boolean, uses?: Amounts): OpenCall {
     return this.#call(name, ({ key, value }) =>
       this.#newSteps().step(
         name,
-        ({ idempotencyKey }) => {
+        async ({ idempotencyKey, used }) => {
           this.#running.set(name, Step.current!)
           key.resolve(idempotencyKey)
-          return value.promise.finally(() => this.#running.delete(name))
+          const outcome = await value.promise.finally(() => this.#running.delete(name))
+          if (outcome.used !== undefined) used(outcome.used)
+          if ('error' in outcome) throw outcome.error
+          return outcome.value
         },
-        undefined,
+        uses && { uses },
         !errors
       )
     )
@@ -140,7 +146,7 @@ export class LeasedSteps {
     const known = this.#open.get(name)
     if (known !== undefined) return known
     this.#checkRoom()
-    const parts = { key: Promise.withResolvers<string>(), value: Promise.withResolvers<unknown>() }
+    const parts = { key: Promise.withResolvers<string>(), value: Promise.withResolvers<StepReport>() }
     const call = { ...parts, done: start(parts).finally(() => this.#open.delete(name)) }
     for (const promise of [call.done, call.value.promise]) promise.catch(() => {})
     this.#open.set(name, call)

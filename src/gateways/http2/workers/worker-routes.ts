@@ -69,7 +69,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
     const { path, headers, limit } = exchange
     const wait = preferencesOf(headers).wait === undefined ? undefined : Math.ceil(pollTimeOf(headers))
     const content = { contentType: headers['content-type'], dataForm: headers['ce-phoenixdata'] } as Content
-    const departure = isWait(action) ? new AbortController() : undefined
+    const departure = isWait(action, path) ? new AbortController() : undefined
     if (departure !== undefined) exchange.onGone = () => departure.abort()
     const request = { caller, path, wait, action, body, limit, signal: departure?.signal, ...content }
     const answer = await this.#router.route(id, { op: 'update', ...request })
