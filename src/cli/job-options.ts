@@ -1,14 +1,23 @@
 /** The flags that the commands of `phoenix jobs` share. */
 
 import type { Command } from 'commander'
+import { parseAmounts } from '../../protocols/http2/amounts.ts'
 import type { QueryParameters } from '../../protocols/http2/query.ts'
 import { parseJobOptions } from '../jobs/filter-text.ts'
 import { systemClock } from '../system/clock.ts'
-import { count, duration, examples, milliseconds, withSession } from './options.ts'
+import { collect, count, decimal, duration, examples, milliseconds, withSession } from './options.ts'
 import type { SessionFlags } from './session.ts'
 
-export type JobFlags = SessionFlags & { json?: boolean; timeout?: number; limit?: number; discardSteps?: boolean }
+export type JobFlags = SessionFlags & {
+  json?: boolean
+  timeout?: number
+  limit?: number
+  discardSteps?: boolean
+  budget?: string[]
+}
 
+/** The other integer parameters are durations. */
+const COUNTS = ['maxRetries', 'concurrency']
 const TIMEOUT = 'how long to wait for the control plane (default: 10000)'
 const RESULT_TIMEOUT = 'how long to wait for the job; 0 only checks (default: no limit)'
 
@@ -30,7 +39,9 @@ export function jobsCommand(group: Command, name: string, description: string, .
 export function addFlags(command: Command, parameters: QueryParameters): Command {
   for (const [name, [type, text]] of Object.entries(parameters)) {
     const description = text[0]!.toLowerCase() + text.slice(1)
-    if (type === 'integer') command.option(`${flagOf(name)} <n>`, description, name === 'maxRetries' ? count : duration)
+    if (type === 'integer') command.option(`${flagOf(name)} <n>`, description, COUNTS.includes(name) ? count : duration)
+    else if (type === 'number') command.option(`${flagOf(name)} <n>`, description, decimal)
+    else if (type === 'amounts') command.option(`${flagOf(name)} <resource:amount>`, description, collect)
     else command.option(type === 'boolean' ? flagOf(name) : `${flagOf(name)} <value>`, description)
   }
   return command
@@ -39,7 +50,12 @@ export function addFlags(command: Command, parameters: QueryParameters): Command
 /** The flags that are options of a `node.jobs` call. */
 export function optionsOf(flags: JobFlags, isBulk = false): object {
   const { json: _, data: __, bootstrap: ___, joinTimeout: ____, limit: _____, ...options } = flags
-  return parseJobOptions(options, systemClock.now(), isBulk, flagOf)
+  return parseJobOptions({ ...options, ...budgetOf(flags) }, systemClock.now(), isBulk, flagOf)
+}
+
+/** The option for `--budget`, or no option. */
+export function budgetOf({ budget }: Pick<JobFlags, 'budget'>): { budget?: Record<string, number> } {
+  return budget === undefined ? {} : { budget: parseAmounts(budget, '--budget') }
 }
 
 function flagOf(option: string): string {

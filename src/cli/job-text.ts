@@ -1,14 +1,19 @@
-/** Formats replicated jobs and schedules for people. */
+/** Formats replicated jobs, limits and schedules for people. */
 
+import { JOB_STATES } from '../../protocols/replicated-jobs/messages.ts'
 import { plural } from '../base/plural.ts'
 import type {
   AttemptError,
   JobAttempt,
+  JobCounts,
   JobFailureGroup,
+  JobLimit,
   JobPause,
   JobRecord,
   JobStep,
+  JobTenant,
   JobUndo,
+  LimitSelector,
   ScheduleRecord
 } from '../jobs/types.ts'
 import { escapeControls } from '../telemetry/escape.ts'
@@ -17,13 +22,16 @@ import { waitReasonOf } from './wait-reason.ts'
 
 /** A job may have a thousand steps, so their values are cut. */
 const MAX_STEP_CHARS = 1_000
+const SELECTOR_MEMBERS = ['agent', 'type', 'tenant', 'resource'] as const
 const UNDO_STATES = { running: 'being undone', succeeded: 'undone', failed: 'undo failed' }
 
 /** Each is shown only if a listed job has a value for it. */
 const OPTIONAL_COLUMNS: Record<string, (job: JobRecord) => unknown> = {
+  TENANT: ({ tenant }) => tenant,
   'NEXT ATTEMPT': ({ dueAt, waitingFor }) => formatTime(waitingFor ? undefined : dueAt),
   UNREAD: ({ unreadNotifications }) => unreadNotifications,
-  'WAITING FOR': waitText
+  'WAITING FOR': waitText,
+  'LIMITED BY': ({ limitedBy }) => limitedBy && selectorText(limitedBy)
 }
 
 export function jobTable(jobs: readonly JobRecord[]): string {
@@ -44,6 +52,63 @@ export function waitText({ waitingFor }: JobRecord): string | undefined {
     names.length === 0 ? [] : [`${kind} ${names.map((name) => JSON.stringify(name)).join(' or ')}`]
   const waits = [...quoted('notification', notifications), ...quoted('sleep', sleeps)]
   return [...waits, until === undefined ? 'no deadline' : `until ${formatTime(until)}`].join(', ')
+}
+
+/** Such as `agent "writer", each tenant`. The quotes keep a name from passing for another member. */
+export function selectorText(selector: LimitSelector): string {
+  const textOf = (member: keyof LimitSelector): string =>
+    member === 'tenant' && selector.tenant === '*' ? 'each tenant' : `${member} ${JSON.stringify(selector[member])}`
+  return SELECTOR_MEMBERS.filter((member) => selector[member] !== undefined)
+    .map(textOf)
+    .join(', ')
+}
+
+function amountsText(amounts: JobRecord['usage']): string | undefined {
+  const texts = Object.entries(amounts ?? {}).map(([resource, amount]) => `${resource}:${formatAmount(amount)}`)
+  return texts.join(', ') || undefined
+}
+
+/** Hides the rounding errors in a sum of fractions. */
+function formatAmount(amount: number): number {
+  return Number.isInteger(amount) ? amount : Number(amount.toPrecision(12))
+}
+
+export function countTable(counts: readonly JobCounts[]): string {
+  const states = [...JOB_STATES, 'paused'] as const
+  const rows = counts.flatMap((row): Partial<JobCounts & { tenant: string }>[] => [
+    { paused: 0, ...row },
+    ...(row.tenants ?? [])
+  ])
+  return tableOf(rows, 'jobs', ['AGENT', ...states.map((state) => state.toUpperCase())], (row) => {
+    return [row.agent ?? tenantCell(row), ...states.map((state) => row[state])]
+  })
+}
+
+export function limitTable(limits: readonly JobLimit[]): string {
+  const rows = limits.flatMap((limit) => {
+    const { concurrency, rate, per = 1_000, weight, resource, heldUntil } = limit
+    const use = ({ running, waiting, used = 0 }: Omit<JobTenant, 'tenant'>, showsUsed = true): unknown[] => {
+      return [resource === undefined ? running : '', waiting, rate && showsUsed ? formatAmount(used) : '']
+    }
+    const settings = [
+      concurrency && `concurrency ${concurrency}`,
+      rate && `rate ${rate} per ${per} ms`,
+      weight && `weight ${weight}`,
+      heldUntil && `held until ${formatTime(heldUntil)}`
+    ]
+    // A named tenant's row would repeat that of its limit.
+    const tenants = limit.tenants.filter(({ tenant }) => tenant !== limit.tenant)
+    return [
+      [selectorText(limit), ...use(limit), settings.filter(Boolean).join(', ')],
+      // A rate that all tenants share is not counted for each.
+      ...tenants.map((one) => [tenantCell(one), ...use(one, limit.tenant !== undefined)])
+    ]
+  })
+  return tableOf(rows, 'limits', ['LIMIT', 'RUNNING', 'WAITING', 'USED', 'SETTINGS'], (row) => row)
+}
+
+function tenantCell({ tenant }: LimitSelector): string {
+  return `  ${selectorText({ tenant })}`
 }
 
 export function failureTable(groups: readonly JobFailureGroup[]): string {
@@ -70,13 +135,19 @@ function tableOf<T>(items: readonly T[], noun: string, head: string[], rowOf: (i
 
 export function formatSchedule({ nextAt, lastAt, lastJob, data, ...definition }: ScheduleRecord): string {
   const ticks = { next: formatTime(nextAt) ?? 'never', last: formatTime(lastAt), 'last job': lastJob }
-  return fieldLines({ ...definition, ...ticks, data: formatPayload(data) }).join('\n')
+  return fieldLines({
+    ...definition,
+
+    ...ticks,
+    data: formatPayload(data)
+  }).join('\n')
 }
 
 /** Each field takes exactly one line, and the lines of a stack are indented, so a user's text cannot pass for another field. */
 export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): string {
   const { error, dueAt } = job
   const reason = waitReasonOf(job)
+  const [usage, total] = [amountsText(job.usage), amountsText(job.totalUsage)]
   const fields = {
     agent: job.agent,
     id: job.id,
@@ -84,11 +155,16 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
     state: stateOf(job),
     reason: reason && dueAt !== undefined ? `${reason} The next attempt is due at ${formatTime(dueAt)}.` : reason,
     'waits for': waitText(job),
+    'limited by': job.limitedBy && selectorText(job.limitedBy),
     unread: job.unreadNotifications && plural(job.unreadNotifications, 'notification'),
     parent: job.parent && `${job.parent.agent} ${job.parent.id}`,
     attempts: job.submittedAt === 0 ? undefined : job.attempts,
     priority: job.priority,
     key: job.key,
+    tenant: job.tenant,
+    budget: amountsText(job.budget),
+    usage,
+    total: total === usage ? undefined : total && `${total} with its descendants`,
     owner: job.owner,
     source: job.source || undefined,
     submitted: formatTime(job.submittedAt || undefined),
@@ -154,8 +230,9 @@ function attemptLines({ attempt, outcome, transient, worker, startedAt, endedAt,
 function stepLines(step: JobStep): string[] {
   const { name, attempt, startedAt, endedAt, bytes, error } = step
   const facts = `in attempt ${attempt} from ${formatTime(startedAt)}, ${endedAt - startedAt} ms, ${bytes} bytes`
+  const usage = amountsText(step.usage)
   return [
-    ...fieldLines({ step: `${name} ${error ? 'failed ' : ''}${facts}` }),
+    ...fieldLines({ step: `${name} ${error ? 'failed ' : ''}${facts}${usage ? `, used ${usage}` : ''}` }),
     ...valueLines(step),
     ...errorLines(error)
   ]

@@ -1,6 +1,7 @@
 /** Flags and argument parsers shared by several commands. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { decimalOf } from '../../protocols/http2/amounts.ts'
 import { parseDuration, parseNumber, parseSize } from '../base/units.ts'
 
 export function withJson(command: Command): Command {
@@ -75,6 +76,13 @@ export const byteSize = whole('whole bytes or have a unit (64KiB, 1MB)', MAX_COU
 export const milliseconds = whole(`${DURATION}, up to 115 days`, MAX_COUNT, parseDuration)
 /** Parses a delay or lifetime into milliseconds. */
 export const duration = whole(`${DURATION}, up to 34 years`, 2 ** 40, parseDuration)
+
+/** Parses a number that may be a fraction. */
+export function decimal(text: string): number {
+  const value = decimalOf(text)
+  if (value === undefined) throw new InvalidArgumentError('It must be a number such as 20, 0.5 or 400_000.')
+  return value
+}
 
 /** Parses an ISO 8601 date and time into UTC. A time without an offset is local. */
 export function dateTime(text: string): string {

@@ -196,6 +196,16 @@ describe('every command, against a live node [slow]', () => {
       await node.jobs.pause('held', WAIT)
       await inBothSessions(/^held +\(all\)/m, ...PATIENT)(command)
     },
+    'jobs counts': async (command) => {
+      await submit('counted', 'counted')
+      await inBothSessions(/^counted +0 +1 +0/m, ...PATIENT)(command)
+    },
+    'jobs limit': inBothSessions(/^(limited|unchanged)/, '--agent', 'capped', '--concurrency', '2', ...PATIENT),
+    'jobs unlimit': inBothSessions(/^no such limit/, '--agent', 'nobody', ...PATIENT),
+    'jobs limits': async (command) => {
+      await node.jobs.limit({ resource: 'tokens' }, { rate: 5, ...WAIT })
+      await inBothSessions(/^resource "tokens" +0 +0 +rate 5 per 1000 ms/m, ...PATIENT)(command)
+    },
     'jobs schedules declare': inBothSessions(
       /^name +declared/m,
       'declared',

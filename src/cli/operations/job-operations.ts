@@ -3,6 +3,7 @@
 import { PassThrough } from 'node:stream'
 import * as v from 'valibot'
 import { toJson } from '../../../protocols/envelope/json/json.ts'
+import { splitLimit } from '../../../protocols/http2/query.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { noSchedule, requireJob, requireSchedule, unchangedError, watchUntil } from '../../jobs/records.ts'
 import type { JobError, JobRecord, ScheduleOptions } from '../../jobs/types.ts'
@@ -17,6 +18,8 @@ const job = { agent: v.string(), id: v.string(), timeout }
 const shape = {
   job: v.object({ ...job, data: v.optional(v.boolean()), steps: v.optional(v.boolean()) }),
   notify: v.object({ ...job, name: v.string(), data: v.optional(v.unknown()), notificationId: v.optional(v.string()) }),
+  // `node.jobs` checks the budget. `v.record()` would drop a resource with a name such as "constructor".
+  retry: v.object({ ...job, discardSteps: v.optional(v.boolean()), budget: v.optional(v.any()) }),
   watch: v.object({ ...job, after: v.number() }),
   // `node.jobs` checks the other members. Without a timeout, `schedule()` would wait for voters indefinitely.
   call: v.looseObject({ name: v.optional(v.string(), ''), timeout: v.optional(timeout, DEFAULT_TIMEOUT_MS) })
@@ -27,11 +30,10 @@ export function jobOperations(node: Node): Operations {
   const change =
     (action: 'cancel' | 'retry', options?: { discardSteps: true }): Operation =>
     async (params, signal) => {
-      const { agent, id, timeout } = parseParameters(shape.job, params)
-      const wait = { ...options, timeout, signal }
+      const { agent, id, timeout, ...given } = parseParameters(shape.retry, params)
       const changed = await (action === 'cancel'
-        ? cancelJob(node.jobs, agent, id, wait)
-        : node.jobs.retry(agent, id, wait))
+        ? cancelJob(node.jobs, agent, id, { timeout, signal })
+        : node.jobs.retry(agent, id, { ...given, ...options, timeout, signal }))
       if (changed) return changed === true ? null : { state: changed }
       throw unchangedError(await requireJob(node.jobs, { agent, id }, { timeout, signal }), action)
     }
@@ -47,6 +49,8 @@ export function jobOperations(node: Node): Operations {
       yield* counts
       yield await total
     })
+  const changeLimit = (action: 'limit' | 'unlimit'): Operation =>
+    call(async (options) => ({ changed: await node.jobs[action](...splitLimit(options)) }))
   return {
     jobs: list,
     job: async (params, signal) => {
@@ -72,13 +76,15 @@ export function jobOperations(node: Node): Operations {
       if (await node.jobs.unschedule(name, options)) return { name, deleted: true }
       throw noSchedule(name)
     }),
-    // A node of an earlier release lacks these two, whereas it would ignore a new parameter of `jobs` or `retryJob`.
+    // A node of an earlier release lacks these three, whereas it would ignore a new parameter of `jobs` or `retryJob`.
     'jobs.list': list,
     'jobs.restart': change('retry', { discardSteps: true }),
+    'jobs.retry': change('retry'),
     'jobs.notify': (params, signal) => {
       const { agent, id, name, data, notificationId, timeout } = parseParameters(shape.notify, params)
       return node.jobs.notify(agent, id, name, data, { id: notificationId, timeout, signal })
     },
+    'jobs.counts': call((options) => node.jobs.counts(options)),
     'jobs.failures': call((options) => node.jobs.failures(options)),
     'jobs.retryAll': bulk('retryAll'),
     'jobs.cancelAll': bulk('cancelAll'),
@@ -90,6 +96,9 @@ export function jobOperations(node: Node): Operations {
     }),
     'jobs.resume': call(async (options, agent) => ({ changed: await node.jobs.resume(agent, options) })),
     'jobs.pauses': call((options) => node.jobs.pauses(options)),
+    'jobs.limit': changeLimit('limit'),
+    'jobs.unlimit': changeLimit('unlimit'),
+    'jobs.limits': call((options) => node.jobs.limits(options)),
     'jobs.schedule': call((options, name) => node.jobs.schedule(name, options as ScheduleOptions)),
     'jobs.runSchedule': call((options, name) => node.jobs.runSchedule(name, options))
   }

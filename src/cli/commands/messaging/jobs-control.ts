@@ -1,4 +1,4 @@
-/** The commands of `phoenix jobs` that concern many jobs: failures, bulk changes, pauses and schedules. */
+/** The commands of `phoenix jobs` for many jobs: counts, failures, bulk changes, pauses, limits and schedules. */
 
 import type { Command } from 'commander'
 import { PARAMETERS } from '../../../../protocols/http2/query.ts'
@@ -8,10 +8,12 @@ import { systemClock } from '../../../system/clock.ts'
 import { escapeControls } from '../../../telemetry/escape.ts'
 import type { Cli } from '../../cli.ts'
 import { addFlags, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
-import { failureTable, formatSchedule, pauseTable, scheduleTable } from '../../job-text.ts'
+import { countTable, failureTable, formatSchedule, limitTable, pauseTable, scheduleTable } from '../../job-text.ts'
 import { Output } from '../../output.ts'
 import { payload } from '../../payload.ts'
 import { openSession } from '../../session.ts'
+
+type Change = { changed: boolean }
 
 const BULK = [
   ['retry-all', 'retryAll', 'retried', 'Queue failed jobs again, or cancelled ones with --state cancelled'],
@@ -23,6 +25,12 @@ const PAUSES = [
   ['resume', 'resumed', 'no such pause', 'End all pauses of an agent, or that of one type']
 ] as const
 const NO_JOBS = ', but no job has this agent and type. Check the spelling.'
+const LIMIT_EXAMPLES = [
+  '--agent writer --concurrency 50',
+  "--agent writer --tenant '*' --concurrency 5",
+  '--tenant acme --weight 3',
+  '--resource tokens --rate 400000 --per 1m'
+]
 const PROGRESS_MS = 1_000
 
 export function jobsControl(jobs: Command, cli: Cli): void {
@@ -38,6 +46,8 @@ export function jobsControl(jobs: Command, cli: Cli): void {
       output.value(result, format(result))
     })
 
+  const counts = jobsCommand(jobs, 'counts', "Count each agent's jobs by state, and show its largest tenants", '')
+  calls(counts, 'jobs.counts', countTable)
   const failures = jobsCommand(jobs, 'failures', 'Group failed jobs by error, largest group first', '--since 2h')
   calls(addFlags(failures, PARAMETERS.failures), 'jobs.failures', failureTable)
   for (const [name, method, done, description] of BULK) {
@@ -50,11 +60,23 @@ export function jobsControl(jobs: Command, cli: Cli): void {
     calls(
       command,
       `jobs.${name}`,
-      ({ changed, hasJobs = true }: { changed: boolean; hasJobs?: boolean }) =>
+      ({ changed, hasJobs = true }: Change & { hasJobs?: boolean }) =>
         (changed ? done : unchanged) + (hasJobs ? '' : NO_JOBS)
     )
   }
   calls(jobsCommand(jobs, 'pauses', 'List the pauses', ''), 'jobs.pauses', pauseTable)
+
+  const limit = jobsCommand(jobs, 'limit', 'Create or replace a limit, with all its settings', ...LIMIT_EXAMPLES)
+  calls(addFlags(limit, PARAMETERS.limit), 'jobs.limit', ({ changed }: Change) => (changed ? 'limited' : 'unchanged'))
+  const unlimit = jobsCommand(jobs, 'unlimit', 'Remove the limit with exactly this selector', '--agent writer')
+  calls(addFlags(unlimit, PARAMETERS.unlimit), 'jobs.unlimit', ({ changed }: Change) =>
+    changed ? 'removed' : 'no such limit'
+  )
+  calls(
+    jobsCommand(jobs, 'limits', 'List the limits with their use and largest tenants', ''),
+    'jobs.limits',
+    limitTable
+  )
 
   const schedules = jobs.command('schedules').description('Manage the recurring jobs')
   const ofOne = (name: string, description: string, example = 'nightly'): Command =>

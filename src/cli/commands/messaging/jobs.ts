@@ -8,8 +8,8 @@ import { describeJob, failureOf, hasResult, isFinished, SKIP_PROGRESS } from '..
 import type { JobRecord, JobUpdate, NotifyStatus } from '../../../jobs/types.ts'
 import { escapeControls } from '../../../telemetry/escape.ts'
 import { type Cli, ExitError, type Register } from '../../cli.ts'
-import { addFlags, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
-import { formatJob, jobTable, waitText } from '../../job-text.ts'
+import { addFlags, budgetOf, type JobFlags, jobsCommand, optionsOf } from '../../job-options.ts'
+import { formatJob, jobTable, selectorText, waitText } from '../../job-text.ts'
 import { count } from '../../options.ts'
 import { formatJson, Output } from '../../output.ts'
 import { payload } from '../../payload.ts'
@@ -52,9 +52,10 @@ export const jobs: Register = (program, cli) => {
   jobCommand('cancel', 'Cancel a job and its descendants if they are unfinished, and abort their handlers').action(
     (agent: string, id: string, flags: JobFlags) => cancel(cli, agent, id, flags)
   )
-  addFlags(jobCommand('retry', 'Queue a failed or cancelled job again'), PARAMETERS.retry).action(
-    (agent: string, id: string, flags: JobFlags) => retry(cli, agent, id, flags)
-  )
+  addFlags(
+    jobCommand('retry', 'Queue a failed or cancelled job again', 'worker order-7 --budget tokens:3000000'),
+    PARAMETERS.retry
+  ).action((agent: string, id: string, flags: JobFlags) => retry(cli, agent, id, flags))
   jobsControl(group, cli)
 }
 
@@ -69,6 +70,8 @@ Submit a job with phoenix send --replicated. Under access rules, a command can u
 owns, unless the node is an admin. With --bootstrap and no role, that node owns none, so use --data.`
 
 const PAUSE_NOTE = 'A paused job starts only after phoenix jobs resume. See phoenix jobs pauses.'
+const LIMIT_NOTE = 'phoenix jobs limits shows each limit with its use.'
+const BUDGET_NOTE = 'To continue, run phoenix jobs retry with a higher --budget on the job that has the budget.'
 const POOL_NOTE = 'A failing pool runs only probes until one succeeds. phoenix jobs show has the errors of a job.'
 const RESULT_EXIT_CODES = `
 Exit codes: 0 the job succeeded, ${EXIT_NO_RESULT} it ended without a result, ${EXIT_UNFINISHED} it did not finish within --timeout,
@@ -94,6 +97,7 @@ async function list(cli: Cli, flags: ListFlags): Promise<void> {
   if (!output.json) output.value(rows, jobTable(rows))
   if (hasMore) output.note(`These are the newest ${plural(limit, 'job')}. Pass --limit 0 to list all.`)
   if (rows.some((job) => job.paused)) output.note(PAUSE_NOTE)
+  if (rows.some((job) => job.limitedBy)) output.note(LIMIT_NOTE)
   if (rows.some((job) => job.poolFailing && !job.paused)) output.note(POOL_NOTE)
 }
 
@@ -113,6 +117,8 @@ async function show(cli: Cli, agent: string, id: string, flags: JobFlags): Promi
   output.value({ ...job, children: children[0] && children }, formatJob(job, children))
   if (children.length === MAX_SHOWN_CHILDREN)
     output.note('These are the newest children. For all, use phoenix jobs list with --parent-agent and --parent-id.')
+  if (job.limitedBy) output.note(LIMIT_NOTE)
+  if (job.state === 'failed' && job.error?.code === 'ERR_BUDGET_EXCEEDED') output.note(BUDGET_NOTE)
   if (job.paused) output.note(PAUSE_NOTE)
 }
 
@@ -148,8 +154,10 @@ async function cancel(cli: Cli, agent: string, id: string, flags: JobFlags): Pro
 }
 
 async function retry(cli: Cli, agent: string, id: string, flags: JobFlags): Promise<void> {
+  const [{ discardSteps, timeout }, { budget }] = [flags, budgetOf(flags)]
   await using session = await openSession(cli, flags)
-  await session.call(flags.discardSteps ? 'jobs.restart' : 'retryJob', { agent, id, timeout: flags.timeout })
+  const operation = budget ? 'jobs.retry' : discardSteps ? 'jobs.restart' : 'retryJob'
+  await session.call(operation, { agent, id, timeout, discardSteps, budget })
   new Output(cli, flags).line({ agent, id, retried: true }, `retried ${id}`)
 }
 
@@ -159,6 +167,7 @@ async function result(cli: Cli, agent: string, id: string, flags: ResultFlags): 
   // This call has a timeout even if the wait has none, so a mesh without a control plane is reported.
   let job = (await session.call('job', { agent, id })) as JobRecord
   if (job.paused) output.note(PAUSE_NOTE)
+  if (job.limitedBy) output.note(`The job waits for the limit on ${escapeControls(selectorText(job.limitedBy))}.`)
   if (job.waitingFor) output.note(`The job waits for ${escapeControls(waitText(job)!)}.`)
   if (isFinished(job.state) ? flags.progress : flags.timeout !== 0) job = await follow(session, job, flags, output)
   if (!isFinished(job.state)) {

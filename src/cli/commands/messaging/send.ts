@@ -1,10 +1,22 @@
 /** `phoenix send`: sends a one-way message and prints its receipt. */
 
 import { Option } from 'commander'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { ON_KEY } from '../../../../protocols/replicated-jobs/limits.ts'
 import type { Receipt } from '../../../messaging/types.ts'
 import { escapeControls } from '../../../telemetry/escape.ts'
 import type { Register } from '../../cli.ts'
-import { dateTime, duration, guarantee, milliseconds, priorities, withSession, withTarget } from '../../options.ts'
+import { budgetOf } from '../../job-options.ts'
+import {
+  collect,
+  dateTime,
+  duration,
+  guarantee,
+  milliseconds,
+  priorities,
+  withSession,
+  withTarget
+} from '../../options.ts'
 import { Output } from '../../output.ts'
 import { payload } from '../../payload.ts'
 import { openRunningSession, openSession, type SessionFlags } from '../../session.ts'
@@ -20,6 +32,10 @@ interface Flags extends SessionFlags {
   durable?: boolean
   replicated?: boolean
   rerun?: boolean
+  tenant?: string
+  budget?: string[]
+  onKey?: string
+  maxDelay?: number
   id?: string
   priority?: string
   delay?: number
@@ -43,6 +59,16 @@ export const send: Register = (program, cli) => {
     )
     .option('--id <id>', 'an idempotency key, unique per sending node unless --replicated')
     .option('--rerun', 'with --replicated, queue the job with this id again if it has failed or was cancelled')
+    .option('--tenant <name>', 'with --replicated, the customer for whom the job runs; tenants take turns')
+    .option(
+      '--budget <resource:amount>',
+      'with --replicated, the most that the job and its descendants may use; repeatable',
+      collect
+    )
+    .addOption(
+      new Option('--on-key <action>', 'with --replicated, what to do with the unfinished jobs of --key').choices(ON_KEY)
+    )
+    .option('--max-delay <ms>', 'the longest time by which --on-key replace or restart can put off the work', duration)
     .addOption(priorities())
     .option('--all', 'send to every instance and print a receipt for each')
     .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h; add --durable to survive restarts', duration)
@@ -79,6 +105,7 @@ export const send: Register = (program, cli) => {
         timeout,
         delay,
         at,
+        ...termsOf(flags),
         ...(flags.rerun && { rerun: true }),
         ...(flags.all && { to: 'all' })
       }
@@ -103,7 +130,18 @@ const EXAMPLES = `
 Examples:
   $ phoenix send worker '{"job":7}'
   $ phoenix send worker '{"job":7}' --replicated --id order-7
+  $ phoenix send writer draft --replicated --tenant acme --budget tokens:2000000
+  $ phoenix send indexer doc-7 --replicated --key doc-7 --on-key replace --delay 5s --max-delay 1m
   $ phoenix send worker ping --all --delivery at-most-once --json`
+
+/** Has no member for an unused flag, which a node of an earlier release would refuse. */
+function termsOf({ replicated, tenant, onKey, maxDelay, ...flags }: Flags): object {
+  const terms = Object.entries({ tenant, onKey, maxDelay, ...budgetOf(flags) }).filter(
+    ([, value]) => value !== undefined
+  )
+  if (replicated || terms.length === 0) return Object.fromEntries(terms)
+  throw new MeshError('ERR_USAGE', '--tenant, --budget, --on-key and --max-delay apply only to jobs. Add --replicated.')
+}
 
 function line(receipt: Receipt, replicated: boolean): string {
   const { status, id, state } = receipt
