@@ -39,6 +39,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'consensus-members': 'info',
   'pipeline-reconfigured': 'info',
   'jobs-resumed': 'info',
+  'job-limit-changed': 'info',
   'schedule-replaced': 'info',
   'certificate-reloaded': 'info',
   'authority-changed': 'info',

@@ -3,7 +3,7 @@ import type { Services } from '../services.ts'
 import { agentMetrics } from './agents.ts'
 import { certificateMetrics } from './certificates.ts'
 import { incidentMetrics } from './incidents.ts'
-import { replicatedJobMetrics } from './jobs.ts'
+import { jobLimitMetrics, replicatedJobMetrics } from './jobs.ts'
 import { consensusMetrics, meshMetrics } from './mesh.ts'
 import { positionMetrics } from './positions.ts'
 import { trafficMetrics, waitingMetrics } from './traffic.ts'
@@ -18,6 +18,7 @@ export function metricsOf(parts: Services): Metric[] {
     ...agentMetrics(parts.registry),
     ...waitingMetrics(parts),
     ...replicatedJobMetrics(parts.jobs.counts()),
+    ...jobLimitMetrics(parts.jobs.limits()),
     ...positionMetrics(parts.pubsub.ledPositions()),
     ...meshMetrics(parts),
     ...certificateMetrics(parts),
