@@ -92,7 +92,7 @@ needs('chromium').describe('limits and tenants in a browser [slow]', () => {
     await pool.getByRole('link', { name: 'initech' }).waitFor()
     const [, running, rate, , tenants] = await cells(row('Limits', 'each tenant'))
     assert.deepEqual([running, rate], ['5 in all, up to 1 each', '5 in all, up to 20 each in the last 1 h'])
-    assert.match(tenants!, / globex 1 running, 2 waiting, 1 used /)
+    assert.match(tenants!, / globex 1 running, 2 waiting 1 more$/)
     assert.deepEqual((await cells(row('Limits', 'tenant acme'))).slice(0, 4), [
       'agent writer, tenant acme weight 3',
       '2 of 2',

@@ -88,20 +88,16 @@ export function Limits({ mesh, filter, actions, isOffline }: JobsCardProps) {
   )
 }
 
-/** Only a limit for tenants counts its rate by tenant. */
-function LimitTenants({ agent, tenant: selected, resource, rate, tenants }: JobLimit) {
-  const lines = tenants.map(({ tenant, running, waiting, used }) => {
-    const figures = [
-      resource === undefined && `${count(running)} running`,
-      `${count(waiting)} waiting`,
-      rate !== undefined && selected !== undefined && `${amount(used)} used`
-    ]
-    return (
-      <div key={tenant} class="tenant-use">
-        <TenantLink agent={agent} tenant={tenant} /> <span class="muted">{figures.filter(Boolean).join(', ')}</span>
-      </div>
-    )
-  })
+function LimitTenants({ agent, resource, tenants }: JobLimit) {
+  const lines = tenants.map(({ tenant, running, waiting }) => (
+    <div key={tenant} class="tenant-use">
+      <TenantLink agent={agent} tenant={tenant} />{' '}
+      <span class="muted">
+        {resource === undefined && `${count(running)} running, `}
+        {count(waiting)} waiting
+      </span>
+    </div>
+  ))
   return (
     <>
       {lines.slice(0, SHOWN_TENANTS)}
