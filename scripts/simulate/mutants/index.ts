@@ -12,6 +12,7 @@ import { gossip } from './gossip.ts'
 import { httpWorkers } from './http-workers.ts'
 import { interruptions } from './interruptions.ts'
 import { jobEngine } from './job-engine.ts'
+import { jobLimits } from './job-limits.ts'
 import { jobSteps } from './job-steps.ts'
 import { keyOrder } from './key-order.ts'
 import { keys } from './keys.ts'
@@ -52,6 +53,7 @@ export const mutants: readonly Mutant[] = [
   ...rollingUpdate,
   ...replicatedJobs,
   ...jobSteps,
+  ...jobLimits,
   ...interruptions,
   ...outages,
   ...httpWorkers,

@@ -10,14 +10,14 @@ export const jobSteps: readonly Mutant[] = [
     name: 'the idempotency key of a step depends on the attempt',
     soon: true,
     file: 'src/jobs/worker/job-steps.ts',
-    find: '{ signal, idempotencyKey }',
-    replace: '{ signal, idempotencyKey: call.isChild ? idempotencyKey : idempotencyKey + this.#run.attempt }'
+    find: '{ signal, idempotencyKey, used }',
+    replace: '{ signal, idempotencyKey: call.isChild ? idempotencyKey : idempotencyKey + this.#run.attempt, used }'
   },
   {
     ...STEPS,
     name: 'a stopping worker hands a job over while its step runs',
     file: 'src/jobs/worker/job-run.ts',
-    find: 'this.steps?.review()',
+    find: 'this.steps?.leave()',
     replace: 'this.steps?.abort(INTERRUPTED); this.slot?.interrupt(INTERRUPTED)'
   },
   {
@@ -38,8 +38,8 @@ export const jobSteps: readonly Mutant[] = [
     ...STEPS,
     name: 'a handover counts as a failed attempt',
     file: 'src/jobs/worker/idle-run.ts',
-    find: 'end(HANDED_OVER)',
-    replace: "(run.refuse(new Error('handed over'), undefined, true), end(HANDED_OVER))"
+    find: '!this.#park())) end(HANDED_OVER)',
+    replace: "!this.#park())) (run.refuse(new Error('handed over'), undefined, true), end(HANDED_OVER))"
   },
   {
     ...STEPS,

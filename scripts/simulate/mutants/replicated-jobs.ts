@@ -87,7 +87,7 @@ const disorder: readonly Mutant[] = [
     ...JOBS,
     name: 'a job does not wait for its key',
     file: 'src/jobs/core/job-table.ts',
-    find: 'if (job.key !== undefined) rows.key[row] =',
+    find: 'if (key !== 0) rows.key[row] =',
     replace: 'if (false) rows.key[row] ='
   },
   {

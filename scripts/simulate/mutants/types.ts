@@ -23,6 +23,7 @@ export type Invariant =
   | 'a rolling update loses nothing'
   | 'replicated jobs survive faults'
   | 'a step is paid for once'
+  | 'limits hold and no tenant starves'
   | 'an interruption changes nothing'
   | 'jobs outlast an outage'
   | 'the job of an HTTP worker outlives its gateway'

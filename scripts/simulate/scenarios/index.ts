@@ -24,6 +24,7 @@ import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
 import { httpInterruptions, interruptions, waitInterruptions } from './interruptions/interruptions.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
+import { jobLimits } from './job-limits/job-limits.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
 import { jobSteps } from './job-steps/job-steps.ts'
 import { keyOrder } from './key-order.ts'
@@ -94,6 +95,7 @@ const claims: readonly Scenario[] = [
   replicatedJobs,
   crowdedJobs,
   jobSteps,
+  jobLimits,
   interruptions,
   waitInterruptions,
   outages,

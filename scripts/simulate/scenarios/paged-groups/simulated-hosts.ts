@@ -12,7 +12,7 @@ import type { Store } from '../../../../src/storage/types.ts'
 import type { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'
 import { seededRng } from '../../../../src/testing/random.ts'
-import { type HostSlot, World } from '../../../../src/testing/world.ts'
+import { type HostSlot, World, type WorldOptions } from '../../../../src/testing/world.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { Violation } from '../../violation.ts'
@@ -35,6 +35,8 @@ export interface HostSetup {
   /** Default 3. */
   readonly voters?: number
   readonly limits?: NonNullable<NodeOptions['limits']>
+  /** Replaces the random conditions of the network and the disks. */
+  readonly conditions?: WorldOptions
   /** A host without a disk is a new node after each restart. */
   hasDisk(host: number): boolean
 }
@@ -66,7 +68,8 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
     this.#setup = setup
     this.chance = chance
     const disks = { syncLatency: [0.2, chance.pick([2, 10, 60])] as const }
-    this.world = new World({ ...sim.network(0.01), latency: [0.2, chance.pick([2, 10, 30])], seed, disks })
+    const network = { ...sim.network(0.01), latency: [0.2, chance.pick([2, 10, 30])] as const }
+    this.world = new World({ ...network, seed, disks, ...setup.conditions })
   }
 
   protected abstract launch(host: number, running: RunningHost<Applications>): Promise<void>
