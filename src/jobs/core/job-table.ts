@@ -18,7 +18,7 @@ import {
   versionOf,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { fitsShare, Shares } from '../../base/core/flow/fair-share.ts'
+import { fitsShare, RESERVE, Shares } from '../../base/core/flow/fair-share.ts'
 import { DueHeap } from './due-heap.ts'
 import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'
@@ -159,6 +159,9 @@ export class JobTable {
   observer: TableObserver | undefined
   /** Called when nothing refers to a page any more. */
   onReleased: (page: number) => void = () => {}
+  /** The backlog of each tenant, and its size without progress. */
+  readonly #tenantJobs = new Shares()
+  readonly #tenantBytes = new Shares()
   readonly #flowsByIndex: Flow[] = []
   /** The rows of the latest jobs, by sequence number. Most updates are for these, and need no fingerprint. */
   readonly #recent = new Int32Array(RECENT_JOBS)
@@ -295,7 +298,7 @@ export class JobTable {
       return Admission.skipped
     }
     const bytes = job.data.length + (job.note?.length ?? 0) + RECORD_OVERHEAD
-    if (!this.#hasRoom(agent, bytes, limits)) return Admission.backlogFull
+    if (!this.#hasRoom(agent, bytes, limits) && !this.#hasRoomFor(tenant, bytes, limits)) return Admission.backlogFull
     const flow = this.#flowFor(attributes)
     if (flow === undefined) return Admission.tooManyFlows
     const { rows } = this
@@ -386,6 +389,10 @@ export class JobTable {
     usage.backlog += jobs
     usage.backlogBytes += bytes
     usage.progressBytes += progressBytes
+    if (jobs === 0 || this.rows.tenant[row] === 0) return
+    const tenant = this.tenantOf(row)
+    this.#tenantJobs.add(tenant, jobs)
+    this.#tenantBytes.add(tenant, bytes - progressBytes)
   }
 
   /** In version 2, progress has a limit of its own, so that it cannot take the reserve of other agents. */
@@ -400,6 +407,17 @@ export class JobTable {
         own.backlogBytes - own.progressBytes,
         bytes
       )
+    )
+  }
+
+  /** One tenant may have used its agent's share. The others get half of the reserve, and other agents keep the rest. */
+  #hasRoomFor(tenant: string, bytes: number, { backlog, backlogBytes }: Command['limits']): boolean {
+    const fits = (limit: number, total: number, own: number, size: number): boolean =>
+      fitsShare(limit, total, own, size, (RESERVE * limit) / 2)
+    return (
+      tenant !== '' &&
+      fits(backlog, this.backlog, this.#tenantJobs.of(tenant), 1) &&
+      fits(backlogBytes, this.backlogBytes - this.progressBytes, this.#tenantBytes.of(tenant), bytes)
     )
   }
 

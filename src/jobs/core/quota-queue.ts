@@ -76,8 +76,10 @@ export class QuotaQueue {
     return this.#asks.size > 0 && this.#asks.has(row)
   }
 
-  isInvited(row: number): boolean {
-    return this.#asksOf(row).some(({ lane }) => lane === undefined)
+  /** Whether a parked job can count on an invitation to come, and is not missing one. */
+  mayStayParked(row: number): boolean {
+    const asks = this.#asksOf(row)
+    return asks.some(({ lane }) => lane !== undefined) && asks.every(({ slot }) => slot < 0)
   }
 
   *waiting(): Generator<Ask> {

@@ -89,8 +89,8 @@ export class Feeder {
       if (!this.#isFailing(window, now)) {
         window.probes = 0
         const workers = sending.router.group(queue.flow.agent)?.targets.size ?? 0
-        const sends = window.mayHaveSurplus && (loaded ??= dispatcher.unstarted()).get(window)
-        if (sends) dispatcher.recall(window.trim(sends, workers, now))
+        const sends = window.mayHaveSurplus && (loaded ??= dispatcher.gate.unstarted()).get(window)
+        if (sends) dispatcher.gate.recall(window.trim(sends, workers, now))
       } else if (now >= window.probesAt) [window.probes, window.probesAt] = [PROBES.jobs, now + PROBES.intervalMs]
       if (queue.taken < queue.flow.queue.size) this.#wake(window)
     }
@@ -173,11 +173,11 @@ export class Feeder {
   /** A failing pool needs a wide choice of probes. Its jobs hold no places while they wait. */
   #demandOf(window: Window): number {
     const { clock, dispatcher } = this.#components
-    if (!window.queue.isContended) window.size = undefined
-    else if (this.#isFailing(window, clock.monotonic())) return MAX_JOBS
-    else if (window.size === undefined)
-      dispatcher.recall(window.contend((window.jobs > 0 && dispatcher.unstarted().get(window)) || []))
-    return window.size ?? MAX_JOBS
+    if (window.size === undefined && !window.queue.isContended) return MAX_JOBS
+    if (this.#isFailing(window, clock.monotonic())) return MAX_JOBS
+    if (window.size === undefined)
+      dispatcher.gate.recall(window.contend((window.jobs > 0 && dispatcher.gate.unstarted().get(window)) || []))
+    return window.size!
   }
 
   async #wait(window: Window, work: Promise<unknown>): Promise<void> {

@@ -56,7 +56,7 @@ export class Intake {
     const keys = batches.flatMap(({ batch }) => replacedKeys(this.#components, peer, batch))
     if (keys.length === 0) return this.#store(peer, batches, body.length)
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#components.dispatcher.holdKeys(keys, promise)
+    this.#components.dispatcher.gate.holdKeys(keys, promise)
     try {
       await settleStarts(this.#components, keys)
       return await this.#store(peer, batches, body.length)

@@ -30,6 +30,7 @@ import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, JobTemplates, type Occupancy } from './job-send.ts'
 import { KeyAffinity } from './key-affinity.ts'
+import { StartGate } from './start-gate.ts'
 import type { Term } from './term.ts'
 import { undoOf, withFailure } from './undo-log.ts'
 import type { WorkerRoster } from './worker-roster.ts'
@@ -80,6 +81,7 @@ const TURN_LOST = new MeshError(
  */
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keys: KeyAffinity
+  readonly gate: StartGate
   /** The running jobs that only wait. */
   readonly idle: Set<JobSend> = new Set()
   readonly #components: Omit<Dispatching, 'dispatcher'>
@@ -93,8 +95,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       for (const send of this.#sends.values()) this.#unload(send)
     }
   )
-  /** The keys whose unstarted jobs may be about to be replaced, each with the end of that. */
-  readonly #heldKeys = new Map<number, Promise<unknown>>()
   #stopped = false
 
   constructor(components: Omit<Dispatching, 'dispatcher'>) {
@@ -102,6 +102,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#templates = new JobTemplates(components)
     this.#runner = new AttemptRunner(components.sending, this)
     this.keys = new KeyAffinity(components.sending.router)
+    this.gate = new StartGate({ ...components, sends: this.#sends, putBack: (send) => this.#putBack(send) })
   }
 
   get(row: number): JobSend | undefined {
@@ -111,11 +112,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The agent and worker of each job that a worker holds. */
   *holders(): Iterable<[agent: string, peer: string]> {
     for (const { template, holder } of this.#sends.values()) if (holder !== undefined) yield [template.name, holder]
-  }
-
-  /** The jobs that are known to run, or to wait on their workers. */
-  started(): Iterable<JobSend> {
-    return this.#sends.values().filter((send) => hasStarted(send))
   }
 
   /** Builds the send of a job. It is in no queue yet. */
@@ -206,72 +202,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     else this.#runner.judge(send, outcome, error, delay)
   }
 
-  // ---- scheduling --------------------------------------------------------------------------------------------------
-
-  /** Whether a job that has not started may do so now. If so, it has a place. */
-  mayStart({ row, isRecalled }: JobSend): boolean {
-    const { clock, state, scheduler } = this.#components
-    const { pauses, limits } = state.table
-    if (isRecalled || this.#holdOf(row) !== undefined) return false
-    return pauses.size + limits.size === 0 || scheduler.admit(row, clock.now())
-  }
-
-  /** A pause or a limit has changed. The running jobs keep their places, and the others get what is left, oldest first. */
-  review(): void {
-    const sends = [...this.#sends.values()].filter(({ gone }) => !gone).sort((a, b) => a.ticket - b.ticket)
-    for (const send of sends)
-      if (hasStarted(send) && !send.isResting) this.#components.scheduler.places.hold(send.row, false)
-    this.recall(sends.filter((send) => !hasStarted(send) && !this.mayStart(send)))
-  }
-
-  /** The jobs in each window, oldest first. A job whose worker has not answered its recall leaves its window. */
-  unstarted(): Map<Occupancy | undefined, JobSend[]> {
-    const sends: JobSend[] = []
-    for (const send of this.#sends.values()) {
-      if (send.window === undefined || send.gone) continue
-      if (send.isRecalled) this.#leaveWindow(send)
-      else sends.push(send)
-    }
-    return Map.groupBy(
-      sends.sort((a, b) => a.ticket - b.ticket),
-      ({ window }) => window
-    )
-  }
-
-  /** Puts the jobs back, and asks their workers for those that have been sent. */
-  recall(sends: readonly JobSend[]): void {
-    for (const send of sends.toReversed()) {
-      if (send.holder === undefined) this.#putBack(send)
-      else send.isRecalled = true
-    }
-    for (const peer of new Set(sends.map(({ holder }) => holder)))
-      if (peer !== undefined) this.#components.roster.ask(peer)
-  }
-
-  /** The workers that have a recalled job, and are not known to have started it. */
-  recalled(agent?: string): string[] {
-    const sends = this.#sends
-      .values()
-      .filter((send) => send.isRecalled && send.template.name === (agent ?? send.template.name))
-    return [...new Set(sends.flatMap(({ holder }) => (holder === undefined ? [] : [holder])))]
-  }
-
-  /** Starts no job with one of these keys that could be replaced, until `end` has settled. */
-  holdKeys(keys: readonly number[], end: Promise<unknown>): void {
-    for (const key of keys) {
-      const all: Promise<unknown> = Promise.allSettled([this.#heldKeys.get(key), end]).then(() => {
-        if (this.#heldKeys.get(key) === all) this.#heldKeys.delete(key)
-      })
-      this.#heldKeys.set(key, all)
-    }
-  }
-
-  #holdOf(row: number): Promise<unknown> | undefined {
-    const { clock, state } = this.#components
-    const hold = this.#heldKeys.size === 0 ? undefined : this.#heldKeys.get(state.table.rows.key[row]!)
-    return hold && state.table.isReplaceable(row, clock.now()) ? hold : undefined
-  }
-
   /** Returns a job that no worker holds to the scheduler, once the table has everything that its next send needs. */
   #putBack(send: JobSend): void {
     const { proposer, scheduler } = this.#components
@@ -288,48 +218,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       }
       window?.leave(bytes)
     }
-    const hold = this.#holdOf(row)
+    const hold = this.gate.holdOf(row)
     if (send.hasUpdates || hold !== undefined) Promise.all([proposer.committed, hold]).then(finish, () => {})
     else finish()
-  }
-
-  /** The current attempt has started, or may have. */
-  #started(send: JobSend): void {
-    const { sending, scheduler, proposer } = this.#components
-    const { template, id, isAlias, sequence, worker, wakes, attempts } = send
-    send.isRecalled = false
-    if (send.window !== undefined) this.#leaveWindow(send, sending.links.iteration.monotonic - send.since)
-    const recorded = scheduler.places.started(send.row)
-    if (recorded === undefined) return
-    // A run that resumes after a wait continues its attempt.
-    if (wakes?.[1] === attempts - 1) recorded()
-    else {
-      const update = { agent: template.name, id, isAlias, sequence, attempt: attempts, worker, amount: 0 }
-      proposer.onApplied(proposer.add({ kind: 'spent', ...update, ...NO_VALUE, setbacks: undefined }), recorded)
-    }
-  }
-
-  /** Follows what a running job's report says about its place. Returns whether the run may go on. */
-  place(send: JobSend, need: 'held' | 'released' | 'wanted'): boolean {
-    const { scheduler, roster } = this.#components
-    const { places } = scheduler
-    // A worker that has not reported may have runs that the table does not show.
-    const mustWait = need === 'wanted' && roster.awaits(send.template.name)
-    if (need === 'held') places.hold(send.row, false)
-    else if (need === 'released' || mustWait || send.isPlaceAssumed) places.release(send.row)
-    send.isPlaceAssumed = false
-    send.isResting = need === 'wanted' ? mustWait || !places.resume(send.row) : need === 'released'
-    return !send.isResting
-  }
-
-  /** Tells the job's worker to ask again: for the step with this key, or without one for its place. It also polls. */
-  proceed(row: number, key = ''): void {
-    const { channel, sending } = this.#components
-    const send = this.#sends.get(row)
-    if (send?.holder === undefined) return
-    if (key === '') send.isResting = false
-    const call = { op: 'proceed', agent: send.template.name, id: send.id, time: send.time, key } as const
-    channel.call(send.holder, call, undefined, sending.limits.deliveryTimeout).catch(() => {})
   }
 
   // ---- what workers report -----------------------------------------------------------------------------------------
@@ -374,7 +265,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   running(send: JobSend, portable?: Portable): void {
     const isNews = portable !== undefined && String(portable) !== String(send.portable)
     if (isNews) send.portable = portable
-    this.#started(send)
+    this.gate.started(send)
     this.#unload(send)
     if (isNews || send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
   }
@@ -411,7 +302,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   succeeded(send: JobSend, result: Value, trace?: string): void {
     const { attempt, error } = send
     const unfinished = error?.code === 'ERR_UNFINISHED'
-    this.#started(send)
+    this.gate.started(send)
     if (send.attempts > 1 || (send.log ?? error) !== undefined)
       this.#log(send, send.undo ? 'undone' : unfinished ? 'unfinished' : 'succeeded', error, trace)
     // A handler that throws after its commit is as broken as one that throws before it.
@@ -454,7 +345,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The run has ended to wait. That costs the job nothing, and is no entry of its history. */
   #parkInTable(send: JobSend, error: unknown, awaited: AwaitedEvents, seen: number): void {
     const { attempt, attempts, wakes, draft } = send
-    this.#started(send)
+    this.gate.started(send)
     if (attempt?.ended === false) this.#runner.end(attempt, error)
     send.wakes = [(wakes?.[0] ?? 0) + 1, attempts]
     send.closed = attempts
@@ -494,7 +385,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   #log(send: JobSend, outcome: JobAttempt['outcome'], error?: unknown, trace?: string): void {
     const { clock, router } = this.#components.sending
     const endedAt = Math.floor(clock.now())
-    this.#started(send)
+    this.gate.started(send)
     // Most starts are not reported, so the time at which the job was sent stands in.
     const sentAt = send.attempt && endedAt - Math.floor(clock.monotonic() - send.attempt.began)
     const { worker, startedAt = sentAt } = send
@@ -604,12 +495,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (send.adoptedAt !== undefined) this.#adopted.delete(send)
     send.adoptedAt = send.portable = undefined
     this.waits(send, false, undefined)
-    this.#leaveWindow(send)
-  }
-
-  #leaveWindow(send: JobSend, startedAfter?: number): void {
-    send.window?.leave(send.bytes, startedAfter)
-    send.window = undefined
+    send.leaveWindow()
   }
 
   #load(send: JobSend, { code, data }: Value): void {
@@ -644,7 +530,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.fail(send, BLOCKS_WORKERS)
       return
     }
-    if (!this.mayStart(send)) {
+    if (!this.gate.mayStart(send)) {
       this.#putBack(send)
       return
     }
@@ -706,7 +592,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   #transmit(attempt: Attempt<JobSend>, reports: boolean): void {
     const { send, peer } = attempt
-    if (!this.mayStart(send)) {
+    if (!this.gate.mayStart(send)) {
       if (this.#runner.end(attempt, undefined, 'neutral')) this.#putBack(send)
       return
     }
@@ -760,7 +646,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (attempt.loss !== undefined && mayHaveRun) this.#log(send, run === 'stopped' ? 'interrupted' : 'crashed', error)
     const outcome = attempt.loss === undefined && run !== 'unsent' ? this.#note(send, error, trace) : undefined
     if (outcome === 'refused') this.#runner.judge(send, outcome, error)
-    else if (hasCode(error, 'ERR_RETURNED') && !this.mayStart(send)) this.#putBack(send)
+    else if (hasCode(error, 'ERR_RETURNED') && !this.gate.mayStart(send)) this.#putBack(send)
     else if (outcome === 'shed') this.#runner.judge(send, 'not-started', error, undefined, attempt)
     else this.#runner.failed(attempt, error, delay)
   }
@@ -788,7 +674,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.#components.scheduler.places.release(send.row)
       this.#unload(send)
     }
-    if (send.bound !== undefined) this.#leaveWindow(send)
+    if (send.bound !== undefined) send.leaveWindow()
     if (recorded.kind === 'running' || send.attempts > recorded.attempt) this.record(send, 'waiting')
   }
 
@@ -832,10 +718,6 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const event = { kind, agent: template.name, id, attempts, code: error!.code, message: error!.message }
     proposer.onApplied(index, (result) => result === UpdateResult.applied && emit(event))
   }
-}
-
-function hasStarted({ gone, holder, recorded }: JobSend): boolean {
-  return !gone && holder !== undefined && recorded.kind === 'running'
 }
 
 /** Rewords the runner's errors, which speak of messages and dead letters. */

@@ -165,6 +165,11 @@ export class JobSend extends PendingSend {
     if (this.startsOnce) this.bound = undefined
   }
 
+  leaveWindow(startedAfter?: number): void {
+    this.window?.leave(this.bytes, startedAfter)
+    this.window = undefined
+  }
+
   shown(attempt: number): number {
     return shownAttempt(attempt, this.wakes)
   }

@@ -75,7 +75,7 @@ export class Leadership implements TableObserver {
       hasRules: () => access.hasRules,
       awaits: (agent) => roster.awaits(agent),
       unblocked: (queue) => this.#feeder.wake(queue),
-      placed: (row) => this.#dispatcher.proceed(row)
+      placed: (row) => this.#dispatcher.gate.proceed(row)
     })
     const dispatcher = (this.#dispatcher = new JobDispatcher({ ...term, roster, scheduler }))
     const dispatching = { ...term, roster, scheduler, dispatcher }

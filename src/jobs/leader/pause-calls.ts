@@ -26,7 +26,7 @@ export async function setPause(parts: Serving, peer: string, call: CallOf<'pause
     throw new MeshError('ERR_LIMIT', `The control plane keeps about ${MAX_PAUSES} pauses. Resume some agents first.`)
   if (result === PauseResult.covered)
     throw new MeshError('ERR_CONFLICT', `All jobs of agent "${agent}" are paused. Resume it without a type.`)
-  dispatcher.review()
+  dispatcher.gate.review()
   feeder.review()
   queries.wake()
   const silent = paused ? await recall(parts, agent) : []
@@ -45,7 +45,7 @@ function recall(parts: Serving, agent: string): Promise<string[]> {
   const workers = (): string[] => [...(state.table.workers.get(agent) ?? [])]
   for (const peer of workers()) roster.expect(peer)
   return awaitRecalls(parts, () => {
-    const holders = dispatcher.recalled(agent)
+    const holders = dispatcher.gate.recalled(agent)
     return workers().filter((peer) => holders.includes(peer) || roster.silent.has(peer))
   })
 }

@@ -27,7 +27,7 @@ export async function settleStarts(parts: Dispatching, keys: readonly number[]):
       table.unfinished.rowsOf(key).flatMap((row) => (table.isUnstarted(row) && dispatcher.get(row)) || [])
     )
   const held = (): JobSend[] => unstarted().filter(({ holder, recorded }) => holder && recorded.kind !== 'running')
-  dispatcher.recall(held())
+  dispatcher.gate.recall(held())
   await awaitRecalls(parts, () => held().map(({ holder }) => holder!))
   for (const send of held()) dispatcher.record(send, 'waiting')
 }

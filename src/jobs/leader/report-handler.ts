@@ -146,14 +146,14 @@ export class ReportHandler {
     }
     // A worker of 0.2.0 would not confirm that a claimed job has not started.
     const isRecalled = (phase === 'queued' || phase === 'claiming') && (header.recalls || send.bound === undefined)
-    if (isRecalled && !dispatcher.mayStart(send)) {
+    if (isRecalled && !dispatcher.gate.mayStart(send)) {
       send.isRecalled = true
       return Verdict.recall
     }
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') {
       dispatcher.running(send, portable)
-      dispatcher.place(send, run.steps?.place ?? (run.steps?.isWaiting ? 'released' : 'held'))
+      dispatcher.gate.place(send, run.steps?.place ?? (run.steps?.isWaiting ? 'released' : 'held'))
     }
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)
     const { sequence } = send

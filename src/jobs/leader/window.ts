@@ -20,7 +20,7 @@ export class Window implements Occupancy {
   readonly queue: FlowQueue
   jobs = 0
   bytes = 0
-  /** Undefined while the flow is not contended. */
+  /** Undefined until the flow is first contended. */
   size: number | undefined
   /** The jobs that an earlier leader has started, or may have sent to a worker that has not reported. */
   held: number[] | undefined

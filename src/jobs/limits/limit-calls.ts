@@ -37,10 +37,10 @@ export async function setLimit(parts: Serving, peer: string, call: CallOf<'limit
     )
   if (result === LimitResult.unchanged) return false
   scheduler.reset()
-  dispatcher.review()
+  dispatcher.gate.review()
   feeder.review()
   emit({ kind: 'job-limit-changed', limit: selector, isRemoved: settings === undefined, by: owner })
-  await awaitRecalls(parts, () => dispatcher.recalled())
+  await awaitRecalls(parts, () => dispatcher.gate.recalled())
   return true
 }
 

@@ -94,16 +94,22 @@ function visitJobs(
 ): void {
   for (const queue of scheduler.queues.values())
     for (const { tenant, size } of queue.lanes.lanes()) visit(queue, tenant, 0, size)
-  for (const { row, isResting } of dispatcher.started()) {
+  for (const { row, isResting } of dispatcher.gate.running()) {
     const waits = scheduler.places.isReturning(row)
     visit(scheduler.queues.get(table.flowOf(row))!, table.tenantOf(row), Number(!isResting), waits ? 0 : -1)
   }
 }
 
+/** It takes linear time, because there may be 100,000 tenants. */
 function largest<T extends JobTenant>(all: readonly T[]): T[] {
   const sizeOf = ({ running, waiting }: T): number => running + waiting
-  return all
-    .filter((use) => use.tenant !== '' && (sizeOf(use) > 0 || use.used))
-    .sort((a, b) => sizeOf(b) - sizeOf(a) || (b.used ?? 0) - (a.used ?? 0) || (a.tenant < b.tenant ? -1 : 1))
-    .slice(0, SHOWN_TENANTS)
+  const compare = (a: T, b: T): number =>
+    sizeOf(b) - sizeOf(a) || (b.used ?? 0) - (a.used ?? 0) || (a.tenant < b.tenant ? -1 : 1)
+  let shown: T[] = []
+  for (const use of all) {
+    if (use.tenant === '' || (sizeOf(use) === 0 && !use.used)) continue
+    if (shown.length < SHOWN_TENANTS || compare(use, shown.at(-1)!) < 0)
+      shown = [...shown, use].sort(compare).slice(0, SHOWN_TENANTS)
+  }
+  return shown
 }

@@ -98,7 +98,7 @@ export class Quotas {
   changed(row: number): void {
     const { table } = this.#components.state
     if (table.awaitsQuota(row)) {
-      if (!this.queue.has(row) || this.queue.isInvited(row)) queueMicrotask(() => this.#tell(row, ''))
+      if (!this.queue.mayStayParked(row)) queueMicrotask(() => this.#tell(row, ''))
     } else if (this.queue.has(row) && !table.isQueued(row)) this.queue.delete(row)
   }
 
@@ -106,7 +106,7 @@ export class Quotas {
     const { state, proposer, dispatcher } = this.#components
     const { table } = state
     if (!table.awaitsQuota(row)) {
-      if (key !== '') dispatcher.proceed(row, key)
+      if (key !== '') dispatcher.gate.proceed(row, key)
       return
     }
     // An alias needs no page.

@@ -111,6 +111,15 @@ describe('the tenants of replicated jobs', () => {
     assert.ok(kit.starts.slice(0, 30).filter(({ tenant }) => tenant === 'one').length >= 14)
   })
 
+  it('find room in a backlog that one of them has filled, and leave room for other agents', async () => {
+    await using kit = await limitsMesh({ workers: 0, limits: { jobBacklog: 80 } })
+    const stored = async (sends: Promise<unknown>[]) =>
+      (await Promise.allSettled(sends)).filter(({ value }) => value).length
+    assert.equal(await stored(Array.from({ length: 100 }, () => kit.send({ tenant: 'big' }))), 80)
+    assert.equal(await stored(Array.from({ length: 100 }, (_, i) => kit.send({ tenant: `${i}` }))), 9)
+    assert.equal((await kit.front.send('other', null, REPLICATED)).status, 'stored')
+  })
+
   it('do not starve beside an endless stream of newcomers', () => {
     const queue = new FairQueue()
     const join = (tenant: string): void => queue.activate(queue.add(new Lane('', tenant)), 1)

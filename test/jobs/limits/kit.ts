@@ -3,8 +3,8 @@ import { jobsMesh, REPLICATED } from '../kit.ts'
 export const WORKER = { agent: 'worker' }
 
 /** Workers whose handler is `work`, by default a delay of `ms`. The data of each job has its tenant. */
-export async function limitsMesh({ workers = 2, concurrency = 4, ms = 200, work = undefined } = {}) {
-  const kit = await jobsMesh({ workers })
+export async function limitsMesh({ workers = 2, concurrency = 4, ms = 200, work = undefined, limits = {} } = {}) {
+  const kit = await jobsMesh({ workers, limits })
   const { mesh, front, jobs } = kit
   const starts: { id: string; tenant?: string; at: number }[] = []
   const running = new Map<string | undefined, number>()
