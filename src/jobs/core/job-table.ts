@@ -144,7 +144,7 @@ export class JobTable {
    */
   readonly stepBytes = new Shares()
   readonly family = new Family()
-  readonly usage = new UsageTable(this.family)
+  readonly usage = new UsageTable(this.family, this.rows)
   readonly pages = new Map<number, number>()
   /** By agent, the peers that may hold its jobs. */
   readonly workers = new Map<string, Set<string>>()

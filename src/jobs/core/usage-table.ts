@@ -3,7 +3,7 @@
 import type { Amounts, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
 import type { Family } from './family.ts'
 import { sum } from './rate-window.ts'
-import { NONE } from './rows.ts'
+import { NONE, type Rows } from './rows.ts'
 
 type Totals = Map<number, Map<string, number>>
 
@@ -27,9 +27,11 @@ export class UsageTable {
   /** The estimates of the steps in flight, by their keys. */
   readonly estimates: Map<number, Map<string, Grant>> = new Map()
   readonly #family: Family
+  readonly #rows: Rows
 
-  constructor(family: Family) {
+  constructor(family: Family, rows: Rows) {
     this.#family = family
+    this.#rows = rows
   }
 
   setBudget(row: number, amounts: Amounts): void {
@@ -79,7 +81,7 @@ export class UsageTable {
     if (estimates?.delete(key) && estimates.size === 0) this.estimates.delete(row)
     if (used.length === 0) return
     addTo(this.own, row, used)
-    for (const at of this.#lineage(row)) addTo(this.total, at, used)
+    for (const at of this.#lineage(row)) if (!this.#rows.hasOnlyId(at)) addTo(this.total, at, used)
   }
 
   /** The job's steps are discarded. They still count for its ancestors. */

@@ -88,6 +88,8 @@ export class JobSend extends PendingSend {
   isResting = false
   /** It was adopted with a place, but its run may have given that up. */
   isPlaceAssumed = false
+  /** Its place was given away while its worker was cut off, and its run does not know that yet. */
+  hasLostPlace = false
   /** The handler has failed or postponed the open attempt. */
   answered = false
   /** Set once a worker has returned the job. Says whether it may leave the owner of its key. */

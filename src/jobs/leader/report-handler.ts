@@ -108,7 +108,8 @@ export class ReportHandler {
       const inbox = runs[i]!.steps?.awaited && table.inboxes.get(row)
       if (inbox) notified.push([i, inbox.count])
       const { place, isWaiting } = runs[i]!.steps ?? {}
-      if (place === 'wanted' || (isWaiting && place === undefined && scheduler.isLimited(row)))
+      const hasNoPlace = isWaiting || dispatcher.get(row)?.hasLostPlace
+      if (place === 'wanted' || (hasNoPlace && place === undefined && scheduler.isLimited(row)))
         places.push([i, place === 'wanted' && dispatcher.get(row)?.isResting === false])
     }
     const news = { ...(header.portables && { portables: true }), ...(notified.length > 0 && { notified }) }
@@ -124,7 +125,7 @@ export class ReportHandler {
     proposed: ProposedStep[]
   ): number {
     const { ephemeral, blocked, stateful } = header
-    const { state, proposer, dispatcher, roster } = this.#components
+    const { state, proposer, dispatcher, roster, scheduler } = this.#components
     const { agent, id, attempt, phase, firstPart, parts, outcome } = run
     if (known.time !== run.time) return Verdict.done
     if (known.gone) return Verdict.drop
@@ -138,7 +139,9 @@ export class ReportHandler {
     const portable = header.portables?.[position] ?? undefined
     // A gateway that has taken the job over may also hold an earlier copy of its message.
     if (known.portable !== undefined && known.portable[0] !== portable?.[0]) return Verdict.drop
+    const hasLostPlace = known.holder === undefined && !scheduler.places.has(known.row) && !roster.silent.has(peer)
     const send = known.holder === undefined ? dispatcher.adopt(known, peer, attempt) : known
+    if (hasLostPlace && phase === 'running') send.hasLostPlace = scheduler.isLimited(send.row)
     dispatcher.found(send, peer, attempt)
     if (send.adoptedAt !== undefined) {
       dispatcher.renew(send)

@@ -116,12 +116,14 @@ export class StartGate {
   place(send: JobSend, need: 'held' | 'released' | 'wanted'): boolean {
     const { scheduler, roster } = this.#components
     const { places } = scheduler
+    const asks = need === 'wanted' || (need === 'held' && send.hasLostPlace)
     // A worker that has not reported may have runs that the table does not show.
-    const mustWait = need === 'wanted' && roster.awaits(send.template.name)
-    if (need === 'held') places.hold(send.row, false)
+    const mustWait = asks && roster.awaits(send.template.name)
+    if (need === 'held' && !asks) places.hold(send.row, false)
     else if (need === 'released' || mustWait || send.isPlaceAssumed) places.release(send.row)
     send.isPlaceAssumed = false
-    send.isResting = need === 'wanted' ? mustWait || !places.resume(send.row) : need === 'released'
+    send.isResting = asks ? mustWait || !places.resume(send.row) : need === 'released'
+    send.hasLostPlace &&= need === 'held' && send.isResting
     return !send.isResting
   }
 

@@ -101,11 +101,11 @@ export class IdleRun {
     return (this.#placed ??= Promise.withResolvers()).promise.then(() => run.slot?.reclaim())
   }
 
-  /** The leader has answered a report. If the run has no place, a limit may have been declared since it began. */
+  /** The leader has answered a report. A run also loses its place to a new limit, or while its worker is cut off. */
   placed(mayGoOn: boolean): void {
     if (!mayGoOn) {
       this.#components.store.isLimited = true
-      if (this.#waiting !== undefined) this.place ??= 'released'
+      this.place ??= 'released'
     } else if (this.place === 'wanted') this.stop()
   }
 

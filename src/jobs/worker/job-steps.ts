@@ -8,7 +8,6 @@ import {
   type RetryAdvice,
   toRemoteShape
 } from '../../../protocols/errors.ts'
-import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
   AwaitedEvents,
@@ -36,6 +35,7 @@ import { JobWaits, type JobWaitsHost, type Waiter } from './job-waits.ts'
 import { decodeStepError } from './step-error.ts'
 import { StepMeter } from './step-meter.ts'
 import { StepOrder, type StepOrderHost } from './step-order.ts'
+import { StepQuota } from './step-quota.ts'
 import { StepReplay, type StepWarning } from './step-replay.ts'
 import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
@@ -48,9 +48,6 @@ const TIMER_LEAD_MS = 600_000
 /** The longest delay of a replayed error. The second is for a late one, and for a job suspected of crashing workers. */
 const ERROR_DELAY_MS = 1_000
 const LONG_ERROR_DELAY_MS = 10_000
-
-/** How often a step that waits on its worker asks for its estimate, in case the leader's call was lost. */
-const QUOTA_POLL_MS = 3_000
 
 const OUTER_FAILED = new MeshError('ERR_ABORTED', 'The step around this wait has failed, and runs again.')
 const UNDO_RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
@@ -112,8 +109,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #open = new Map<Step, OpenCall>()
   readonly #active = new Set<OpenCall | StepOrder>()
   readonly #waits = new JobWaits(this)
-  /** Wakes the steps that wait for their estimates, by key. */
-  readonly #asking = new Map<string, () => void>()
+  #quota: StepQuota | undefined
   /** Set once the leader has refused a step. The job fails, whatever its handler would catch. */
   #refusal: MeshError | undefined
   #undo: StepUndo | undefined
@@ -199,7 +195,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** The leader has room for the step with this key, or without one for the run. */
   proceed(key: string): void {
     if (key === '') this.#host.changed(this.#run, true)
-    else this.#asking.get(key)?.()
+    else this.#quota?.invited(key)
   }
 
   /** The worker is stopping. */
@@ -451,32 +447,21 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Asks the leader whether the step may run. Resolves with false once it has waited and should ask again. */
   async #acquire(call: OpenCall, key: string): Promise<boolean> {
-    const { step, controller } = call
-    const { uses = [] } = step
-    const woken = Promise.withResolvers<void>()
-    let timer: Timer | undefined
-    this.#asking.set(key, woken.resolve)
-    try {
-      const nonce = Math.floor(this.#host.random() * 2 ** 52)
-      const asked = this.#host.acquire(this.#run, { key, nonce, uses }, controller.signal)
-      const reply = await abortable(asked, controller.signal)
-      if (reply.status === 'refused')
-        await this.#refuse(call, new MeshError(reply.code, `Step "${step.name}" cannot run. ${reply.why}`))
-      if (reply.status === 'granted') {
-        if (reply.uses.length === 0) return true
-        call.meter = new StepMeter(reply.uses, reply.at)
-        // The job may have been parked for this very step.
-        return (this.hasAdvanced = true)
-      }
-      const waiter = { name: step.name, names: [], dueAt: NEVER, interest: new WaitInterest(), isQuota: true }
-      waiter.interest.hold()
-      timer = this.clock.after(QUOTA_POLL_MS, woken.resolve)
-      await this.#waitAs(call, waiter, woken.promise)
-      return false
-    } finally {
-      timer?.cancel()
-      this.#asking.delete(key)
+    this.#quota ??= new StepQuota({
+      clock: this.clock,
+      random: this.#host.random,
+      acquire: (estimate, signal) => this.#host.acquire(this.#run, estimate, signal),
+      wait: (waiting, waiter, end) => this.#waitAs(waiting, waiter, end)
+    })
+    const reply = await this.#quota.ask(call, key)
+    if (reply.status === 'refused')
+      return this.#refuse(call, new MeshError(reply.code, `Step "${call.step.name}" cannot run. ${reply.why}`))
+    if (reply.status === 'granted' && reply.uses.length > 0) {
+      call.meter = new StepMeter(reply.uses, reply.at)
+      // The job may have been parked for this very step.
+      this.hasAdvanced = true
     }
+    return reply.status === 'granted'
   }
 
   /** Fails the job once its running steps have finished. Nothing is stored, so a retry goes on with this step. */
