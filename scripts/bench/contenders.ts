@@ -6,6 +6,8 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   ...Object.fromEntries(PEERS.map((name) => [name, () => loadPeer(name)])),
   application: async () => (await import('./ours/application.ts')).application,
   jobs: async () => (await import('./ours/jobs/throughput.ts')).throughput,
+  'job-steps': async () => (await import('./ours/jobs/throughput.ts')).withSteps,
+  tenants: async () => (await import('./ours/jobs/tenants.ts')).tenants,
   topics: async () => (await import('./ours/replicated-topics.ts')).topics,
   plain: async () => (await import('./baselines/libp2p-loops.ts')).plain,
   batched: async () => (await import('./baselines/libp2p-loops.ts')).batched,

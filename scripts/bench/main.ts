@@ -6,7 +6,7 @@
  *   npm run bench -- --peers --only publish    one row of such a table
  *   npm run bench                              every other case, five runs each
  *   npm run bench -- --only one-way,requests   the cases whose names start with one of these
- *   npm run bench -- --only release            the working tree against the latest release
+ *   npm run bench -- --only release            the working tree against the latest release, or the commit BENCH_BASE
  *   npm run bench -- --only mesh-250 --runs 1  250 nodes in ten processes; the mesh-* cases run only when named
  *   npm run bench -- --only NAME --alone       measures the mesh without its baselines
  *   npm run bench -- --only NAME --profile DIR writes a CPU profile of each process of a two-process or job case
@@ -128,9 +128,9 @@ function alone(it: Case): Case {
   return { ...it, lacks: undefined, against: limits.length > 0 ? limits : [ALONE] }
 }
 
-function paceOf({ name, sideBySide }: Case): Pace {
+function paceOf({ name, sideBySide, runs = sideBySide ? 3 : 5 }: Case): Pace {
   if (options.short) return { runs: 1, divisor: 100, maxSize: 4, baselines: 1, used: true }
-  const full: Pace = { runs: sideBySide ? 3 : 5, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
+  const full: Pace = { runs, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
   if (followsPage) return { ...full, runs: results.runs, divisor: DIVISORS[name] ?? 1 }
   return { ...full, runs: Number(options.runs ?? full.runs) }
 }

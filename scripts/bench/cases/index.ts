@@ -37,6 +37,7 @@ import { lonePublish, overlayPublish, publish } from './publish.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
 import { releaseCases } from './release.ts'
 import { replicatedBacklog, replicatedJobs, replicatedWaiters } from './replicated-jobs.ts'
+import { replicatedLimits } from './replicated-limits.ts'
 import { replicatedSteps } from './replicated-steps.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { replicatedWaits } from './replicated-waits.ts'
@@ -103,6 +104,7 @@ export const cases: readonly Case[] = [
   replicatedWaiters,
   ...replicatedSteps,
   ...replicatedWaits,
+  ...replicatedLimits,
   replicatedTopics,
   ...largeMeshes,
   ...erlang,

@@ -9,6 +9,8 @@ interface Baseline {
   /** The comparison's name. Defaults to the contender's. */
   name?: string
   job: Job
+  /** Whether the case's `measureBoth` applies. Default: only for the latest release. */
+  isPaired?: boolean
 }
 
 /** An absolute target that applies on every machine. */
@@ -33,9 +35,11 @@ export interface Case {
   optIn?: true
   /** Compares with other systems, whose clients are installed on demand. */
   sideBySide?: true
+  /** Replaces the default number of runs. */
+  runs?: number
   unit: string
   measure(job: Job): Promise<Measurement>
-  /** Replaces `measure` for the comparison with the latest release, which must resolve small differences. */
+  /** Replaces `measure` for the comparison with a paired baseline, which must resolve small differences. */
   measureBoth?: ((first: Job, second: Job) => Promise<[Measurement, Measurement]>) | undefined
   value(measurement: Measurement): number
   /** Combines the values of all runs. Default: the median. */

@@ -56,6 +56,7 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
     messages: share(job.messages),
     warmUp: share(job.warmUp),
     ...(seconds && { seconds: { warmUp: seconds.warmUp / divisor, measured: seconds.measured / divisor } }),
+    ...(job.backlog && { backlog: share(job.backlog) }),
     size: Math.min(job.size, maxSize),
     used: used && !job.released
   }
@@ -72,22 +73,22 @@ export class Comparison {
 
   async compare(it: Case, pace: Pace): Promise<Row[]> {
     const baselines = it.against.slice(0, pace.baselines)
-    const release = baselines.find((against) => 'job' in against && against.job.released)
-    if (release === undefined || !('job' in release) || it.measureBoth === undefined) {
+    const paired = baselines.find((against) => 'job' in against && (against.isPaired ?? against.job.released))
+    if (paired === undefined || !('job' in paired) || it.measureBoth === undefined) {
       return this.#interleaved(it, baselines, pace)
     }
-    const others = baselines.filter((against) => against !== release)
+    const others = baselines.filter((against) => against !== paired)
     const rows = others.length === 0 ? [] : await this.#interleaved(it, others, pace)
     const [ours, theirs]: [Measurement[], Measurement[]] = [[], []]
     for (let run = 1; run <= pace.runs; run++) {
-      this.#progress(`${it.name} against the release, run ${run}`)
-      const jobs: [Job, Job] = [paced(it.ours, pace), paced(release.job, pace)]
+      this.#progress(`${it.name} against ${nameOf(paired)}, run ${run}`)
+      const jobs: [Job, Job] = [paced(it.ours, pace), paced(paired.job, pace)]
       const [our, their] =
         run % 2 === 0 ? (await it.measureBoth(jobs[1], jobs[0])).reverse() : await it.measureBoth(...jobs)
       ours.push(our!)
       theirs.push(their!)
     }
-    return [...rows, pairedRow(it, release, ours, theirs)]
+    return [...rows, pairedRow(it, paired, ours, theirs)]
   }
 
   /** Interleaves the contenders and reverses their order in every other run, so that drift affects all alike. */

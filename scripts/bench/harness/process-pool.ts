@@ -1,4 +1,4 @@
-import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
+import { baselineRoot } from './baseline.ts'
 import { Forked } from './process.ts'
 import type { Job } from './types.ts'
 
@@ -9,7 +9,7 @@ const idle = new Map<string, Forked<unknown>[]>()
 export function acquireProcess<Calls>(entry: URL, { used, released }: Job, deadline?: number): Forked<Calls> {
   if (released) {
     // Installs the release, if necessary, before a deadline starts. The child's own children inherit its arguments.
-    releaseRoot(LATEST_RELEASE)
+    baselineRoot()
     return new Forked<Calls>(entry, deadline, { execArgv: ['--import', import.meta.resolve('./use-release.ts')] })
   }
   const known = used ? idle.get(entry.href)?.pop() : undefined

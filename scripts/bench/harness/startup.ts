@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
+import { baselineRoot } from './baseline.ts'
 import type { Job, Measurement } from './types.ts'
 
 const run = promisify(execFile)
@@ -30,7 +30,7 @@ let bundledRelease: Promise<string> | undefined
 
 /** The release is installed with its build tools, but without running its scripts. */
 async function bundleRelease(): Promise<string> {
-  const cwd = releaseRoot(LATEST_RELEASE)
+  const cwd = baselineRoot()
   await rm(join(cwd, 'dist'), { recursive: true, force: true })
   await run(process.execPath, ['scripts/bundle-package.js'], { cwd })
   return cwd

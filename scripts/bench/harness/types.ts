@@ -81,6 +81,8 @@ export interface Job {
   inFlight: number
   /** Number of nodes, agents, subscriptions, consensus groups or steps, depending on the pattern. */
   size: number
+  /** Jobs that stay queued during the measurement. */
+  backlog?: number
   /** Voters per consensus group. Default 3. */
   voters?: number
   /** Message priority, if supported. Defaults to that of the message type. */

@@ -1,10 +1,10 @@
 /** Preloaded into the processes of a `released` job. It resolves the working tree's modules to the latest release's. */
 import { registerHooks } from 'node:module'
 import { pathToFileURL } from 'node:url'
-import { LATEST_RELEASE, releaseRoot } from '../../release.ts'
+import { baselineRoot } from './baseline.ts'
 
 const current = new URL('../../../', import.meta.url).href
-const released = `${pathToFileURL(releaseRoot(LATEST_RELEASE))}/`
+const released = `${pathToFileURL(baselineRoot())}/`
 
 registerHooks({
   resolve(specifier, context, next) {

@@ -33,7 +33,8 @@ const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)
 export function tabledCases(cases: readonly Case[]): Case[] {
   const ids = new Set(ALL_ROWS.map(([id]) => id))
   return cases.flatMap((it) => {
-    const against = [...it.against, latestRelease(it)].filter((baseline) => ids.has(`${it.name}/${nameOf(baseline)}`))
+    const release = it.against.some((baseline) => nameOf(baseline) === 'release') ? [] : [latestRelease(it)]
+    const against = [...it.against, ...release].filter((baseline) => ids.has(`${it.name}/${nameOf(baseline)}`))
     return against.length === 0 ? [] : [{ ...it, against }]
   })
 }

@@ -13,6 +13,7 @@ const ZEROMQ = 'ZeroMQ CURVE'
 const DBOS = 'DBOS on PostgreSQL'
 const PLAIN_JOB = 'From `send()` to a handler'
 const NO_JOBS = 'Without them'
+const EARLIER = 'An earlier version'
 const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
 const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'JetStream, synced' }
 
@@ -83,6 +84,11 @@ export const BOUNDS: Tables = {
     ['replicated-waits-voter-memory/no-jobs', 'Resident memory of a voter with those jobs', NO_JOBS],
     ['replicated-waits-worker-cpu/no-jobs', 'Idle CPU time of the worker with those jobs', NO_JOBS],
     ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
+  ],
+  limits: [
+    ['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants'],
+    ['replicated-limits-unused-jobs/release', 'Jobs without a tenant or a limit', EARLIER],
+    ['replicated-limits-unused-steps/release', 'Steps without `uses` or a budget', EARLIER]
   ]
 }
 
