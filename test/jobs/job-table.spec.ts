@@ -1,8 +1,16 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { MAX_UNREAD, NEVER, UpdateResult } from '../../protocols/replicated-jobs/constants.ts'
-import { type Command, type Parent, type Setbacks, UPDATE_KINDS } from '../../protocols/replicated-jobs/messages.ts'
-import { fingerprint } from '../../src/jobs/core/id-index.ts'
+import { decodeCommand, encodeCommand } from '../../protocols/replicated-jobs/command-codec.ts'
+import { Admission, MAX_UNREAD, NEVER, UpdateResult } from '../../protocols/replicated-jobs/constants.ts'
+import { type Amounts, type Limit, ON_KEY } from '../../protocols/replicated-jobs/limits.ts'
+import {
+  type Command,
+  type Parent,
+  type Setbacks,
+  type SubmittedJob,
+  UPDATE_KINDS
+} from '../../protocols/replicated-jobs/messages.ts'
+import { fingerprint, keyFingerprint } from '../../src/jobs/core/id-index.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { NONE, Status } from '../../src/jobs/core/rows.ts'
 import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
@@ -16,7 +24,7 @@ const value = { code: 1, data: new Uint8Array(3) }
 const undo = { outcome: 'failed', skipped: 0, failures: [] } as const
 const snapshotOf = (table: JobTable) => encodeTable({ table, fragments: [] })
 
-function submission(id: string, type = 0, key?: string, delay = 0, parent?: Parent): Command['items'][number] {
+function submission(id: string, type = 0, key?: string, delay = 0, parent?: Parent): SubmittedJob {
   const job = { id, time: 0, delay, at: 0, ttl: undefined, key, extra: undefined, parent, ...value }
   return { kind: 'job', owner: 'o', zone: '', attributes: attributes[agentOf(id)][type]!, job }
 }
@@ -40,11 +48,9 @@ const waitChange = fc.record({
   flag: fc.boolean()
 })
 
-function waitUpdate(
-  table: JobTable,
-  time: number,
-  change: typeof waitChange extends fc.Arbitrary<infer T> ? T : never
-) {
+type ValueOf<A> = A extends fc.Arbitrary<infer T> ? T : never
+
+function waitUpdate(table: JobTable, time: number, change: ValueOf<typeof waitChange>) {
   const { job, action, number, flag } = change
   const isOpen = (row: number) => row !== NONE && !table.isFinished(row)
   const id = IDS.filter((id) => isOpen(table.find(agentOf(id), id)))[job] ?? '0'
@@ -67,16 +73,135 @@ function parentIn(table: JobTable, id: string): Parent {
   return { agent: agentOf(id), id, sequence: table.rows.sequence[table.find(agentOf(id), id)] ?? 0, attempt: 1 }
 }
 
+const maybe = <const T>(...values: T[]) => fc.constantFrom(undefined, ...values)
+const amounts = fc.uniqueArray(fc.tuple(fc.constantFrom('tokens', 'usd'), fc.constantFrom(0, 0.1, 1, 3)), {
+  selector: ([resource]) => resource
+})
+const sendChange = fc.record({
+  id: fc.constantFrom(...IDS),
+  type: fc.constantFrom(0, 0, 0, 1),
+  key: maybe('x', 'x', 'y'),
+  delay: fc.constantFrom(0, 0, 50),
+  parent: maybe(undefined, 0, 1),
+  owner: fc.constantFrom('o', 'o', 'p'),
+  tenant: maybe('acme', 'acme', 'beta'),
+  budget: fc.option(amounts, { nil: undefined, freq: 2 }),
+  onKey: maybe(...ON_KEY),
+  maxDelay: maybe(0, 30)
+})
+const limitChange = fc.record({
+  agent: maybe('worker'),
+  type: maybe(undefined, 'a'),
+  tenant: maybe('*', 'acme'),
+  resource: maybe('tokens', 'usd'),
+  settings: maybe({ concurrency: 1, weight: 2 }, { rate: 3, per: 100 }, { rate: 5, per: 700 }),
+  owner: fc.constantFrom('o', 'p')
+})
+/** These pick their job among the queued ones, or among the finished ones for a retry or a purge. */
+const usageChange = fc.record({
+  job: fc.nat(3),
+  action: fc.constantFrom(
+    ...(['start', 'acquire', 'acquire', 'acquire', 'store', 'store', 'park', 'woken', 'budgeted'] as const),
+    ...(['running', 'waiting', 'succeeded', 'failed', 'requeued', 'cleared', 'purged'] as const)
+  ),
+  step: fc.constantFrom('s', 't'),
+  nonce: fc.nat(1),
+  uses: amounts,
+  used: amounts,
+  holdMs: fc.constantFrom(0, 0, 0, 40)
+})
+/** Every estimate has one of these calls. Their limit never changes, and no step corrects them. */
+const CALLS = { resource: 'calls', settings: { rate: 3, per: 300 }, owner: 'o' }
+
+/** In the form that a member reads from the log. */
+function limitSection(limit: Limit): Command['items'][number] {
+  return decodeCommand(encodeCommand(0, limits, [{ kind: 'limit', limit }])).items[0]!
+}
+
+function pick(table: JobTable, position: number, test: (row: number) => boolean): string | undefined {
+  const ids = IDS.filter((id) => table.find(agentOf(id), id) !== NONE && test(table.find(agentOf(id), id)))
+  return ids[position % ids.length]
+}
+
+function sendWithTerms(table: JobTable, change: ValueOf<typeof sendChange>): SubmittedJob {
+  const { id, type, key, delay, owner, tenant, budget } = change
+  const parent = change.parent === undefined ? undefined : pick(table, change.parent, (row) => table.isQueued(row))
+  // The codec refuses the other combinations.
+  const onKey = key === undefined || parent !== undefined ? undefined : change.onKey
+  const maxDelay = onKey === 'replace' || onKey === 'restart' ? change.maxDelay : undefined
+  const plain = submission(id, type, key, delay, parent === undefined ? undefined : parentIn(table, parent))
+  return { ...plain, owner, job: { ...plain.job, terms: { tenant, budget, onKey, maxDelay } } }
+}
+
+function usageUpdate(table: JobTable, time: number, change: ValueOf<typeof usageChange>) {
+  const { job, action, step, nonce, uses, used, holdMs } = change
+  const isForFinished = ['requeued', 'cleared', 'purged'].includes(action)
+  const id =
+    pick(table, job, (row) =>
+      isForFinished ? table.isFinished(row) : table.isQueued(row) || table.awaitsQuota(row)
+    ) ?? '0'
+  const position = table.steps.get(table.find(agentOf(id), id))?.length ?? 0
+  // As in a real run, no other job has a step with this key.
+  const key = `${id}/${step}`
+  const estimate = { key, nonce, uses: [...uses, ['calls', 1]] as Amounts }
+  const parked = { notifications: [], sleeps: [key], until: NEVER, quota: true, expires: false }
+  if (action === 'start') return update(table, id, 'spent')
+  if (action === 'acquire') return update(table, id, 'spent', 0, { estimate })
+  if (action === 'park') return update(table, id, 'delayed', 0, { parked })
+  if (action !== 'store') return update(table, id, action, 0, action === 'budgeted' ? { budget: uses } : undefined)
+  return update(table, id, 'step', position, {
+    usage: { key, used, granted: uses, grantedAt: Math.max(0, time - 60), holdMs }
+  })
+}
+
 function rowsOf(table: JobTable): number[] {
   const rows: number[] = []
   for (let row = table.rows.oldest; row !== NONE; row = table.rows.newer[row]!) rows.push(row)
   return rows
 }
 
+function bySequence({ sequence }: JobTable['rows']) {
+  return (byRow: Iterable<readonly [number, unknown]>) =>
+    new Map(Array.from(byRow, ([row, value]) => [sequence[row], value]))
+}
+
+/** The state of tenants, limits, keys and usage. */
+function limitsOf(table: JobTable) {
+  const { rows, limits, usage, started, deadlines } = table
+  const byJob = bySequence(rows)
+  return {
+    tenants: byJob(rowsOf(table).flatMap((row) => (table.tenantOf(row) ? [[row, table.tenantOf(row)] as const] : []))),
+    started: byJob(Array.from(started, (row) => [row, true])),
+    deadlines: byJob(deadlines),
+    usage: byJob(usage.own),
+    totals: byJob(usage.total),
+    budgets: byJob(usage.budgets),
+    estimates: byJob(usage.estimates),
+    scopes: limits.scopes,
+    windows: new Map(limits.scopes.values().flatMap(({ key, windows }) => (windows.size > 0 ? [[key, windows]] : []))),
+    holds: limits.holds
+  }
+}
+
+function columnsOf(table: JobTable) {
+  const names = [
+    'sequence',
+    'status',
+    'page',
+    'item',
+    'updatePage',
+    'updateItem',
+    'bytes',
+    'dueAt',
+    'endsAt',
+    'key'
+  ] as const
+  return rowsOf(table).map((row) => names.map((name) => table.rows[name][row]))
+}
+
 /** The state of waits and undo, by sequence number. */
 function waitsOf({ rows, inboxes, parked, undoing, steps }: JobTable) {
-  const byJob = (byRow: Iterable<readonly [number, unknown]>) =>
-    new Map(Array.from(byRow, ([row, value]) => [rows.sequence[row], value]))
+  const byJob = bySequence(rows)
   const undoable = steps.entries().flatMap(([row, { undoable }]) => (undoable > 0 ? [[row, undoable] as const] : []))
   return { inboxes: byJob(inboxes), parked: byJob(parked), undoing: byJob(undoing), undoable: byJob(undoable) }
 }
@@ -119,6 +244,15 @@ function checkInvariants(table: JobTable): void {
     new Map([...Map.groupBy(references, (one) => one)].map(([one, all]) => [one, all.length])),
     table.pages
   )
+  const { usage, started, deadlines, limits } = table
+  for (const row of [...started, ...deadlines.keys()]) assert.ok(unfinished.includes(row) && key[row] !== 0)
+  for (const row of rows) if (table.tenantOf(row) !== '') assert.ok(records.includes(row))
+  for (const row of [...usage.own.keys(), ...usage.total.keys(), ...usage.budgets.keys()])
+    assert.ok(records.includes(row))
+  for (const row of usage.estimates.keys()) assert.ok(rows.includes(row) && table.isQueued(row))
+  for (const [row, own] of usage.own)
+    for (const [resource, amount] of own) assert.ok(usage.total.get(row)!.get(resource)! >= amount)
+  assert.equal(limits.size, sum(Array.from(limits.scopes.values(), (scope) => scope.limits.size)))
   for (const flow of table.flows.values()) {
     const own = records.filter((row) => table.flowOf(row) === flow)
     assert.deepEqual(
@@ -126,6 +260,58 @@ function checkInvariants(table: JobTable): void {
       flow.counts.map((_, i) => own.filter((row) => status[row] === i).length)
     )
     assert.equal(flow.queue.size, own.filter((row) => table.isQueued(row)).length)
+  }
+}
+
+/** Call before a submission. The returned function checks what it has done, and says whether `onKey` had an effect. */
+function expectOnKey(table: JobTable, { attributes, job, owner }: SubmittedJob, hasRules: boolean) {
+  const { rows, family } = table
+  const agent = attributes.routing!.target!
+  const sequencesOf = (some: number[]) => some.map((row) => rows.sequence[row]!)
+  const open = () => rowsOf(table).filter((row) => !table.isFinished(row) && !table.undoing.has(row))
+  const { onKey, tenant = job.parent ? table.tenantOf(table.find(job.parent.agent, job.parent.id)) : '' } = job.terms!
+  const rivals = open().filter(
+    (row) =>
+      rows.key[row] === keyFingerprint(agent, job.key ?? '') &&
+      table.flowOf(row).type === attributes.type &&
+      table.tenantOf(row) === tenant &&
+      (!hasRules || table.ownerOf(row) === owner)
+  )
+  const targets = rivals.filter((row) => onKey === 'restart' || (onKey === 'replace' && !table.started.has(row)))
+  const withDescendants = (some: number[]) => sequencesOf(some.flatMap((row) => [row, ...family.descendantsOf(row)]))
+  const may = withDescendants(targets)
+  const must = withDescendants(targets.filter((row) => onKey === 'restart' || !table.deadlines.has(row)))
+  const before = sequencesOf(open())
+  return (admission: number): boolean => {
+    const after = sequencesOf(open())
+    const cancelled = before.filter((sequence) => !after.includes(sequence))
+    const isSkipped = onKey === 'skip' && rivals.length > 0
+    assert.equal(admission === Admission.skipped, isSkipped && admission !== Admission.duplicate)
+    if (admission !== Admission.stored) assert.deepEqual(cancelled, [])
+    else {
+      assert.ok(
+        cancelled.every((sequence) => may.includes(sequence)),
+        'another job was cancelled'
+      )
+      assert.ok(!must.some((sequence) => after.includes(sequence)), 'a job was not cancelled')
+      const row = table.find(agent, job.id)
+      if (row !== NONE && !rows.hasOnlyId(row)) assert.equal(table.tenantOf(row), tenant)
+    }
+    return admission === Admission.skipped || cancelled.length > 0
+  }
+}
+
+/** Call after a job has been granted `uses`. */
+function checkBudgets({ usage, family }: JobTable, row: number, uses: Amounts): void {
+  for (let at = row; at !== NONE; at = family.parentOf(at)) {
+    const inFlight = [at, ...family.descendantsOf(at)]
+      .flatMap((one) => [...(usage.estimates.get(one)?.values() ?? [])])
+      .flatMap((estimate) => estimate.uses)
+    for (const [resource, amount] of uses) {
+      const counted = amount === 0 ? [] : inFlight.filter(([name]) => name === resource)
+      const total = counted.reduce((sum, [, more]) => sum + more, usage.total.get(at)?.get(resource) ?? 0)
+      assert.ok(total <= (usage.budgets.get(at)?.get(resource) ?? Infinity) + 1e-9, 'a budget was exceeded')
+    }
   }
 }
 
@@ -156,7 +342,9 @@ describe('JobTable', () => {
           'kind' in one ? UPDATE_KINDS.indexOf(one.kind) < 8 : !one.parent
         const items = changes
           .filter((one) => i >= upgradeAt || isOld(one))
-          .filter((one) => hasWaits || !('kind' in one) || one.kind !== 'notified')
+          .filter(
+            (one) => hasWaits || !('kind' in one) || UPDATE_KINDS.indexOf(one.kind) < UPDATE_KINDS.indexOf('notified')
+          )
           .map((one) =>
             'kind' in one
               ? update(table, one.id, one.kind, one.amount)
@@ -176,13 +364,8 @@ describe('JobTable', () => {
         for (const [name, byJob] of Object.entries(waitsOf(restored))) if (byJob.size > 0) restoredWith.add(name)
       }
       checkInvariants(restored)
-      const columns = (one: JobTable) =>
-        rowsOf(one).map((row) =>
-          ['sequence', 'status', 'page', 'item', 'updatePage', 'updateItem', 'bytes', 'dueAt', 'endsAt', 'key'].map(
-            (name) => one.rows[name as 'key'][row]
-          )
-        )
-      assert.deepEqual(columns(restored), columns(table))
+      assert.deepEqual(columnsOf(restored), columnsOf(table))
+      assert.deepEqual(limitsOf(restored), limitsOf(table))
       assert.deepEqual([...restored.progress.values()], [...table.progress.values()])
       assert.deepEqual([...restored.steps.values()], [...table.steps.values()])
       const links = (one: JobTable) => [...one.family.parents].flat().map((row) => one.rows.sequence[row])
@@ -191,6 +374,86 @@ describe('JobTable', () => {
     })
     fc.assert(property, { seed: 27, numRuns: 150 })
     assert.deepEqual([...restoredWith].sort(), ['inboxes', 'parked', 'undoable', 'undoing'])
+  })
+
+  it('keeps its rates, budgets and onKey, and a replica that restores snapshots agrees with it', () => {
+    const change = fc.oneof(
+      { arbitrary: sendChange, weight: 4 },
+      { arbitrary: usageChange, weight: 8 },
+      { arbitrary: limitChange, weight: 1 },
+      { arbitrary: waitChange, weight: 1 }
+    )
+    const changes = fc.array(fc.tuple(change, fc.constantFrom(0, 5, 20, 20, 20, 20, 20, 90)), {
+      minLength: 100,
+      maxLength: 150
+    })
+    const seen = new Set<string>()
+    const property = fc.property(changes, fc.boolean(), (steps, hasRules) => {
+      const table = new JobTable()
+      let restored = new JobTable()
+      const own = { ...limits, finishedBytes: 3_000, progressBytes: 2_000, version: 3, hasRules }
+      const calls: number[] = []
+      // The first sweep of idle windows is due after a minute.
+      let time = 0
+      for (const one of [table, restored]) one.apply({ time, limits: own, items: [limitSection(CALLS)] }, 1)
+      for (const [i, [one, pause]] of steps.entries()) {
+        time += i === 80 ? 60_000 : pause
+        const item: Command['items'][number] =
+          'id' in one
+            ? sendWithTerms(table, one)
+            : 'settings' in one
+              ? limitSection({ ...one, type: one.agent && one.type })
+              : 'uses' in one
+                ? usageUpdate(table, time, one)
+                : waitUpdate(table, time, one)
+        const checkOnKey = item.kind === 'job' ? expectOnKey(table, item, hasRules) : undefined
+        const estimate = item.kind === 'spent' ? item.setbacks?.estimate : undefined
+        const row = item.kind === 'spent' ? table.find(item.agent, item.id) : NONE
+        const isRepeat = estimate !== undefined && table.usage.isGranted(row, estimate)
+        // A leader clears a job only in the command that retries it.
+        const items: Command['items'] = item.kind === 'cleared' ? [item, { ...item, kind: 'requeued' }] : [item]
+        const command = { time, limits: own, items }
+        const results = table.apply(command, i + 2)
+        assert.deepEqual(restored.apply(command, i + 2), results)
+        if (checkOnKey?.(results[0]!)) seen.add((item as SubmittedJob).job.terms!.onKey!)
+        if (estimate !== undefined && results[0] === UpdateResult.full) seen.add('refusal')
+        if (estimate !== undefined && results[0] === UpdateResult.applied && !isRepeat) {
+          calls.push(time)
+          assert.ok(calls.filter((at) => at > time - CALLS.settings.per).length <= CALLS.settings.rate)
+          if (!table.undoing.has(row)) checkBudgets(table, row, estimate.uses)
+        }
+        checkInvariants(table)
+        if (i % 5 !== 0) continue
+        restored = decodeTable(snapshotOf(restored)).table
+        for (const stateOf of [limitsOf, waitsOf, columnsOf]) assert.deepEqual(stateOf(restored), stateOf(table))
+        for (const [name, state] of Object.entries(limitsOf(restored))) if (state.size > 0) seen.add(name)
+      }
+      checkInvariants(restored)
+      for (const key of table.keys.keys()) {
+        const holders = rowsOf(table).filter((row) => table.rows.key[row] === key && !table.isFinished(row))
+        assert.deepEqual(table.unfinished.rowsOf(key), holders)
+      }
+    })
+    fc.assert(property, { seed: 67, numRuns: 40 })
+    assert.deepEqual(seen, new Set([...Object.keys(limitsOf(new JobTable())), 'skip', 'replace', 'restart', 'refusal']))
+  })
+
+  it("gives a new job none of the usage of an evicted job's child", () => {
+    const table = new JobTable()
+    let page = 0
+    const own = { ...limits, finishedBytes: 1_500, progressBytes: 2_000, version: 3 }
+    const apply = (time: number, ...items: Command['items']) => table.apply({ time, limits: own, items }, ++page)
+    apply(0, submission('1'))
+    apply(0, submission('2', 0, undefined, 0, parentIn(table, '1')))
+    apply(0, submission('4'))
+    apply(0, update(table, '1', 'succeeded'))
+    apply(9, update(table, '4', 'succeeded'))
+    assert.ok(table.rows.hasOnlyId(table.find('worker', '1')))
+    const usage = { key: 's', used: [['tokens', 5]] as const, granted: [], grantedAt: 0, holdMs: 0 }
+    apply(9, update(table, '2', 'step', 0, { usage }))
+    apply(limits.retention + 1)
+    apply(limits.retention + 1, submission('3'))
+    assert.equal(table.usage.total.get(table.find('worker', '3')), undefined)
   })
 
   it('tells a repeated call from a duplicate, and takes no notification beyond its limit or after the job', () => {

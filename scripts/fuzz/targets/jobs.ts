@@ -16,6 +16,7 @@ import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../prot
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
+import { type Amounts, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
   type Batch,
   type Section,
@@ -25,7 +26,9 @@ import {
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
 import { decodeStep, encodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { readOrFail } from '../../../src/consensus/paged/paged-state.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
+import { readLimits, writeLimits } from '../../../src/jobs/replica/limits-snapshot.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
 import { Ticks } from '../../../src/jobs/schedules/ticks.ts'
 import { type Target, target } from './target.ts'
@@ -75,6 +78,25 @@ function snapshotAfter(command: Uint8Array): Uint8Array {
   return encodeTable({ table, fragments: [Uint8Array.of(1)] })
 }
 
+/** Mutations of a whole snapshot seldom reach its last part, so this reads that part alone, into a table with jobs. */
+function readSnapshotEnd(bytes: Uint8Array): JobTable {
+  const table = new JobTable()
+  table.apply(decodeCommand(tenantless), 1)
+  readOrFail(() => readLimits(new ByteReader(bytes), table), 'The snapshot')
+  return table
+}
+
+/** No job may have been deleted, so that each row is its own position. */
+function writeSnapshotEnd(table: JobTable): Uint8Array {
+  const out = new ByteWriter()
+  writeLimits(
+    out,
+    table,
+    Int32Array.from({ length: table.rows.size }, (_, row) => row)
+  )
+  return out.finish()
+}
+
 /** An accepted expression must move forward, also across a change of the clocks. */
 function checkTicks(bytes: Uint8Array): void {
   const time = Date.UTC(2027, 9, 31, 0, 59, 59)
@@ -93,6 +115,19 @@ const family = encodeCommand(1, { ...limits, progressBytes: 9 }, [
   { kind: 'pause', agent: 'other', type: '', owner: '' },
   { kind: 'step', ...address, setbacks: undefined, code: 1, data: step }
 ])
+const uses: Amounts = [
+  ['tokens', 4],
+  ['usd', 0.25]
+]
+const usage = {
+  used: [
+    ['tokens', 2.5],
+    ['images', 1]
+  ],
+  granted: uses,
+  grantedAt: 1,
+  holdMs: 50
+} as const
 const details: Partial<StepDetails>[] = [
   { kind: 'value', seen: 1, byteTypes: 'UB', parts: [{ step: 'plan/ask', value }] },
   { kind: 'error', digest: new Uint8Array(16), isFinal: true, failedAt: 9, failures: 2, dueAt: 99 },
@@ -100,6 +135,7 @@ const details: Partial<StepDetails>[] = [
   { kind: 'race', seen: 2, ordinal: 3 },
   { kind: 'retry', retried: [1, 3], wanted: [1] },
   { kind: 'timer', dueAt: NEVER },
+  { kind: 'error', usage },
   { kind: 'value', notification: 1, hasUndo: true }
 ]
 const detailed = details.map((each) => encodeStep({ ...decodeStep(step), details: { ...NO_DETAILS, ...each } }))
@@ -133,12 +169,51 @@ const waiting = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
   { kind: 'step', ...address, id: 'b', sequence: 2, setbacks: { undoing: 'has' }, code: 1, data: detailed.at(-1)! },
   { kind: 'cancelled', ...address, id: 'b', sequence: 2, setbacks: { undo }, ...value }
 ])
-const commands = [command, evicting, family, replaying, waiting]
+const terms: Terms[] = [
+  { tenant: 'acme', budget: [['tokens', 99]] },
+  { tenant: 'beta' },
+  ...ON_KEY.map((onKey) => ({ tenant: 'gamma', onKey, maxDelay: 5 }))
+]
+const withTerms = encodeBatch({ ...batch, jobs: terms.map((terms, i) => ({ ...job, id: 'abcdef'[i]!, terms })) })
+const selector = { agent: 'worker', type: 'work', tenant: '*' }
+const settings = { concurrency: 2, rate: 5, per: 1_000 }
+const estimate = { key: 'k', nonce: 7, uses }
+const ofChild = { ...address, id: 'a/b', sequence: 6, ...value }
+/** Job `a` has a budget and a step in flight. Its child has stored a step that holds a resource, and waited for a quota. */
+const limited = encodeCommand(1, { ...limits, progressBytes: 99, version: 3, hasRules: true }, [
+  { kind: 'limit', limit: { ...selector, settings, owner: 'p' } },
+  { kind: 'limit', limit: { ...selector, tenant: 'acme', settings: { weight: 0.5 }, owner: 'p' } },
+  { kind: 'limit', limit: { resource: 'tokens', settings: { rate: 9.5, per: 60_000 }, owner: 'q' } },
+  { kind: 'limit', limit: { agent: 'other', owner: 'p' } },
+  { kind: 'batch', owner: 'p', zone: '', batch: withTerms },
+  {
+    kind: 'batch',
+    owner: 'w',
+    zone: '',
+    batch: encodeBatch({ ...batch, jobs: [{ ...job, id: 'a/b', key: 'l', parent: address }] })
+  },
+  { kind: 'running', ...address, setbacks: undefined, ...value },
+  { kind: 'spent', ...address, setbacks: undefined, ...value },
+  { kind: 'spent', ...address, setbacks: { estimate }, ...value },
+  { kind: 'budgeted', ...address, setbacks: { budget: [['usd', 1.5]] }, ...value },
+  { kind: 'step', ...ofChild, setbacks: { usage: { ...usage, key: 'l' } }, code: 1, data: detailed.at(-2)! },
+  { kind: 'delayed', ...ofChild, setbacks: { parked: { ...awaited, quota: true, expires: false } } },
+  { kind: 'woken', ...ofChild, setbacks: undefined }
+])
+const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
+  {
+    kind: 'batch',
+    owner: 'p',
+    zone: '',
+    batch: encodeBatch({ ...batch, jobs: [...'abcdef'].map((id) => ({ ...job, id })) })
+  }
+])
+const commands = [command, evicting, family, replaying, waiting, limited]
 const advice = { transient: true, retryAfter: 1_500, steps: 2, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
 export const jobs: readonly Target[] = [
-  target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch)] }),
+  target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch), withTerms] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
   target({ name: 'job command', read: snapshotAfter, inputs: commands }),
   target({
@@ -151,6 +226,14 @@ export const jobs: readonly Target[] = [
     name: 'job snapshot',
     read: decodeTable,
     inputs: commands.map(snapshotAfter),
+    codes: ['ERR_CORRUPT']
+  }),
+  target({
+    name: 'job snapshot limits',
+    read: readSnapshotEnd,
+    write: writeSnapshotEnd,
+    seen: writeSnapshotEnd,
+    values: [decodeTable(snapshotAfter(limited)).table],
     codes: ['ERR_CORRUPT']
   }),
   target({
@@ -179,7 +262,15 @@ export const jobs: readonly Target[] = [
           outcome: { ok: false, error, delay: 5, parked: 2 },
           steps: { first: 0, unsaved: [], isWaiting: true, labelsParts: true, awaited }
         }
-      ])
+      ]),
+      encodeRuns(
+        (['released', 'wanted'] as const).map((place) => ({
+          ...run,
+          phase: 'running',
+          outcome: undefined,
+          steps: { first: 0, unsaved: [], isWaiting: true, awaited: { ...awaited, quota: true }, place }
+        }))
+      )
     ]
   }),
   target({ name: 'job step', read: decodeStep, write: encodeStep, inputs: [step, ...detailed] }),
@@ -210,6 +301,19 @@ export const jobs: readonly Target[] = [
       encodeCall({ op: 'notified', agent: 'worker', id: 'a', time: 1, count: 3 }),
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, undoes: [0] }),
       encodeCall({ op: 'schedule', name: 's', ...timing }, definition.job),
+      encodeCall({ op: 'enqueue' }, withTerms),
+      encodeCall({ op: 'select', action: 'list', tenant: 'acme' }),
+      encodeCall({
+        op: 'limit',
+        ...selector,
+        resource: 'tokens',
+        settings: { ...settings, weight: 2 },
+        callers: ['x']
+      }),
+      encodeCall({ op: 'limits', after: 'x' }),
+      encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...estimate }),
+      encodeCall({ op: 'proceed', agent: 'worker', id: 'a', time: 1, key: 'k' }),
+      encodeCall({ op: 'extend', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
       encodeCall({ op: 'pages', pages: [1, 2] })
     ]
   }),

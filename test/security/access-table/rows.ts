@@ -32,6 +32,8 @@ export const BETWEEN_NODES: Partial<Record<Operation, string>> = {
   'jobs steps': 'test/attacks/job-calls.spec.ts',
   'jobs inbox': 'test/attacks/job-calls.spec.ts',
   'jobs notified': 'test/attacks/job-calls.spec.ts',
+  'jobs acquire': 'test/attacks/job-calls.spec.ts',
+  'jobs proceed': 'test/attacks/job-calls.spec.ts',
   'jobs takeover': 'test/attacks/job-calls.spec.ts',
   'jobs pages': 'test/attacks/job-calls.spec.ts',
   'jobs resync': 'test/attacks/job-calls.spec.ts',
@@ -48,6 +50,7 @@ const WORK = { type: 'work' }
 const REPLICATED = { ...WORK, durable: 'replicated' } as const
 const DAILY = { ...WORK, cron: '@yearly', agent: 'shared.desk' }
 const JOBS = '/replicated/jobs'
+const LIMITS = '/replicated/limits'
 const NOW = { returnImmediately: true }
 
 const has = (found: unknown, id: string): boolean => JSON.stringify(found).includes(id)
@@ -72,6 +75,9 @@ const schedule: Row['given'] = async (owner, id, way) => {
   await (way === 'http' ? owner.http('PUT', `/replicated/schedules/${id}`, DAILY) : owner.node.jobs.schedule(id, DAILY))
   return undefined
 }
+
+const limit: Row['given'] = async (_, id, __, { voter }) =>
+  void (await voter.jobs.limit({ agent: `shared.${id}` }, { concurrency: 1 }))
 
 const position: Row['given'] = async ({ agent }, id) => {
   await using member = agent.subscribe(`shared.${id}`, { queue: id, durable: 'replicated' })
@@ -223,6 +229,29 @@ export const ROWS: Record<string, Row> = {
     a2a: ({ a2a }) => a2a('private.desk', 'SendMessage', skill(NOW)),
     dashboard: NONE
   },
+  'submit a job for a tenant': {
+    covers: ['jobs enqueue'],
+    allowed: OWNER,
+    ...ONLY_API,
+    api: ({ agent }, tenant) => agent.send('private.desk', 1, { ...REPLICATED, tenant }),
+    command: ({ command }, tenant) => command(`send private.desk 1 --replicated --tenant ${tenant}`),
+    http: ({ http }, tenant) => http('POST', `${JOBS}/private.desk?tenant=${tenant}`, 1)
+  },
+  ...Object.fromEntries(
+    (['skip', 'replace', 'restart'] as const).map((onKey): [string, Row] => [
+      `meet a job with onKey "${onKey}"`,
+      {
+        covers: ['jobs enqueue'],
+        allowed: OWNER,
+        given: async ({ agent }, id) => void (await agent.send('shared.keyed', 1, { ...REPLICATED, id, key: id })),
+        ...ONLY_API,
+        api: async ({ agent }, id, { voter }) => {
+          const receipt = await agent.send('shared.keyed', 2, { ...REPLICATED, key: id, onKey })
+          return receipt.id === id || (await voter.jobs.get('shared.keyed', id))!.state === 'cancelled'
+        }
+      }
+    ])
+  ),
   "repeat a job's id": {
     covers: ['jobs submit'],
     allowed: OWNER,
@@ -282,8 +311,31 @@ export const ROWS: Record<string, Row> = {
     given: job('waiting'),
     api: async ({ node }) => has(await node.jobs.counts(), 'shared.absent'),
     command: async ({ command }) => has(await command('jobs'), 'shared.absent'),
-    ...NO_GATEWAY,
+    http: async ({ http }) => has(await http('GET', '/replicated/counts'), 'shared.absent'),
+    ...NO_TASK,
     dashboard: async (user) => has(await user.dashboard('jobCounts'), 'shared.absent')
+  },
+  /** Each attempt has an agent of its own, because only the largest tenants are shown. */
+  'count the jobs of each tenant': {
+    covers: ['jobs counts'],
+    allowed: ['admin'],
+    given: async ({ agent, http }, id, way) => {
+      if (way === 'http') await http('POST', `${JOBS}/shared.${id}?tenant=tenant-${id}`, 1)
+      else await agent.send(`shared.${id}`, 1, { ...REPLICATED, tenant: `tenant-${id}` })
+      return `tenant-${id}`
+    },
+    api: async ({ node }, tenant) => has(await node.jobs.counts(), tenant),
+    command: async ({ command }, tenant) => has(await command('jobs counts'), tenant),
+    http: async ({ http }, tenant) => has(await http('GET', '/replicated/counts'), tenant),
+    ...NO_TASK,
+    dashboard: async (user, tenant) => has(await user.dashboard('jobCounts'), tenant)
+  },
+  "list a tenant's jobs": {
+    covers: ['jobs select'],
+    allowed: OWNER_AND_ADMIN,
+    given: async ({ agent }, id) => void (await agent.send('shared.absent', 1, { ...REPLICATED, tenant: id })),
+    ...ONLY_API,
+    api: async ({ node }, tenant) => has(await collect(node.jobs.list({ tenant })), tenant)
   },
   'cancel a job': {
     covers: ['jobs cancel'],
@@ -332,6 +384,15 @@ export const ROWS: Record<string, Row> = {
     ...ONLY_API,
     api: ({ node }, id) => node.jobs.retry('shared.absent', id, { discardSteps: true }),
     dashboard: (user, id) => user.dashboard('retryJob', { agent: 'shared.absent', id, discardSteps: true })
+  },
+  'retry a job with another budget': {
+    covers: ['jobs extend'],
+    allowed: OWNER_AND_ADMIN,
+    given: job('cancelled'),
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.retry('shared.absent', id, { budget: { tokens: 9 } }),
+    command: ({ command }, id) => command(`jobs retry shared.absent ${id} --budget tokens:9`),
+    http: ({ http }, id) => http('POST', `${JOBS}/shared.absent/${id}/retry?budget=tokens:9`)
   },
   'cancel jobs by a filter': {
     covers: ['jobs scan'],
@@ -406,6 +467,39 @@ export const ROWS: Record<string, Row> = {
     ...ONLY_API,
     api: async ({ node }, id) => has(await node.jobs.pauses(), id),
     dashboard: async (user, id) => has(await user.dashboard('pauses'), id)
+  },
+  'limit an agent': {
+    covers: ['jobs limit'],
+    allowed: ['admin'],
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.limit({ agent: `shared.${id}` }, { concurrency: 1 }),
+    command: ({ command }, id) => command(`jobs limit --agent shared.${id} --concurrency 1`),
+    http: ({ http }, id) => http('PUT', `${LIMITS}?agent=shared.${id}&concurrency=1`)
+  },
+  'limit a resource': {
+    covers: ['jobs limit'],
+    allowed: ['admin'],
+    ...ONLY_API,
+    api: ({ node }, resource) => node.jobs.limit({ resource }, { rate: 1 })
+  },
+  'remove a limit': {
+    covers: ['jobs limit'],
+    allowed: ['admin'],
+    given: limit,
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.unlimit({ agent: `shared.${id}` }),
+    command: ({ command }, id) => command(`jobs unlimit --agent shared.${id}`),
+    http: ({ http }, id) => http('DELETE', `${LIMITS}?agent=shared.${id}`)
+  },
+  'list limits': {
+    covers: ['jobs limits'],
+    allowed: ['admin'],
+    given: limit,
+    api: async ({ node }, id) => has(await node.jobs.limits(), id),
+    command: async ({ command }, id) => has(await command('jobs limits'), id),
+    http: async ({ http }, id) => has(await http('GET', LIMITS), id),
+    ...NO_TASK,
+    dashboard: async (user, id) => has(await user.dashboard('limits'), id)
   },
   'delete a schedule': {
     covers: ['jobs unschedule'],
