@@ -22,6 +22,14 @@ export const jobLimits: readonly Mutant[] = [
   },
   {
     ...LIMITS,
+    name: 'a run that comes back from a cut goes on without a place',
+    seed: 69,
+    file: 'src/jobs/leader/report-handler.ts',
+    find: 'send.hasLostPlace = scheduler.isLimited(send.row)',
+    replace: 'send.hasLostPlace = false'
+  },
+  {
+    ...LIMITS,
     name: 'a waiting parent keeps its place',
     file: 'src/jobs/leader/report-handler.ts',
     find: "run.steps?.place ?? (run.steps?.isWaiting ? 'released' : 'held')",

@@ -99,6 +99,7 @@ export class Client {
       this.#inBackground(accepted.then(() => Promise.all(jobs.map(({ path }) => this.#outcome(path)))))
       return cluster.run(accepted)
     }
+    await cluster.run(cluster.announced)
     // A dropped run may still be busy, without a place.
     await cluster.until('every handler returns', async () => history.work.every(({ to }) => to <= cluster.now))
     await cluster.wait(Math.max(0, history.faults.at(-1)!.to + RETRANSMISSION_MS - cluster.now))

@@ -20,6 +20,8 @@ const ELECTION_TICKS = 5
 export class Cluster extends SimulatedHosts<{ worker: Agent }> {
   readonly history: History = new History()
   readonly voters: number[]
+  /** Resolves once the latest worker is announced. Until then, jobs may be sent to its dead predecessor. */
+  announced: Promise<void> = Promise.resolve()
   client!: { readonly front: Agent; readonly jobs: Jobs }
 
   constructor(sim: SimulationRun, voters: number) {
@@ -52,7 +54,7 @@ export class Cluster extends SimulatedHosts<{ worker: Agent }> {
     const started = this.#startWorker(running)
     // After a crash, `agent()` waits for seconds until the former process is declared dead. The agent works meanwhile.
     if (this.history.faults.length === 0) await started
-    else started.catch(() => {})
+    else this.announced = started.catch(() => {})
     if (host === CLIENT) this.client = { front: await running.node.agent('front'), jobs: running.node.jobs }
   }
 
