@@ -78,7 +78,7 @@ function readSubmission(input: ByteReader): Submission {
   const parent = flags & Flag.parent ? readParent(input) : undefined
   const tenant = flags & Flag.tenant ? { tenant: input.text(MAX_TENANT_BYTES, 1) } : undefined
   if (tenant?.tenant === EACH_TENANT) throw malformed('the name of one tenant')
-  const terms = flags & Flag.terms ? parse(TERMS, readMap(input), 'terms of a job') : tenant
+  const terms: Terms | undefined = flags & Flag.terms ? parse(TERMS, readMap(input), 'terms of a job') : tenant
   if ((terms?.onKey ?? terms?.maxDelay) !== undefined && (key === undefined || parent !== undefined))
     throw malformed('onKey only for a job with a key and without a parent')
   const code = readCode(input)

@@ -74,7 +74,8 @@ export type Estimate = Readonly<f.MapShape<typeof ESTIMATE>>
 
 export type AcquireReply =
   | { readonly status: 'granted'; readonly at: number; readonly uses: Amounts }
-  | { readonly status: 'wait' }
+  /** If it `stays`, the job is not parked. `pollMs` is set if no `proceed` will follow. */
+  | { readonly status: 'wait'; readonly stays: boolean; readonly pollMs?: number }
   | { readonly status: 'refused'; readonly code: 'ERR_BUDGET_EXCEEDED' | 'ERR_CONFIG'; readonly why: string }
 
 export const SELECTOR = {

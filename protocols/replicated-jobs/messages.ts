@@ -686,8 +686,8 @@ export const OPERATIONS = {
   },
   /** The leader tells a worker how many notifications the job of its run has now. */
   notified: { agent: TEXT, id: TEXT, time: f.count, count: f.count },
-  /** A worker asks for the estimate of a step. */
-  acquire: { ...ADDRESS, attempt: f.count, ...ESTIMATE },
+  /** A worker asks for the estimate of a step. `isNested` if a step around it has one. */
+  acquire: { ...ADDRESS, attempt: f.count, ...ESTIMATE, isNested: optionalFlag },
   /** The leader tells a worker to ask again: for the step with this `key`, or for the run's place if that is empty. */
   proceed: { agent: TEXT, id: TEXT, time: f.count, key: TEXT },
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */

@@ -70,7 +70,7 @@ export class JobAccess {
       throw refusal
     }
     const zone = joinOrigin({ zone: zoneOf(peer), role: authority.roles?.roleOf(peer) })
-    if (this.hasRules) return { owner: this.#ownerOf(from), zone }
+    if (this.hasRules) return { owner: this.ownerOf(from), zone }
     return { owner: isTurn ? TURN_OWNER + (from.certificate ?? from.agent) : peer, zone }
   }
 
@@ -147,7 +147,7 @@ export class JobAccess {
     }
     if (caller !== undefined) {
       const from = { peer, certificate: caller }
-      const own = this.#ownerOf(from)
+      const own = this.ownerOf(from)
       const isAdmin = authority.check('admin', from, CONTROL_PLANE).refusal === undefined
       return isAdmin ? READS_ALL : (owner, job) => owner === own && (job === undefined || isOfCaller(job, caller))
     }
@@ -229,7 +229,8 @@ export class JobAccess {
     return !this.#components.authority.policy.open
   }
 
-  #ownerOf({ peer, agent, certificate }: Principal): string {
+  /** Under access rules. */
+  ownerOf({ peer, agent, certificate }: Principal): string {
     const name = (certificate ?? agent)!
     if (this.#isBound(name, peer)) return name
     if (certificate !== undefined) return `${peer}/${certificate}`

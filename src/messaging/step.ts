@@ -14,9 +14,10 @@ export interface StepContext {
   readonly idempotencyKey: string
   /**
    * Reports what this call has really used, such as `{ tokens: 1_234 }`. Repeated reports add up. They replace the
-   * estimate in `uses`, and count towards the job's `usage` and budget even if the call then throws.
+   * estimate in `uses`, and count towards the job's `usage` and budget even if the call then throws. An amount that is
+   * `undefined` or `null` counts as not reported.
    */
-  readonly used: (amounts: Readonly<Record<string, number>>) => void
+  readonly used: (amounts: Readonly<Record<string, number | null | undefined>>) => void
 }
 
 /** Options of `ctx.step()`. `Value` is the type of its stored value. */

@@ -10,7 +10,7 @@ import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
-import { amountsOf } from '../../messaging/options/terms.ts'
+import { amountsOf, usedAmounts } from '../../messaging/options/terms.ts'
 import {
   type ChildCall,
   EXISTING,
@@ -153,7 +153,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   const contextOf = (step: Step): StepContext => ({
     signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
     idempotencyKey: keyOf(step, origin),
-    used: (amounts) => void amountsOf('used', amounts)
+    used: (amounts) => void usedAmounts(amounts)
   })
   return {
     step: async (step, work) => {

@@ -43,6 +43,7 @@ const RECENT_JOBS = 65_536
 const PROGRESS_HEADROOM = 1.25
 /** A job at its limit drops many parts at once, so that a part costs the same as below the limit. */
 const TRIMMED_BYTES = (7 / 8) * MAX_PROGRESS_BYTES
+const PRIORITIES = ['critical', 'high', 'normal', 'low']
 const NO_TERMS: Terms = {}
 const NO_ROWS: readonly number[] = []
 const NO_USAGE: Readonly<AgentUsage> = { flows: 0, backlog: 0, backlogBytes: 0, progressBytes: 0 }
@@ -66,6 +67,8 @@ export interface Flow {
   readonly name: string
   readonly agent: string
   readonly type: string
+  /** Its priority, from 0 for the highest. */
+  readonly rank: number
   readonly usage: AgentUsage
   /** The ready and running jobs, oldest first. Only the first `reach` can have been sent to a worker. */
   readonly queue: RowList
@@ -89,7 +92,8 @@ const Parked = { wakesOnNotification: 1, expires: 2, awaitsQuota: 4 } as const
 
 /** Lets the leader follow the table. It must not change it. */
 export interface TableObserver {
-  queued(flow: Flow, row: number): void
+  /** A job `resumes` after a wait, or to be undone. */
+  queued(flow: Flow, row: number, resumes: boolean): void
   /** The job with this id is not stored, because of the job in `row`. */
   skipped(id: string, row: number): void
   /** The row is about to leave its flow's queue. */
@@ -209,9 +213,10 @@ export class JobTable {
     return !this.started.has(row) && !this.undoing.has(row)
   }
 
-  /** A job that is next for its key and has waited for its `maxDelay` stays, or a stream of sends could starve it. */
-  isReplaceable(row: number, time: number): boolean {
-    return this.isUnstarted(row) && !(this.isQueued(row) && (this.deadlines.get(row) ?? Infinity) <= time)
+  /** A job that holds its key after its `maxDelay` stays, or a stream of sends could starve it. */
+  isReplaceable(row: number, time: number, onKey: Terms['onKey'] = 'replace'): boolean {
+    const isOverdue = this.#holdsKey(row) && (this.deadlines.get(row) ?? Infinity) <= time
+    return !isOverdue && (onKey === 'restart' || this.isUnstarted(row))
   }
 
   isFinished(row: number): boolean {
@@ -292,7 +297,7 @@ export class JobTable {
       this.#delete(known)
     else if (known !== NONE) return Admission.duplicate
     const { tenant = parent === NONE ? '' : this.tenantOf(parent), budget, onKey, maxDelay } = job.terms ?? NO_TERMS
-    const rivals = onKey === undefined || onKey === 'queue' ? undefined : this.#rivalsOf(submitted, key, tenant, limits)
+    const rivals = onKey === undefined || onKey === 'queue' ? undefined : this.rivalsOf(submitted, key, tenant, limits)
     if (onKey === 'skip' && rivals!.length > 0) {
       this.observer?.skipped(job.id, rivals!.at(-1)!)
       return Admission.skipped
@@ -303,7 +308,7 @@ export class JobTable {
     if (flow === undefined) return Admission.tooManyFlows
     const { rows } = this
     const row = rows.allocate()
-    const replaced = onKey === 'replace' ? rivals!.filter((rival) => this.isReplaceable(rival, time)) : rivals
+    const replaced = rivals?.filter((rival) => this.isReplaceable(rival, time, onKey))
     const deadline = maxDelay === undefined ? Infinity : this.#setDeadline(row, time + maxDelay, replaced)
     const dueAt = Math.min(job.at > 0 ? job.at : time + job.delay, deadline)
     for (let i = 0; i < 3; i++) rows.hash[3 * row + i] = hash[i]!
@@ -328,11 +333,11 @@ export class JobTable {
   }
 
   /** The jobs to which a submission's `onKey` applies, oldest first. */
-  #rivalsOf(
-    { attributes, owner }: SubmittedJob,
+  rivalsOf(
+    { attributes, owner }: Pick<SubmittedJob, 'attributes' | 'owner'>,
     key: number,
     tenant: string,
-    { hasRules }: Command['limits']
+    { hasRules }: Pick<Command['limits'], 'hasRules'>
   ): number[] {
     const isRival = (row: number): boolean =>
       this.flowOf(row).type === attributes.type &&
@@ -342,7 +347,7 @@ export class JobTable {
     return this.unfinished.rowsOf(key).filter(isRival)
   }
 
-  /** A job takes over the deadline of those that it replaces, unless they have started. */
+  /** A job takes over the deadline of those that it replaces. */
   #setDeadline(row: number, latest: number, replaced: readonly number[] = []): number {
     const deadline = replaced.reduce((time, rival) => Math.min(time, this.deadlines.get(rival) ?? time), latest)
     this.deadlines.set(row, deadline)
@@ -439,7 +444,8 @@ export class JobTable {
     usage.flows++
     this.agents.set(agent, usage)
     const type = name.slice(name.indexOf(' ') + ` ${agent.length} ${agent} `.length)
-    const flow = { index, name, agent, type, usage, queue: new RowList(), reach: DEFAULT_REACH, counts, size: 0 }
+    const rank = PRIORITIES.indexOf(name.slice(0, name.indexOf(' ')))
+    const flow = { index, name, agent, type, rank, usage, queue: new RowList(), reach: DEFAULT_REACH, counts, size: 0 }
     this.flows.set(name, (this.#flowsByIndex[index] = flow))
     return flow
   }
@@ -477,10 +483,7 @@ export class JobTable {
       return false
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
-    if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) {
-      this.started.add(row)
-      this.deadlines.delete(row)
-    }
+    if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.started.add(row)
     if (kind === 'waiting') this.usage.estimates.delete(row)
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
     if (kind === 'step') return this.#addStep(row, update, time, page, item)
@@ -688,9 +691,10 @@ export class JobTable {
   }
 
   #becomeDue(row: number): void {
+    const wasParked = this.parked.has(row)
     this.#unlink(row)
     this.rows.dueAt[row] = 0
-    if (this.rows.status[row] === Status.retrying) this.#queue(row)
+    if (this.rows.status[row] === Status.retrying) this.#queue(row, wasParked)
     else this.#enqueue(row)
   }
 
@@ -708,11 +712,11 @@ export class JobTable {
     this.#queue(row)
   }
 
-  #queue(row: number): void {
+  #queue(row: number, wasParked = false): void {
     const flow = this.flowOf(row)
     flow.queue.push(this.rows, row)
     this.#setStatus(row, Status.ready)
-    this.observer?.queued(flow, row)
+    this.observer?.queued(flow, row, wasParked || (this.undoing.size > 0 && this.undoing.has(row)))
   }
 
   #passKey(key: number): void {

@@ -29,7 +29,8 @@ class Meter<Waiter> implements Due {
 
 interface Place<Waiter> {
   readonly meters: readonly Meter<Waiter>[]
-  readonly hasRate: boolean
+  /** Its start is part of the `starts` of its meters. */
+  hasToken: boolean
   isUnstarted: boolean
 }
 
@@ -69,9 +70,13 @@ export class Places<Waiter> {
     return this.#returning.has(row)
   }
 
-  /** The first bound that has no room for another start. */
-  refusal(bounds: readonly Bound[], now: number): Bound | undefined {
-    return bounds.find((bound) => this.isFull(bound) || this.#startAt(bound) > now)
+  *waitersFor(row: number): Generator<Waiter> {
+    for (const { waiters } of this.#places.get(row)?.meters ?? []) yield* waiters ?? []
+  }
+
+  /** The first bound that has no room for another run. Rates apply only if that `isStart`. */
+  refusal(bounds: readonly Bound[], now: number, isStart: boolean): Bound | undefined {
+    return bounds.find((bound) => this.isFull(bound) || (isStart && this.#startAt(bound) > now))
   }
 
   isFull({ key, concurrency }: Bound): boolean {
@@ -92,15 +97,16 @@ export class Places<Waiter> {
   }
 
   /** Gives the job a place, even beyond the limits. */
-  hold(row: number, isUnstarted: boolean): void {
+  hold(row: number, isUnstarted: boolean, isStart = isUnstarted): void {
     const bounds = this.#places.has(row) ? [] : this.#components.boundsOf(row)
     if (bounds.length === 0) return
     const meters = bounds.map((bound) => this.#meterOf(bound))
+    const hasToken = isStart && bounds.some(({ rate }) => rate !== undefined)
     for (const meter of meters) {
       meter.rows.add(row)
-      meter.starts += Number(isUnstarted)
+      meter.starts += Number(hasToken)
     }
-    this.#places.set(row, { meters, isUnstarted, hasRate: bounds.some(({ rate }) => rate !== undefined) })
+    this.#places.set(row, { meters, isUnstarted, hasToken })
     this.#withdraw(row)
   }
 
@@ -109,10 +115,8 @@ export class Places<Waiter> {
     const place = this.#places.size === 0 ? undefined : this.#places.get(row)
     if (!place?.isUnstarted) return undefined
     place.isUnstarted = false
-    if (!place.hasRate) {
-      for (const meter of place.meters) meter.starts--
-      return undefined
-    }
+    if (!place.hasToken) return undefined
+    place.hasToken = false
     return () => {
       for (const meter of place.meters) this.#freed(meter, 1)
     }
@@ -135,12 +139,12 @@ export class Places<Waiter> {
 
   release(row: number): void {
     if (this.#meters.size === 0) return
-    const { meters = [], isUnstarted = false } = this.#places.get(row) ?? {}
+    const { meters = [], hasToken = false } = this.#places.get(row) ?? {}
     this.#places.delete(row)
     this.#withdraw(row)
     for (const meter of meters) {
       meter.rows.delete(row)
-      this.#freed(meter, Number(isUnstarted))
+      this.#freed(meter, Number(hasToken))
     }
   }
 

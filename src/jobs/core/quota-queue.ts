@@ -15,11 +15,13 @@ const RECHECK_MS = 500
 export interface QuotaQueueComponents {
   readonly table: JobTable
   ownerOf(row: number): string
+  /** False if a pause or a lack of workers keeps the job from coming back to its step. */
+  mayRun(row: number): boolean
   /** The step should ask again. */
   invited(row: number, key: string): void
 }
 
-/** One waiting step. `at` is when its invitation lapses. */
+/** One waiting step. `at` is its order in its lane, and after its invitation the time at which that lapses. */
 export interface Ask extends Due {
   readonly row: number
   readonly key: string
@@ -27,14 +29,16 @@ export interface Ask extends Due {
   readonly subject: Subject
   /** Set while it waits for its invitation. */
   lane: AskLane | undefined
+  /** Its job has come back too late for an invitation, and so must not be parked again. */
+  isOverdue: boolean
   /** The room that is kept for it, by the key of each bound. */
   kept: (readonly [key: string, amount: number])[]
 }
 
 class AskLane extends Lane {
   readonly group: Group
-  /** Oldest first. */
-  asks = new Set<Ask>()
+  /** The oldest job goes first, or the jobs with several steps would all finish at the end. */
+  readonly asks = new DeadlineHeap<Ask>()
   /** In the heap while the tenant is at its own limit. */
   readonly recheck: Due & { lane: AskLane } = { at: 0, slot: -1, lane: this }
 
@@ -44,9 +48,10 @@ class AskLane extends Lane {
   }
 }
 
-/** The steps of one agent and type that use the same resources. Groups take turns, and so do the tenants of each. */
+/** The steps of one flow that use the same resources. The groups of one priority take turns, and so do the tenants of each. */
 interface Group {
   readonly key: string
+  readonly rank: number
   readonly lanes: FairQueue<AskLane>
   servedAt: number
 }
@@ -79,7 +84,11 @@ export class QuotaQueue {
   /** Whether a parked job can count on an invitation to come, and is not missing one. */
   mayStayParked(row: number): boolean {
     const asks = this.#asksOf(row)
-    return asks.some(({ lane }) => lane !== undefined) && asks.every(({ slot }) => slot < 0)
+    return asks.some(({ lane }) => lane !== undefined) && asks.every(({ lane, slot }) => lane !== undefined || slot < 0)
+  }
+
+  isOverdue(row: number, key: string): boolean {
+    return this.#asks.get(row)?.get(key)?.isOverdue === true
   }
 
   *waiting(): Generator<Ask> {
@@ -98,7 +107,7 @@ export class QuotaQueue {
       const subject = this.#components.table.subjectOf(row)
       this.#asks.set(
         row,
-        asks.set(key, (ask = { row, key, uses, subject, lane: undefined, kept: [], at: 0, slot: -1 }))
+        asks.set(key, (ask = { row, key, uses, subject, lane: undefined, isOverdue: false, kept: [], at: 0, slot: -1 }))
       )
       this.#enqueue(ask, false)
     }
@@ -119,8 +128,8 @@ export class QuotaQueue {
     const asks = this.#asks.get(row)
     for (const ask of key === undefined ? this.#asksOf(row) : [asks?.get(key)]) {
       if (ask === undefined) continue
-      this.#lapse(ask)
       this.#dequeue(ask)
+      this.#lapse(ask)
       asks!.delete(ask.key)
     }
     if (asks?.size === 0) this.#asks.delete(row)
@@ -128,26 +137,34 @@ export class QuotaQueue {
 
   /** Invites the steps that have room now. `asking` need not be told. */
   review(now: number, asking?: Ask): void {
-    for (let ask = this.#invitations.take(now); ask !== undefined; ask = this.#invitations.take(now)) this.#lapse(ask)
+    for (let ask = this.#invitations.take(now); ask !== undefined; ask = this.#invitations.take(now)) {
+      ask.isOverdue = ask.kept.length > 0
+      this.#lapse(ask)
+    }
     for (let due = this.#rechecks.take(now); due !== undefined; due = this.#rechecks.take(now)) this.#activate(due.lane)
     const blocked = new Set<string>()
-    let groups = [...this.#groups.values()].sort((a, b) => a.servedAt - b.servedAt)
-    while (groups.length > 0) groups = groups.filter((group) => this.#inviteNext(group, blocked, now, asking))
+    const all = [...this.#groups.values()].sort((a, b) => a.rank - b.rank || a.servedAt - b.servedAt)
+    for (let groups of Map.groupBy(all, ({ rank }) => rank).values())
+      while (groups.length > 0) groups = groups.filter((group) => this.#inviteNext(group, blocked, now, asking))
   }
 
   /** Returns false if the group has to wait. It then adds the shared bound for which it waits to `blocked`. */
   #inviteNext(group: Group, blocked: Set<string>, now: number, asking: Ask | undefined): boolean {
     const { lanes } = group
     for (let lane = lanes.first; lane !== undefined; lane = lanes.first) {
-      const ask = lane.asks.values().next().value!
+      const ask = lane.asks.first!
       if (this.#heldResource(ask, now) !== undefined) return false
       // An estimate above a rate that was lowered is invited, so that it gets its error.
       const needs = this.#needsOf(ask).filter(([bound, amount]) => roomAt(bound, amount) < Number.POSITIVE_INFINITY)
       const full = needs.filter(([bound, amount]) => !this.#fits(bound, amount, now)).map(([bound]) => bound)
-      if (full.some(({ tenant }) => tenant !== '')) {
+      const mayRun = this.#components.mayRun(ask.row)
+      // A job that cannot run is woken all the same, so that an autoscaler sees it. No room is kept for it.
+      const isWoken = !mayRun && this.#components.table.flowOf(ask.row).queue.size === 0
+      if (!mayRun || full.some(({ tenant }) => tenant !== '')) {
         lanes.deactivate(lane)
         lane.recheck.at = now + RECHECK_MS
         this.#rechecks.add(lane.recheck)
+        if (isWoken) this.#components.invited(ask.row, ask.key)
         continue
       }
       for (const { key } of full) blocked.add(key)
@@ -197,25 +214,28 @@ export class QuotaQueue {
   }
 
   #enqueue(ask: Ask, isFirst: boolean): void {
-    const { agent, type, tenant } = ask.subject
-    const key = JSON.stringify([agent, type, ask.uses.map(([resource]) => resource)])
-    const group = this.#groups.get(key) ?? { key, lanes: new FairQueue<AskLane>(), servedAt: this.#served }
+    const { tenant } = ask.subject
+    const { name, rank } = this.#components.table.flowOf(ask.row)
+    const key = JSON.stringify([name, ask.uses.map(([resource]) => resource)])
+    const group = this.#groups.get(key) ?? { key, rank, lanes: new FairQueue<AskLane>(), servedAt: this.#served }
     const owner = this.#components.ownerOf(ask.row)
     const lane = (ask.lane = group.lanes.get(owner, tenant) ?? group.lanes.add(new AskLane(group, owner, tenant)))
     this.#groups.set(key, group)
-    lane.asks = isFirst ? new Set([ask, ...lane.asks]) : lane.asks.add(ask)
+    ask.at = isFirst ? 0 : this.#components.table.rows.sequence[ask.row]!
+    lane.asks.add(ask)
     if (lane.recheck.slot < 0) this.#activate(lane)
   }
 
   #activate(lane: AskLane): void {
-    const { subject } = lane.asks.values().next().value!
+    const { subject } = lane.asks.first!
     lane.group.lanes.activate(lane, this.#components.table.limits.weightOf(subject))
   }
 
   #dequeue(ask: Ask): void {
     const { lane } = ask
     ask.lane = undefined
-    if (!lane?.asks.delete(ask) || lane.asks.size > 0) return
+    lane?.asks.remove(ask)
+    if (lane === undefined || lane.asks.size > 0) return
     this.#rechecks.remove(lane.recheck)
     lane.group.lanes.delete(lane)
     if (lane.group.lanes.size === 0) this.#groups.delete(lane.group.key)

@@ -9,6 +9,8 @@ import { NONE, RowList } from './rows.ts'
 
 /** In place of a row's link: the row is not in its lane. */
 const TAKEN = -2
+/** Added to the order of a job that resumes, which makes it negative. */
+const RESUMES = -(2 ** 52)
 
 export interface SchedulerComponents {
   readonly table: JobTable
@@ -26,6 +28,8 @@ class JobLane extends Lane {
   readonly queue: FlowQueue
   /** The rows that are not taken, in the order of the flow's queue. */
   readonly rows = new RowList()
+  /** The same for the jobs that resume after a wait or are being undone. They go first, and no rate applies to them. */
+  readonly resuming = new RowList()
   /** The number of all its rows. */
   size = 0
 
@@ -39,6 +43,8 @@ class JobLane extends Lane {
 export class FlowQueue {
   readonly flow: Flow
   readonly lanes: FairQueue<JobLane> = new FairQueue()
+  /** The active lanes with a job that resumes. */
+  readonly resuming: Set<JobLane> = new Set()
   /** The scopes with limits for its jobs. */
   scopes: readonly Scope[]
   taken = 0
@@ -52,7 +58,7 @@ export class FlowQueue {
 
   /** Whether anything but the order of the queue decides its next job. */
   get isContended(): boolean {
-    return this.lanes.size > 1 || this.scopes.length > 0
+    return this.lanes.size > 1 || this.scopes.length > 0 || this.resuming.size > 0
   }
 }
 
@@ -93,16 +99,20 @@ export class Scheduler {
     const { table, awaits } = this.#components
     const { flow, lanes, scopes } = queue
     if (table.pauses.size > 0 && table.pauses.covers(flow)) return NONE
-    for (let lane = lanes.first; lane !== undefined; lane = lanes.first) {
+    for (let onlyResuming = false; ; ) {
+      const lane = onlyResuming ? queue.resuming.values().next().value : lanes.first
+      if (lane === undefined) return NONE
+      const row = lane.resuming.size > 0 ? lane.resuming.head : newest ? lane.rows.tail : lane.rows.head
       const bounds = boundsIn(scopes, lane.tenant)
-      if (bounds.length > 0 && awaits(flow.agent)) return NONE
-      const full = bounds.length > 0 ? this.places.refusal(bounds, now) : undefined
-      if (full === undefined) return newest ? lane.rows.tail : lane.rows.head
+      if (bounds.length === 0) return row
+      if (awaits(flow.agent)) return NONE
+      const full = this.places.refusal(bounds, now, !this.#resumes(row))
+      if (full === undefined) return row
       this.places.wait(full, full.tenant === '' ? queue : lane, now)
-      if (full.tenant === '') return NONE
-      lanes.deactivate(lane)
+      if (full.tenant !== '') this.#deactivate(lane)
+      else if (this.places.isFull(full)) return NONE
+      else onlyResuming = true
     }
-    return NONE
   }
 
   /** Takes the job that `next` has returned, and gives it a place. */
@@ -111,17 +121,19 @@ export class Scheduler {
     lane.queue.lanes.charge(lane, 1)
     lane.queue.servedAt = ++this.#served
     this.skip(row)
-    if (lane.queue.scopes.length > 0) this.places.hold(row, true)
+    if (lane.queue.resuming.delete(lane)) lane.queue.resuming.add(lane)
+    if (lane.queue.scopes.length > 0) this.places.hold(row, true, !this.#resumes(row))
   }
 
   /** Takes a job out of turn, without a place. */
   skip(row: number): void {
     const lane = this.#lanes[row]
     if (lane === undefined || this.isTaken(row)) return
-    lane.rows.remove(this.#links, row)
+    this.#listOf(lane, row).remove(this.#links, row)
     this.#links.previous[row] = TAKEN
     lane.queue.taken++
-    if (lane.rows.size === 0) lane.queue.lanes.deactivate(lane)
+    if (lane.resuming.size === 0) lane.queue.resuming.delete(lane)
+    if (lane.rows.size + lane.resuming.size === 0) this.#deactivate(lane)
   }
 
   isTaken(row: number): boolean {
@@ -135,8 +147,8 @@ export class Scheduler {
     const bounds = this.boundsOf(row)
     if (bounds.length === 0 || this.places.mayStart(row)) return true
     this.places.release(row)
-    if (awaits(table.flowOf(row).agent) || this.places.refusal(bounds, now) !== undefined) return false
-    this.places.hold(row, true)
+    if (awaits(table.flowOf(row).agent) || this.#refusal(row, now) !== undefined) return false
+    this.places.hold(row, true, !this.#resumes(row))
     return true
   }
 
@@ -151,8 +163,8 @@ export class Scheduler {
     this.#components.unblocked(lane.queue)
   }
 
-  /** The row has entered its flow's queue. With `isFirst`, it goes ahead of its tenant's other jobs. */
-  add(flow: Flow, row: number, isFirst = false): FlowQueue {
+  /** The row has entered its flow's queue. A job that resumes goes ahead only under a limit, or if it `hasQuota`. */
+  add(flow: Flow, row: number, resumes = false, hasQuota = false): FlowQueue {
     const { table } = this.#components
     let queue = this.queues.get(flow)
     if (queue === undefined) this.queues.set(flow, (queue = new FlowQueue(flow, this.#scopesOf(flow))))
@@ -161,7 +173,7 @@ export class Scheduler {
     const lane = queue.lanes.get(owner, tenant) ?? queue.lanes.add(new JobLane(queue, owner, tenant))
     if (row >= this.#links.order.length) this.#grow(table.rows.status.length)
     this.#lanes[row] = lane
-    this.#links.order[row] = isFirst ? -++this.#added : ++this.#added
+    this.#links.order[row] = ++this.#added + (hasQuota || (resumes && queue.scopes.length > 0) ? RESUMES : 0)
     lane.size++
     this.#insert(lane, row)
     return queue
@@ -186,7 +198,7 @@ export class Scheduler {
     for (const queue of this.queues.values()) {
       queue.scopes = this.#scopesOf(queue.flow)
       for (const lane of queue.lanes.lanes()) {
-        queue.lanes.deactivate(lane)
+        this.#deactivate(lane)
         this.#activate(lane)
       }
     }
@@ -195,7 +207,7 @@ export class Scheduler {
   /** The number of the flow's oldest jobs among which the job is. It may be too high. */
   reachOf(row: number): number {
     const { queue, rows } = this.#lanes[row]!
-    const isOldest = queue.lanes.size === 1 && rows.head === row && this.#links.order[row]! > 0
+    const isOldest = queue.lanes.size === 1 && rows.head === row
     return isOldest ? queue.taken + 1 : queue.flow.queue.size
   }
 
@@ -209,9 +221,18 @@ export class Scheduler {
     return this.boundsOf(row).some(({ concurrency }) => concurrency !== undefined)
   }
 
+  /** Whether a job of another agent or type waits for a limit under which this one has a place. */
+  blocksOthers(row: number): boolean {
+    const { agent, type } = this.#components.table.flowOf(row)
+    return this.places.waitersFor(row).some((waiter) => {
+      const { flow } = waiter instanceof JobLane ? waiter.queue : waiter
+      return flow.queue.size > 0 && (flow.agent !== agent || flow.type !== type)
+    })
+  }
+
   /** The limit that keeps a queued job from starting or going on. */
   limitOf(row: number, now: number): Limit | undefined {
-    const full = this.places.has(row) ? undefined : this.places.refusal(this.boundsOf(row), now)
+    const full = this.places.has(row) ? undefined : this.#refusal(row, now)
     return full && (this.places.isFull(full) ? full.concurrency : full.rate)
   }
 
@@ -235,7 +256,7 @@ export class Scheduler {
   /** A job that comes back is near the head, and a new one is at the tail. */
   #insert(lane: JobLane, row: number): void {
     const { next, order } = this.#links
-    const { rows } = lane
+    const rows = this.#listOf(lane, row)
     let after = rows.size === 0 || order[rows.tail]! < order[row]! ? NONE : rows.head
     while (after !== NONE && order[after]! < order[row]!) after = next[after]!
     rows.insert(this.#links, row, after)
@@ -243,8 +264,26 @@ export class Scheduler {
   }
 
   #activate(lane: JobLane): void {
-    const { queue, rows, tenant, slot } = lane
-    if (slot < 0 && rows.size > 0) queue.lanes.activate(lane, weightIn(queue.scopes, tenant))
+    const { queue, rows, resuming, tenant, slot } = lane
+    if (resuming.size > 0) queue.resuming.add(lane)
+    if (slot < 0 && rows.size + resuming.size > 0) queue.lanes.activate(lane, weightIn(queue.scopes, tenant))
+  }
+
+  #deactivate(lane: JobLane): void {
+    lane.queue.resuming.delete(lane)
+    lane.queue.lanes.deactivate(lane)
+  }
+
+  #resumes(row: number): boolean {
+    return this.#links.order[row]! < 0
+  }
+
+  #listOf(lane: JobLane, row: number): RowList {
+    return this.#resumes(row) ? lane.resuming : lane.rows
+  }
+
+  #refusal(row: number, now: number): Bound | undefined {
+    return this.places.refusal(this.boundsOf(row), now, !this.#resumes(row))
   }
 
   #grow(size: number): void {

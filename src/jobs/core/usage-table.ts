@@ -42,6 +42,11 @@ export class UsageTable {
     return this.budgets.size > 0 && this.#lineage(row).some((at) => this.budgets.has(at))
   }
 
+  /** Whether an ancestor has a step in flight. */
+  hasEstimateAbove(row: number): boolean {
+    return this.#lineage(row).some((at) => at !== row && this.estimates.has(at))
+  }
+
   /** Undefined if the step may run. A step without an estimate is refused only by a budget that is exceeded already. */
   excessOf(row: number, { key, uses }: Estimate): Excess | undefined {
     for (const at of this.budgets.size === 0 ? [] : this.#lineage(row)) {
@@ -79,7 +84,7 @@ export class UsageTable {
   add(row: number, key: string, used: Amounts): void {
     const estimates = this.estimates.get(row)
     if (estimates?.delete(key) && estimates.size === 0) this.estimates.delete(row)
-    if (used.length === 0) return
+    if (used.every(([, amount]) => amount === 0)) return
     addTo(this.own, row, used)
     for (const at of this.#lineage(row)) if (!this.#rows.hasOnlyId(at)) addTo(this.total, at, used)
   }

@@ -21,13 +21,16 @@ const REPORT_GRACE_MS = 300
 const UNREADABLE_RETRY_MS = 5_000
 /** A failing flow also loads its newest jobs as probes, so that a bad batch cannot hold up the jobs behind it. */
 const PROBES = { jobs: 8, intervalMs: 1_000 }
-const PRIORITIES = ['critical', 'high', 'normal', 'low']
+/** How long a flow without a free slot leaves its places to other flows. */
+const YIELD_MS = 50
 
 /** Invariant: a job is sent only while it is among the first `reach` of its flow's queue. */
 export class Feeder {
   readonly #components: Dispatching
   readonly #windows = new Map<Flow, Window>()
   readonly #wakeup: Wakeup
+  /** The limited flows that have more jobs than their windows have grown to. */
+  readonly #growing = new Set<Window>()
   #due = new Set<Window>()
   #isScheduled = false
   #stopped = false
@@ -52,8 +55,8 @@ export class Feeder {
     }
   }
 
-  queued(flow: Flow, row: number, isFirst = false): Window {
-    const queue = this.#components.scheduler.add(flow, row, isFirst)
+  queued(flow: Flow, row: number, resumes = false, hasQuota = false): Window {
+    const queue = this.#components.scheduler.add(flow, row, resumes, hasQuota)
     let window = this.#windows.get(flow)
     if (window === undefined) this.#windows.set(flow, (window = new Window(queue, this.#wake)))
     this.#wake(window)
@@ -62,7 +65,9 @@ export class Feeder {
 
   leaving(flow: Flow, row: number): void {
     this.#components.scheduler.remove(row)
-    if (flow.queue.size === 1) this.#windows.delete(flow)
+    if (flow.queue.size > 1) return
+    this.#growing.delete(this.#windows.get(flow)!)
+    this.#windows.delete(flow)
   }
 
   /** The flow may have a job to send. */
@@ -74,7 +79,7 @@ export class Feeder {
   /** Returns to the jobs that were skipped once their reason has gone, and shrinks the windows that are too large. */
   review(): void {
     const now = this.#components.clock.monotonic()
-    const { roster, scheduler, dispatcher, sending } = this.#components
+    const { roster, scheduler, dispatcher } = this.#components
     let loaded: Map<Occupancy | undefined, JobSend[]> | undefined
     for (const window of this.#windows.values()) {
       const { queue, held } = window
@@ -88,9 +93,9 @@ export class Feeder {
       }
       if (!this.#isFailing(window, now)) {
         window.probes = 0
-        const workers = sending.router.group(queue.flow.agent)?.targets.size ?? 0
-        const sends = window.mayHaveSurplus && (loaded ??= dispatcher.gate.unstarted()).get(window)
-        if (sends) dispatcher.gate.recall(window.trim(sends, workers, now))
+        const sends =
+          window.size !== undefined && window.jobs > 0 && (loaded ??= dispatcher.gate.unstarted()).get(window)
+        if (sends) this.#trim(window, sends, now)
       } else if (now >= window.probesAt) [window.probes, window.probesAt] = [PROBES.jobs, now + PROBES.intervalMs]
       if (queue.taken < queue.flow.queue.size) this.#wake(window)
     }
@@ -121,7 +126,7 @@ export class Feeder {
     this.#due = new Set()
     this.#isScheduled = false
     if (state.table.limits.size > 0)
-      due.sort(({ queue: a }, { queue: b }) => rankOf(a) - rankOf(b) || a.servedAt - b.servedAt)
+      due.sort(({ queue: a }, { queue: b }) => a.flow.rank - b.flow.rank || a.servedAt - b.servedAt)
     for (const window of due) {
       const { flow, taken, scopes } = window.queue
       if (flow.queue.size - taken < MANY_JOBS || scopes.length > 0) this.#fill(window)
@@ -144,12 +149,17 @@ export class Feeder {
     const { flow } = queue
     if (!this.#isOpen(window) || window.waiting) return
     if (window.held !== undefined && clock.monotonic() - roster.since < REPORT_GRACE_MS) return
+    if (queue.scopes.length > 0 && this.#mustYield(window)) return
     const demand = this.#demandOf(window)
     const jobs = Math.min(demand, Math.max(MINIMUM.jobs, TOTAL.jobs / this.#windows.size))
     const bytes = Math.max(MINIMUM.bytes, TOTAL.bytes / this.#windows.size)
     for (const now = clock.now(); ; ) {
       const isProbe = window.jobs >= jobs || window.bytes >= bytes
-      if (isProbe && (window.probes === 0 || window.jobs >= 2 * MAX_JOBS)) return
+      if (isProbe && (window.probes === 0 || window.jobs >= 2 * MAX_JOBS)) {
+        if (queue.scopes.length > 0 && window.jobs < MAX_JOBS && scheduler.next(queue, now) !== NONE)
+          this.#growing.add(window)
+        return
+      }
       const row = scheduler.next(queue, now, isProbe)
       if (row === NONE) return
       const reach = scheduler.reachOf(row)
@@ -168,6 +178,29 @@ export class Feeder {
       }
       dispatcher.start(row, stored, window)
     }
+  }
+
+  /** Whether the room under its limits is for another flow: one that has a free slot, or a higher priority. */
+  #mustYield(window: Window): boolean {
+    const now = this.#components.clock.monotonic()
+    const { flow, scopes } = window.queue
+    this.#growing.delete(window)
+    const goesFirst = (other: Window): boolean =>
+      other.queue.flow.rank < flow.rank &&
+      other.isGrowing(now) &&
+      other.queue.scopes.some((scope) => scopes.includes(scope))
+    return now < window.yieldsUntil || this.#growing.values().some(goesFirst)
+  }
+
+  /** Puts back the jobs that wait for a slot: those beyond the demand, and those whose places another flow could use. */
+  #trim(window: Window, sends: readonly JobSend[], now: number): void {
+    const { scheduler, dispatcher, sending } = this.#components
+    const surplus = window.trim(sends, sending.router.group(window.queue.flow.agent)?.targets.size ?? 0, now)
+    const blocking = sends
+      .slice(0, sends.length - surplus.length)
+      .filter((send) => window.isLate(send, now) && scheduler.blocksOthers(send.row))
+    if (blocking.length > 0) window.yieldsUntil = now + YIELD_MS
+    dispatcher.gate.recall([...blocking, ...surplus])
   }
 
   /** A failing pool needs a wide choice of probes. Its jobs hold no places while they wait. */
@@ -216,8 +249,4 @@ export class Feeder {
       scheduler.places.release(row)
     }
   }
-}
-
-function rankOf({ flow }: FlowQueue): number {
-  return PRIORITIES.indexOf(flow.name.slice(0, flow.name.indexOf(' ')))
 }

@@ -29,7 +29,7 @@ import type { StoredJob } from '../replica/job-state.ts'
 import { isEqualValue } from '../values.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
-import { replacedKeys, settleStarts } from './replacements.ts'
+import { replacedKeys, restartedClaims, settleStarts } from './replacements.ts'
 import { checkAttempt } from './step-reader.ts'
 
 /** More than the submissions that one command can skip before their answers are written. */
@@ -53,6 +53,8 @@ export class Intake {
       if (total > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} jobs`)
       return { bytes, batch }
     })
+    const claims = batches.flatMap(({ batch }) => restartedClaims(this.#components, peer, batch))
+    if (claims.length > 0) await Promise.all(claims.map((row) => this.#components.dispatcher.abortClaimed(row)))
     const keys = batches.flatMap(({ batch }) => replacedKeys(this.#components, peer, batch))
     if (keys.length === 0) return this.#store(peer, batches, body.length)
     const { promise, resolve } = Promise.withResolvers<void>()

@@ -264,8 +264,8 @@ export class Leadership implements TableObserver {
   // ---- TableObserver -----------------------------------------------------------------------------------------------
 
   /** Room is kept for a job that is woken for a quota, so it goes first. */
-  queued(flow: Flow, row: number): void {
-    this.#feeder.queued(flow, row, this.#term.quotas.queue.has(row))
+  queued(flow: Flow, row: number, resumes: boolean): void {
+    this.#feeder.queued(flow, row, resumes, this.#term.quotas.queue.has(row))
   }
 
   skipped(id: string, row: number): void {

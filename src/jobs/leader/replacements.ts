@@ -1,6 +1,7 @@
-/** Makes the table's view of which jobs have started exact, while a job with `onKey: 'replace'` is being stored. */
+/** Finds out what the table cannot know about the jobs that a submission's `onKey` is about to cancel. */
 
 import type { Batch } from '../../../protocols/replicated-jobs/messages.ts'
+import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { NONE } from '../core/rows.ts'
 import type { Dispatching } from './job-dispatcher.ts'
@@ -30,4 +31,17 @@ export async function settleStarts(parts: Dispatching, keys: readonly number[]):
   dispatcher.gate.recall(held())
   await awaitRecalls(parts, () => held().map(({ holder }) => holder!))
   for (const send of held()) dispatcher.record(send, 'waiting')
+}
+
+/** The running exactly-once jobs that the batch would restart. Only their workers know whether they have committed. */
+export function restartedClaims(parts: Dispatching, peer: string, { attributes, jobs }: Batch): number[] {
+  const { clock, state, access, dispatcher } = parts
+  const { table } = state
+  const agent = attributes.routing!.target!
+  const restarting = jobs.filter(({ id, terms }) => terms?.onKey === 'restart' && table.find(agent, id) === NONE)
+  if (restarting.length === 0 || !access.maySubmit(peer, attributes)) return []
+  const submitter = { attributes, owner: access.ownerOf(principalOf({ source: attributes.source }, peer)) }
+  return restarting
+    .flatMap(({ key, terms }) => table.rivalsOf(submitter, keyFingerprint(agent, key!), terms!.tenant ?? '', access))
+    .filter((row) => dispatcher.get(row)?.bound !== undefined && table.isReplaceable(row, clock.now(), 'restart'))
 }

@@ -7,6 +7,8 @@ export const MAX_JOBS = 1_024
 const MIN_JOBS = 2
 /** A job that starts this much later than the quickest one has waited for a slot. */
 const WAIT_MS = 50
+/** For this long after a late job, the pool counts as having no free slot. */
+const SATURATED_MS = 1_000
 /** A longer time from loading a job to hearing of its start is a wait, and not a round trip. */
 const MAX_ROUND_TRIP_MS = 500
 /** The jobs that may wait for particular workers, for each other worker, without keeping further jobs from the pool. */
@@ -32,6 +34,9 @@ export class Window implements Occupancy {
   /** The newest jobs that it may load beyond its size, and when it next gets more of them. */
   probes = 0
   probesAt = 0
+  /** It loads no job before this time. */
+  yieldsUntil = 0
+  #lateAt = Number.NEGATIVE_INFINITY
   #least = MIN_JOBS
   #roundTrip = MAX_ROUND_TRIP_MS
   readonly #wake: (window: Window) => void
@@ -57,8 +62,13 @@ export class Window implements Occupancy {
     this.#wake(this)
   }
 
-  get mayHaveSurplus(): boolean {
-    return this.size !== undefined && (this.jobs > MIN_JOBS || this.jobs >= this.size)
+  /** Whether its pool seems to have free slots, so that only the size of the window holds its jobs back. */
+  isGrowing(now: number): boolean {
+    return this.probes === 0 && now - this.#lateAt > SATURATED_MS
+  }
+
+  isLate({ since }: JobSend, now: number): boolean {
+    return now - since > this.#roundTrip + 2 * WAIT_MS
   }
 
   /** The flow has become contended. Returns the jobs to put back. `sends` are the loaded ones, oldest first. */
@@ -68,7 +78,8 @@ export class Window implements Occupancy {
 
   /** Shrinks by the jobs that have waited too long, and returns as many to put back. */
   trim(sends: readonly JobSend[], workers: number, now: number): JobSend[] {
-    const late = sends.filter(({ since }) => now - since > this.#roundTrip + 2 * WAIT_MS)
+    const late = sends.filter((send) => this.isLate(send, now))
+    if (late.length > 0) this.#lateAt = now
     const tied = late.filter(({ holder, wanted }) => (holder ?? wanted?.peer ?? wanted?.key) !== undefined).length
     this.#least = MIN_JOBS + Math.min(tied, TIED_JOBS * Math.max(0, workers - 1))
     const kept = sends.length - Math.max(0, late.length - this.#least)

@@ -6,13 +6,15 @@ import type { AcquireReply, Estimate, Selector } from '../../../protocols/replic
 import type { CallOf } from '../../../protocols/replicated-jobs/messages.ts'
 import { aliasOf } from '../core/id-index.ts'
 import { QuotaQueue } from '../core/quota-queue.ts'
+import { sum } from '../core/rate-window.ts'
 import { amountOf } from '../core/usage-table.ts'
 import type { Dispatching } from '../leader/job-dispatcher.ts'
 import { checkAttempt } from '../leader/step-reader.ts'
 import { describeJob } from '../records.ts'
 import { describeSelector } from './declaration.ts'
 
-const WAIT: AcquireReply = { status: 'wait' }
+/** How often a step asks whether the steps in flight have left room in its budget. */
+const BUDGET_POLL_MS = 500
 
 /** The table spends each estimate, so no change of leader can exceed a rate or a budget. This only says who is next. */
 export class Quotas {
@@ -20,10 +22,13 @@ export class Quotas {
   readonly #components: Dispatching
 
   constructor(components: Dispatching) {
-    const { state, scheduler } = (this.#components = components)
+    const { state, scheduler, dispatcher, sending } = (this.#components = components)
     this.queue = new QuotaQueue({
       table: state.table,
       ownerOf: (row) => scheduler.ownerOf(row),
+      mayRun: (row) =>
+        dispatcher.get(row)?.holder !== undefined ||
+        (!state.table.isPaused(row) && sending.router.has(state.table.flowOf(row).agent)),
       invited: (row, key) => this.#tell(row, key)
     })
     for (const row of state.table.parked.keys()) this.changed(row)
@@ -44,16 +49,18 @@ export class Quotas {
     const refusal = this.#refusal(row, estimate)
     if (refusal !== undefined) {
       this.queue.delete(row, key)
-      return this.#explain(refusal)
+      // Steps that hold estimates may be awaiting this one.
+      const mayWait = refusal.mayPass && !call.isNested && !table.usage.hasEstimateAbove(row)
+      return mayWait ? { status: 'wait', stays: true, pollMs: BUDGET_POLL_MS } : this.#explain(refusal)
     }
     if (uses.length === 0) return { status: 'granted', at, uses }
-    if (!this.queue.ask(row, key, uses, at)) return WAIT
+    if (!this.queue.ask(row, key, uses, at)) return { status: 'wait', stays: this.queue.isOverdue(row, key) }
     const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer, amount: 0 }
     const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, setbacks: { estimate } })
     const result = (await proposer.committed).results[index]
     if (result === UpdateResult.full && this.#refusal(row, estimate) === undefined) {
       this.queue.putBack(row, key)
-      return WAIT
+      return { status: 'wait', stays: this.queue.isOverdue(row, key) }
     }
     this.queue.delete(row, key)
     return result === UpdateResult.applied ? { status: 'granted', at, uses } : this.acquire(peer, call)
@@ -79,7 +86,7 @@ export class Quotas {
     const use = `${used} used${inFlight > 0 ? `, ${inFlight} in running steps` : ''}${needs > 0 ? `, and ${needs} more needed` : ''}`
     const why = (job: string): string =>
       `${job} has a budget of ${budget} for "${resource}", with ${use}. Retry that job with a larger budget.`
-    return { code: 'ERR_BUDGET_EXCEEDED', row: excess.row, why }
+    return { code: 'ERR_BUDGET_EXCEEDED', row: excess.row, why, mayPass: sum(used, needs) <= budget }
   }
 
   async #explain({ code, row, why }: Refusal): Promise<AcquireReply> {
@@ -124,5 +131,7 @@ interface Refusal {
   readonly code: Extract<AcquireReply, { status: 'refused' }>['code']
   /** The job that the message names. */
   readonly row: number
+  /** The steps in flight may use less than their estimates, and the step would then fit. */
+  readonly mayPass?: boolean
   why(job: string): string
 }

@@ -451,7 +451,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       clock: this.clock,
       random: this.#host.random,
       acquire: (estimate, signal) => this.#host.acquire(this.#run, estimate, signal),
-      wait: (waiting, waiter, end) => this.#waitAs(waiting, waiter, end)
+      wait: (waiting, waiter, end, stays) => this.#waitAs(waiting, waiter, end, stays)
     })
     const reply = await this.#quota.ask(call, key)
     if (reply.status === 'refused')
@@ -648,10 +648,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#settle(call, known, () => replay.read(known))
   }
 
-  async #waitAs<T>(call: OpenCall, waiter: Waiter, promise: Promise<T>): Promise<T> {
+  async #waitAs<T>(call: OpenCall, waiter: Waiter, promise: Promise<T>, stays = false): Promise<T> {
     // Neither the timeout nor the estimate of an outer step is stored.
-    call.mayPark = call.step.expiry === undefined
-    for (let at = call.outer; at !== undefined; at = at.outer) call.mayPark &&= at.step.uses === undefined
+    call.mayPark = !stays && call.step.expiry === undefined && !call.isWithinEstimate
     call.interest = waiter.end && waiter.interest
     this.#waits.add(waiter)
     try {

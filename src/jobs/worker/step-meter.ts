@@ -1,10 +1,12 @@
 /** Records what one call of a step's function uses. */
 
+import { statusOf } from '../../../protocols/error-fields.ts'
+import { MeshError } from '../../../protocols/errors.ts'
 import { type Amounts, MAX_AMOUNT, MAX_RESOURCES, type StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
 import { transientOf } from '../../delivery/transient-error.ts'
-import { amountsOf } from '../../messaging/options/terms.ts'
+import { usedAmounts } from '../../messaging/options/terms.ts'
 import type { StepContext } from '../../messaging/step.ts'
 import { sum } from '../core/rate-window.ts'
 
@@ -24,7 +26,7 @@ export class StepMeter {
 
   /** Throws `ERR_CONFIG`. */
   add(amounts: Parameters<StepContext['used']>[0]): void {
-    for (const [resource, amount] of amountsOf('used', amounts)) {
+    for (const [resource, amount] of usedAmounts(amounts)) {
       if (this.#used.size === MAX_RESOURCES && !this.#used.has(resource))
         throw optionError('used', `a step can report up to ${MAX_RESOURCES} resources.`)
       this.#used.set(resource, Math.min(MAX_AMOUNT, sum(this.#used.get(resource) ?? 0, amount)))
@@ -40,7 +42,19 @@ export class StepMeter {
   threw(error: unknown, now: number): StepUsage {
     const { isRateLimit, retryAfter = DEFAULT_HOLD_MS } = transientOf(error, now) ?? {}
     const holds = isRateLimit && this.#granted.length > 0
-    return this.#usage([...this.#used], holds ? Math.min(Math.ceil(retryAfter), MAX_RETRY_AFTER) : 0)
+    // A call that has timed out may still be paid for, and one that its provider has refused is not.
+    const hasTimedOut = error instanceof MeshError && error.code === 'ERR_TIMEOUT'
+    const status = statusOf(error) ?? 0
+    const isRefused = status >= 400 && status < 500 && status !== 408 && !isRateLimit
+    const assumed: Amounts = hasTimedOut
+      ? this.#granted
+      : isRefused
+        ? this.#granted.map(([resource]) => [resource, 0])
+        : []
+    return this.#usage(
+      [...new Map([...assumed, ...this.#used])],
+      holds ? Math.min(Math.ceil(retryAfter), MAX_RETRY_AFTER) : 0
+    )
   }
 
   #usage(used: Amounts, holdMs: number): StepUsage {

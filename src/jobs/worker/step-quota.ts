@@ -12,12 +12,14 @@ import type { OpenCall } from './step-scope.ts'
 /** How often a step that waits on its worker asks again, in case the leader's call was lost. */
 const POLL_MS = 3_000
 
+export type AskedEstimate = Estimate & { readonly isNested: boolean }
+
 export interface StepQuotaComponents {
   readonly clock: Clock
   readonly random: Random
-  acquire(estimate: Estimate, signal: AbortSignal): Promise<AcquireReply>
-  /** Waits like a sleep, so the job may be parked meanwhile. */
-  wait(call: OpenCall, waiter: Waiter, end: Promise<void>): Promise<void>
+  acquire(estimate: AskedEstimate, signal: AbortSignal): Promise<AcquireReply>
+  /** Waits like a sleep, so the job may be parked meanwhile unless it `stays`. */
+  wait(call: OpenCall, waiter: Waiter, end: Promise<void>, stays: boolean): Promise<void>
 }
 
 export class StepQuota {
@@ -34,17 +36,21 @@ export class StepQuota {
     const { clock, random, acquire, wait } = this.#components
     const { name, uses = [] } = call.step
     const { signal } = call.controller
+    const isNested = call.isWithinEstimate
     const woken = Promise.withResolvers<void>()
     let timer: Timer | undefined
     // The invitation may overtake the answer.
     this.#asking.set(key, woken.resolve)
     try {
-      const reply = await abortable(acquire({ key, nonce: Math.floor(random() * 2 ** 52), uses }, signal), signal)
+      const reply = await abortable(
+        acquire({ key, nonce: Math.floor(random() * 2 ** 52), uses, isNested }, signal),
+        signal
+      )
       if (reply.status !== 'wait') return reply
       const waiter = { name, names: [], dueAt: NEVER, interest: new WaitInterest(), isQuota: true }
       waiter.interest.hold()
-      timer = clock.after(POLL_MS, woken.resolve)
-      await wait(call, waiter, woken.promise)
+      timer = clock.after(reply.pollMs ?? POLL_MS, woken.resolve)
+      await wait(call, waiter, woken.promise, reply.stays)
       return reply
     } finally {
       timer?.cancel()

@@ -123,6 +123,11 @@ export class OpenCall {
     if (!blocks && --outer.nested === 0) outer.ownSince = now
   }
 
+  /** Whether an outer step has `uses`. */
+  get isWithinEstimate(): boolean {
+    return this.outer !== undefined && (this.outer.step.uses !== undefined || this.outer.isWithinEstimate)
+  }
+
   isWithin(other: OpenCall): boolean {
     return this.outer === other || this.outer?.isWithin(other) === true
   }

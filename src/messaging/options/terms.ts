@@ -59,6 +59,15 @@ export function amountsOf(key: string, amounts: Readonly<Record<string, number>>
   return entries.sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
+/** A provider may leave out its figures, which must not fail a call that is paid for. Throws `ERR_CONFIG`. */
+export function usedAmounts(amounts: Readonly<Record<string, number | null | undefined>>): Amounts {
+  const isObject = Object.prototype.toString.call(amounts) === '[object Object]'
+  const given = isObject
+    ? Object.fromEntries(Object.entries(amounts).filter(([, amount]) => (amount ?? undefined) !== undefined))
+    : amounts
+  return amountsOf('used', given as Record<string, number>)
+}
+
 function isName(text: unknown, maxBytes: number): boolean {
   return typeof text === 'string' && text !== '' && text.isWellFormed() && Buffer.byteLength(text) <= maxBytes
 }

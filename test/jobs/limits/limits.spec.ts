@@ -98,6 +98,48 @@ describe('the limits of replicated jobs', () => {
     assert.ok(kit.mesh.now - began < 5_000)
   })
 
+  it('let a job resume or be undone although the rate is used up', async () => {
+    let isUndone = false
+    await using kit = await limitsMesh({
+      work: async (_, ctx) => {
+        await ctx.step('reserve', () => 1, { undo: () => (isUndone = true) })
+        await ctx.sleep('nap', 3_000)
+      }
+    })
+    await kit.jobs.limit(WORKER, { rate: 2, per: 60_000 })
+    const [first, second] = await kit.sendMany(6)
+    await kit.sendMany(3, { tenant: 'other' })
+    await kit.mesh.advance(2_000)
+    await kit.jobs.cancel('worker', second!.id)
+    await kit.mesh.advance(3_000)
+    assert.deepEqual([(await kit.get(first!.id)).state, isUndone], ['succeeded', true])
+    assert.equal((await kit.jobs.limits())[0]!.used, 2)
+  })
+
+  it('leave no place with a job that waits for a slot, while another type could run', async () => {
+    await using kit = await limitsMesh({ workers: 1 })
+    await kit.mesh.nodes[3]!.agent('worker', { receive: { slow: () => kit.delay(20_000) } })
+    await kit.jobs.limit(WORKER, { concurrency: 3 })
+    await kit.sendMany(5, { type: 'slow' })
+    await kit.mesh.advance(2_000)
+    await kit.sendMany(4)
+    await kit.mesh.advance(2_000)
+    assert.equal(kit.starts.length, 4)
+  })
+
+  it('go to the higher priority', async () => {
+    await using kit = await limitsMesh({ concurrency: 20 })
+    await kit.jobs.limit(WORKER, { rate: 10, per: 2_000 })
+    await kit.jobs.pause('worker')
+    for (const priority of ['low', 'high']) await kit.sendMany(20, { priority }, { tenant: priority })
+    await kit.jobs.resume('worker')
+    await kit.succeeded(40)
+    assert.equal(
+      kit.starts.findIndex(({ tenant }) => tenant === 'low'),
+      20
+    )
+  })
+
   it('refuse bad input', async () => {
     await using kit = await limitsMesh()
     const limits = [

@@ -57,6 +57,30 @@ describe('the option onKey', () => {
     assert.deepEqual(kit.started(), ['a', 'c'])
   })
 
+  it("'restart' lets a job finish after maxDelay", async () => {
+    await using kit = await keyMesh()
+    for (let i = 0; i < 7; i++) {
+      await kit.edit(`edit-${i}`, 'restart', { maxDelay: 2_500 })
+      await kit.mesh.advance(1_000)
+    }
+    await kit.result('edit-2')
+    assert.deepEqual(await kit.states('edit-0', 'edit-1', 'edit-3'), Array(3).fill('cancelled'))
+  })
+
+  it("'restart' leaves the result to an exactly-once job that has committed", async () => {
+    await using kit = await limitsMesh({ workers: 0 })
+    const once = { delivery: 'exactly-once' } as const
+    const work = async ({ id }, ctx) => {
+      await ctx.commit([{ type: 'put', key: 'last', value: id }], { result: id })
+      await kit.delay(1_000)
+    }
+    await kit.mesh.nodes[3]!.agent('worker', { receive: { work: [work, once] } })
+    await kit.send({ id: 'a', key: 'doc', ...once })
+    await kit.mesh.advance(500)
+    await kit.send({ id: 'b', key: 'doc', onKey: 'restart', ...once })
+    assert.deepEqual([await kit.result('a'), await kit.result('b')], ['a', 'b'])
+  })
+
   it('debounces with a delay, for no longer than maxDelay', async () => {
     await using kit = await keyMesh()
     await kit.jobs.counts()

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { REPLICATED } from '../kit.ts'
 import { limitsMesh, peakWithin } from './kit.ts'
 
 const TOKENS = { resource: 'tokens' }
@@ -67,6 +68,67 @@ describe('the quota of a resource', () => {
     assert.ok(Math.abs(kit.calls[1]!.at - kit.calls[0]!.at - 7_200) <= 200)
   })
 
+  it('serves higher priorities and older jobs first', async () => {
+    const calls: string[] = []
+    await using kit = await limitsMesh({
+      work: async ({ name }, ctx) => {
+        for (const step of ['a', 'b']) await ctx.step(step, () => calls.push(name), { uses: { tokens: 1 } })
+      }
+    })
+    await kit.jobs.limit(TOKENS, { rate: 1, per: 2_000 })
+    for (const name of ['1', '2', '3']) await kit.send({ priority: 'low' }, { name })
+    await kit.mesh.advance(500)
+    await kit.send({ priority: 'high' }, { name: 'H' })
+    await kit.succeeded(4)
+    assert.equal(calls.join(''), '1HH12233')
+  })
+
+  it('keeps no room for an agent without workers, but shows that it has work', async () => {
+    await using kit = await quotaMesh()
+    let others = 0
+    const work = (_, ctx) => ctx.step('ask', () => others++, { uses: { tokens: 100 } })
+    await kit.mesh.nodes[3]!.agent('other', { receive: { work } })
+    await kit.sendMany(9)
+    await kit.mesh.advance(2_500)
+    for (const index of [4, 5]) await kit.mesh.nodes[index]!.stop()
+    for (let i = 0; i < 3; i++) await kit.front.send('other', i, REPLICATED)
+    await kit.mesh.advance(9_000)
+    assert.deepEqual([others, (await kit.jobs.counts())[1]!.waiting], [3, 1])
+    await kit.host(3)
+    await kit.succeeded(9)
+  })
+
+  it('does not starve a large estimate whose worker is busy for longer than its invitation', async () => {
+    let hasRun = false
+    await using kit = await limitsMesh({
+      workers: 1,
+      concurrency: 1,
+      work: ({ isLarge }, ctx) =>
+        isLarge ? ctx.step('ask', () => (hasRun = true), { uses: { tokens: 80 } }) : kit.delay(8_000)
+    })
+    const work = (_, ctx) => ctx.step('ask', () => {}, { uses: { tokens: 30 } })
+    await kit.mesh.nodes[3]!.agent('other', { receive: { work } })
+    await kit.jobs.limit(TOKENS, { rate: 100, per: 4_000 })
+    for (let i = 0; i < 40; i++) await kit.front.send('other', i, REPLICATED)
+    await kit.send({}, { isLarge: true })
+    await kit.sendMany(10)
+    await kit.until(() => hasRun, 45_000)
+  })
+
+  it('refunds a refused call, counts one that has timed out, and ignores a missing figure', async () => {
+    await using kit = await limitsMesh({
+      work: async (_, ctx) => {
+        const refused = () => Promise.reject(Object.assign(new Error('Bad key'), { status: 401 }))
+        await ctx.step('refused', refused, { uses: { tokens: 1 } }).catch(() => {})
+        await ctx.step('late', () => kit.delay(500), { uses: { tokens: 10 }, timeout: 100 }).catch(() => {})
+        await ctx.step('silent', ({ used }) => used({ tokens: undefined }), { uses: { tokens: 100 } })
+      }
+    })
+    await kit.jobs.limit(TOKENS, { rate: 300, per: 10_000 })
+    await kit.result((await kit.send({ id: 'job' })).id)
+    assert.deepEqual([(await kit.get('job')).usage, (await kit.jobs.limits())[0]!.used], [{ tokens: 110 }, 110])
+  })
+
   it('fails a step whose estimate can never fit', async () => {
     await using kit = await quotaMesh()
     const { id } = await kit.send({}, { estimate: 301 })
@@ -115,6 +177,21 @@ describe('the budget of a job', () => {
     assert.deepEqual((await kit.get('job')).usage, { tokens: 120 })
   })
 
+  it('lets a step wait for the refunds of those in flight, unless one of them is around it', async () => {
+    await using kit = await limitsMesh({
+      work: ({ isNested }, ctx) => {
+        const step = (name: string, work) => ctx.step(name, work, { uses: { tokens: 400 } })
+        if (isNested) return step('outer', () => step('middle', () => step('inner', () => {})))
+        const ask = ({ used }) => kit.delay(100).then(() => used({ tokens: 10 }))
+        return Promise.all(Array.from({ length: 6 }, (_, i) => step(`ask-${i}`, ask)))
+      }
+    })
+    await kit.result((await kit.send({ id: 'job', budget: { tokens: 1_000 } })).id)
+    assert.deepEqual((await kit.get('job')).usage, { tokens: 60 })
+    const { id } = await kit.send({ budget: { tokens: 1_000 } }, { isNested: true })
+    await assert.rejects(kit.result(id), { code: 'ERR_BUDGET_EXCEEDED', message: /800 in running steps/ })
+  })
+
   it('counts the steps in flight, lets them finish, and frees the slot', async () => {
     let calls = 0
     await using kit = await limitsMesh({
@@ -126,7 +203,7 @@ describe('the budget of a job', () => {
       }
     })
     await kit.send({ id: 'job', budget: { tokens: 30 } })
-    await assert.rejects(kit.result('job'), { code: 'ERR_BUDGET_EXCEEDED', message: /30 in running steps/ })
+    await assert.rejects(kit.result('job'), { code: 'ERR_BUDGET_EXCEEDED', message: /with 30 used/ })
     assert.deepEqual([calls, (await kit.get('job')).usage], [3, { tokens: 30 }])
     await kit.jobs.retry('worker', 'job', { budget: { tokens: 50 } })
     await kit.result('job')
