@@ -167,7 +167,8 @@ function bySequence({ sequence }: JobTable['rows']) {
 
 /** The state of tenants, limits, keys and usage. */
 function limitsOf(table: JobTable) {
-  const { rows, limits, usage, started, deadlines } = table
+  const { rows, limits, usage } = table
+  const { started, deadlines } = table.rivals
   const byJob = bySequence(rows)
   return {
     tenants: byJob(rowsOf(table).flatMap((row) => (table.tenantOf(row) ? [[row, table.tenantOf(row)] as const] : []))),
@@ -244,7 +245,8 @@ function checkInvariants(table: JobTable): void {
     new Map([...Map.groupBy(references, (one) => one)].map(([one, all]) => [one, all.length])),
     table.pages
   )
-  const { usage, started, deadlines, limits } = table
+  const { usage, limits } = table
+  const { started, deadlines } = table.rivals
   for (const row of [...started, ...deadlines.keys()]) assert.ok(unfinished.includes(row) && key[row] !== 0)
   for (const row of rows) if (table.tenantOf(row) !== '') assert.ok(records.includes(row))
   for (const row of [...usage.own.keys(), ...usage.total.keys(), ...usage.budgets.keys()])
@@ -277,10 +279,10 @@ function expectOnKey(table: JobTable, { attributes, job, owner }: SubmittedJob, 
       table.tenantOf(row) === tenant &&
       (!hasRules || table.ownerOf(row) === owner)
   )
-  const targets = rivals.filter((row) => onKey === 'restart' || (onKey === 'replace' && !table.started.has(row)))
+  const targets = rivals.filter((row) => onKey === 'restart' || (onKey === 'replace' && !table.rivals.started.has(row)))
   const withDescendants = (some: number[]) => sequencesOf(some.flatMap((row) => [row, ...family.descendantsOf(row)]))
   const may = withDescendants(targets)
-  const must = withDescendants(targets.filter((row) => onKey === 'restart' || !table.deadlines.has(row)))
+  const must = withDescendants(targets.filter((row) => !table.rivals.deadlines.has(row)))
   const before = sequencesOf(open())
   return (admission: number): boolean => {
     const after = sequencesOf(open())
@@ -431,7 +433,7 @@ describe('JobTable', () => {
       checkInvariants(restored)
       for (const key of table.keys.keys()) {
         const holders = rowsOf(table).filter((row) => table.rows.key[row] === key && !table.isFinished(row))
-        assert.deepEqual(table.unfinished.rowsOf(key), holders)
+        assert.deepEqual(table.rivals.rowsOf(key), holders)
       }
     })
     fc.assert(property, { seed: 67, numRuns: 40 })

@@ -24,7 +24,7 @@ import { Family } from './family.ts'
 import { FinishedJobs } from './finished-jobs.ts'
 import { fingerprint, fingerprintIn, IdIndex, keyFingerprint } from './id-index.ts'
 import { Inbox } from './inbox.ts'
-import { KeyIndex } from './key-index.ts'
+import { KeyRivals } from './key-rivals.ts'
 import { LimitTable, type Subject } from './limit-table.ts'
 import { Owners } from './owners.ts'
 import { PauseTable } from './pause-table.ts'
@@ -128,11 +128,7 @@ export class JobTable {
   readonly flows = new Map<string, Flow>()
   /** For each key that a job holds, the jobs that wait for it. */
   readonly keys = new Map<number, RowList | undefined>()
-  readonly unfinished = new KeyIndex(this.rows)
-  /** The unfinished jobs with a key that are known to have started. Only version 3 has them. */
-  readonly started = new Set<number>()
-  /** For the unfinished jobs with `maxDelay`, the time by which they and their replacements are due. */
-  readonly deadlines = new Map<number, number>()
+  readonly rivals: KeyRivals = new KeyRivals(this)
   readonly agents = new Map<string, AgentUsage>()
   finished: FinishedJobs = new FinishedJobs(this)
   readonly progress = new Map<number, Progress>()
@@ -208,17 +204,6 @@ export class JobTable {
     return this.parked.size > 0 && ((this.parked.get(row) ?? 0) & Parked.awaitsQuota) !== 0
   }
 
-  /** For an unfinished job with a key. */
-  isUnstarted(row: number): boolean {
-    return !this.started.has(row) && !this.undoing.has(row)
-  }
-
-  /** A job that holds its key after its `maxDelay` stays, or a stream of sends could starve it. */
-  isReplaceable(row: number, time: number, onKey: Terms['onKey'] = 'replace'): boolean {
-    const isOverdue = this.#holdsKey(row) && (this.deadlines.get(row) ?? Infinity) <= time
-    return !isOverdue && (onKey === 'restart' || this.isUnstarted(row))
-  }
-
   isFinished(row: number): boolean {
     return this.rows.status[row]! >= Status.succeeded
   }
@@ -250,7 +235,7 @@ export class JobTable {
     const results = new Uint8Array(items.length)
     const version = versionOf(command.limits)
     if (this.version === 1 && version > 1) this.#upgrade()
-    if (this.version < 3 && version >= 3) this.#noteStarts()
+    if (this.version < 3 && version >= 3) this.rivals.upgrade()
     this.version = Math.max(this.version, version)
     this.retain(page)
     for (let left = MAX_SWEEP; left > 0 && this.due.next <= time; left--) this.#becomeDue(this.due.first)
@@ -282,8 +267,7 @@ export class JobTable {
     })
   }
 
-  #submit(submitted: SubmittedJob, { time, limits }: Command, page: number, item: number): number {
-    const { attributes, job, owner } = submitted
+  #submit({ attributes, job, owner }: SubmittedJob, { time, limits }: Command, page: number, item: number): number {
     const agent = attributes.routing!.target!
     const parent = job.parent === undefined ? NONE : this.find(job.parent.agent, job.parent.id)
     if (job.parent !== undefined && (this.rows.sequence[parent] !== job.parent.sequence || this.isFinished(parent)))
@@ -297,7 +281,10 @@ export class JobTable {
       this.#delete(known)
     else if (known !== NONE) return Admission.duplicate
     const { tenant = parent === NONE ? '' : this.tenantOf(parent), budget, onKey, maxDelay } = job.terms ?? NO_TERMS
-    const rivals = onKey === undefined || onKey === 'queue' ? undefined : this.rivalsOf(submitted, key, tenant, limits)
+    const rivals =
+      onKey === undefined || onKey === 'queue'
+        ? undefined
+        : this.rivals.of({ key, type: attributes.type, tenant, owner: limits.hasRules ? owner : undefined })
     if (onKey === 'skip' && rivals!.length > 0) {
       this.observer?.skipped(job.id, rivals!.at(-1)!)
       return Admission.skipped
@@ -308,8 +295,8 @@ export class JobTable {
     if (flow === undefined) return Admission.tooManyFlows
     const { rows } = this
     const row = rows.allocate()
-    const replaced = rivals?.filter((rival) => this.isReplaceable(rival, time, onKey))
-    const deadline = maxDelay === undefined ? Infinity : this.#setDeadline(row, time + maxDelay, replaced)
+    const replaced = rivals?.filter((rival) => this.rivals.isReplaceable(rival, time, onKey))
+    const deadline = maxDelay === undefined ? Infinity : this.rivals.setDeadline(row, time + maxDelay, replaced)
     const dueAt = Math.min(job.at > 0 ? job.at : time + job.delay, deadline)
     for (let i = 0; i < 3; i++) rows.hash[3 * row + i] = hash[i]!
     rows.sequence[row] = ++this.sequence
@@ -330,35 +317,6 @@ export class JobTable {
     if (dueAt > time) this.#delay(row, dueAt, Status.scheduled)
     else this.#enqueue(row)
     return Admission.stored
-  }
-
-  /** The jobs to which a submission's `onKey` applies, oldest first. */
-  rivalsOf(
-    { attributes, owner }: Pick<SubmittedJob, 'attributes' | 'owner'>,
-    key: number,
-    tenant: string,
-    { hasRules }: Pick<Command['limits'], 'hasRules'>
-  ): number[] {
-    const isRival = (row: number): boolean =>
-      this.flowOf(row).type === attributes.type &&
-      this.tenantOf(row) === tenant &&
-      !(hasRules && this.ownerOf(row) !== owner) &&
-      !this.undoing.has(row)
-    return this.unfinished.rowsOf(key).filter(isRival)
-  }
-
-  /** A job takes over the deadline of those that it replaces. */
-  #setDeadline(row: number, latest: number, replaced: readonly number[] = []): number {
-    const deadline = replaced.reduce((time, rival) => Math.min(time, this.deadlines.get(rival) ?? time), latest)
-    this.deadlines.set(row, deadline)
-    return deadline
-  }
-
-  /** Earlier versions have not kept the starts, so any update counts as one. */
-  #noteStarts(): void {
-    const { key, updatePage, newer, oldest } = this.rows
-    for (let row = oldest; row !== NONE; row = newer[row]!)
-      if (key[row] !== 0 && updatePage[row] !== 0 && !this.isFinished(row)) this.started.add(row)
   }
 
   /** Enters a filled row in the index and the totals. It is not in a list yet. */
@@ -382,8 +340,8 @@ export class JobTable {
     this.#charge(row, sign, sign * (bytes[row]! - stepBytes), sign * (this.progress.get(row)?.bytes ?? 0))
     this.nextExpiry = Math.min(this.nextExpiry, endsAt[row]!)
     if (this.rows.key[row] === 0) return
-    if (sign > 0) this.unfinished.add(row)
-    else for (const rows of [this.unfinished, this.started, this.deadlines]) rows.delete(row)
+    if (sign > 0) this.rivals.add(row)
+    else this.rivals.delete(row)
   }
 
   #charge(row: number, jobs: number, bytes: number, progressBytes: number): void {
@@ -483,7 +441,7 @@ export class JobTable {
       return false
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
-    if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.started.add(row)
+    if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.rivals.started.add(row)
     if (kind === 'waiting') this.usage.estimates.delete(row)
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
     if (kind === 'step') return this.#addStep(row, update, time, page, item)
@@ -550,7 +508,7 @@ export class JobTable {
   /** Returns false if the job has nothing to undo. */
   #beginUndo(row: number, status: number, expiry: number): boolean {
     if (!this.steps.get(row)?.undoable) return false
-    const holdsKey = this.#holdsKey(row)
+    const holdsKey = this.holdsKey(row)
     this.#unlink(row)
     this.undoing.set(row, status)
     this.rows.dueAt[row] = 0
@@ -658,13 +616,13 @@ export class JobTable {
     this.steps.delete(row)
   }
 
-  #holdsKey(row: number): boolean {
+  holdsKey(row: number): boolean {
     return this.rows.key[row] !== 0 && (this.isQueued(row) || this.rows.status[row] === Status.retrying)
   }
 
   #finish(row: number, status: number, time: number, resultBytes: number): void {
     const { rows } = this
-    const holdsKey = this.#holdsKey(row)
+    const holdsKey = this.holdsKey(row)
     this.#unlink(row)
     this.#account(row, -1)
     rows.bytes[row]! += resultBytes

@@ -21,11 +21,13 @@ export function replacedKeys({ state, access }: Dispatching, peer: string, { att
  * such jobs, and records a start for each that does not come back. The dispatcher must be holding the keys.
  */
 export async function settleStarts(parts: Dispatching, keys: readonly number[]): Promise<void> {
-  const { state, dispatcher } = parts
+  const { clock, state, dispatcher } = parts
   const { table } = state
   const unstarted = (): JobSend[] =>
     keys.flatMap((key) =>
-      table.unfinished.rowsOf(key).flatMap((row) => (table.isUnstarted(row) && dispatcher.get(row)) || [])
+      table.rivals
+        .rowsOf(key)
+        .flatMap((row) => (table.rivals.isReplaceable(row, clock.now()) && dispatcher.get(row)) || [])
     )
   const held = (): JobSend[] => unstarted().filter(({ holder, recorded }) => holder && recorded.kind !== 'running')
   dispatcher.gate.recall(held())
@@ -40,8 +42,13 @@ export function restartedClaims(parts: Dispatching, peer: string, { attributes, 
   const agent = attributes.routing!.target!
   const restarting = jobs.filter(({ id, terms }) => terms?.onKey === 'restart' && table.find(agent, id) === NONE)
   if (restarting.length === 0 || !access.maySubmit(peer, attributes)) return []
-  const submitter = { attributes, owner: access.ownerOf(principalOf({ source: attributes.source }, peer)) }
+  const { source, type } = attributes
+  const owner = access.hasRules ? access.ownerOf(principalOf({ source }, peer)) : undefined
   return restarting
-    .flatMap(({ key, terms }) => table.rivalsOf(submitter, keyFingerprint(agent, key!), terms!.tenant ?? '', access))
-    .filter((row) => dispatcher.get(row)?.bound !== undefined && table.isReplaceable(row, clock.now(), 'restart'))
+    .flatMap(({ key, terms }) =>
+      table.rivals.of({ key: keyFingerprint(agent, key!), type, tenant: terms!.tenant ?? '', owner })
+    )
+    .filter(
+      (row) => dispatcher.get(row)?.bound !== undefined && table.rivals.isReplaceable(row, clock.now(), 'restart')
+    )
 }

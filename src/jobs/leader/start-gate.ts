@@ -88,7 +88,7 @@ export class StartGate {
   holdOf(row: number): Promise<unknown> | undefined {
     const { clock, state } = this.#components
     const hold = this.#heldKeys.size === 0 ? undefined : this.#heldKeys.get(state.table.rows.key[row]!)
-    return hold && state.table.isReplaceable(row, clock.now()) ? hold : undefined
+    return hold && state.table.rivals.isReplaceable(row, clock.now()) ? hold : undefined
   }
 
   /** The jobs that are known to run, or to wait on their workers. */

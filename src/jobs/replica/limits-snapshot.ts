@@ -15,7 +15,8 @@ const AMOUNTS = binaryAmounts()
 
 /** `positions` has each row's position in the snapshot. */
 export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Array): void {
-  const { limits, usage, started, deadlines } = table
+  const { limits, usage, rivals } = table
+  const { started, deadlines } = rivals
   writeTenants(out, table, positions)
   out.number(started.size)
   for (const row of started) out.number(positions[row]!)
@@ -62,7 +63,8 @@ function writeTenants(out: ByteWriter, table: JobTable, positions: Int32Array): 
 }
 
 export function readLimits(input: ByteReader, table: JobTable): void {
-  const { rows, tenants, limits, usage, started, deadlines } = table
+  const { rows, tenants, limits, usage, rivals } = table
+  const { started, deadlines } = rivals
   const times = <T>(read: () => T, least = 0): T[] => Array.from({ length: input.number(input.left, least) }, read)
   const row = (): number => input.number(rows.size - 1)
   const text = (): string => input.text(2 * MAX_TEXT_BYTES)
