@@ -1,7 +1,7 @@
 /** Parses amounts of resources that were written as text, in query parameters and flags. */
 
 import { MeshError } from '../errors.ts'
-import { MAX_AMOUNT, MAX_RESOURCE_BYTES, MAX_RESOURCES } from '../replicated-jobs/limits.ts'
+import { MAX_AMOUNT, MAX_RESOURCE_BYTES, MAX_RESOURCES } from '../replicated-jobs/constants.ts'
 
 /** Returns undefined unless the text is a finite number without a sign, such as `0.5`, `400_000` or `2e6`. */
 export function decimalOf(text: string): number | undefined {

@@ -1,7 +1,7 @@
 /** Parses the query strings of the gateway's routes. */
 
 import { MeshError } from '../errors.ts'
-import { MAX_PERIOD_MS } from '../replicated-jobs/limits.ts'
+import { MAX_PERIOD_MS } from '../replicated-jobs/constants.ts'
 import { JOB_STATES } from '../replicated-jobs/messages.ts'
 import { decimalOf, parseAmounts } from './amounts.ts'
 

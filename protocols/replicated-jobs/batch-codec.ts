@@ -9,9 +9,9 @@ import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
 import type { Extra } from '../envelope/header/outgoing.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { malformed, readMap } from '../paged-groups/fields.ts'
-import { MAX_ITEMS } from './constants.ts'
+import { EACH_TENANT, MAX_ITEMS, MAX_TENANT_BYTES } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
-import { EACH_TENANT, MAX_TENANT_BYTES, TERMS, type Terms } from './limits.ts'
+import { TERMS, type Terms } from './limits.ts'
 import type { Batch, Parent, Submission } from './messages.ts'
 
 const Flag = { delay: 1, at: 2, ttl: 4, key: 8, extra: 16, note: 32, parent: 64, tenant: 128, terms: 256 } as const

@@ -96,6 +96,20 @@ export const MAX_PAUSES = 1_000
 /** `covered`: one type cannot be resumed, because the whole agent is paused. */
 export const PauseResult = { unchanged: 0, changed: 1, full: 2, covered: 3 } as const
 
+export const MAX_TENANT_BYTES = 256
+export const MAX_RESOURCE_BYTES = 128
+/** The resources in one `uses` or `budget`, and those that one step reports. */
+export const MAX_RESOURCES = 16
+export const MAX_AMOUNT = 2 ** 53
+/** Owners with few limits have a reserve beyond this. */
+export const MAX_LIMITS = 10_000
+/** The longest `per`, in ms. */
+export const MAX_PERIOD_MS = 366 * 86_400_000
+/** As the tenant of a limit, it stands for each tenant. */
+export const EACH_TENANT = '*'
+
+export const LimitResult = { unchanged: 0, changed: 1, full: 2 } as const
+
 /** The leader's answer for each run of a report. */
 export const Verdict = {
   /** The run is current, and what was reported is committed. */

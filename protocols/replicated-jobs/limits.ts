@@ -3,18 +3,14 @@
 import * as b from '../envelope/control/binary-fields.ts'
 import * as f from '../envelope/control/fields.ts'
 import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
-
-export const MAX_TENANT_BYTES = 256
-export const MAX_RESOURCE_BYTES = 128
-/** The resources in one `uses` or `budget`, and those that one step reports. */
-export const MAX_RESOURCES = 16
-export const MAX_AMOUNT = 2 ** 53
-/** Owners with few limits have a reserve beyond this. */
-export const MAX_LIMITS = 10_000
-/** The longest `per`, in ms. */
-export const MAX_PERIOD_MS = 366 * 86_400_000
-/** As the tenant of a limit, it stands for each tenant. */
-export const EACH_TENANT = '*'
+import {
+  EACH_TENANT,
+  MAX_AMOUNT,
+  MAX_PERIOD_MS,
+  MAX_RESOURCE_BYTES,
+  MAX_RESOURCES,
+  MAX_TENANT_BYTES
+} from './constants.ts'
 
 /** Amounts by resource. They may be fractions. */
 export type Amounts = readonly (readonly [resource: string, amount: number])[]
@@ -102,5 +98,3 @@ export const LIMIT = f.map({ ...SELECTOR, settings: f.optional(SETTINGS), owner:
 export type Limit = Readonly<f.Infer<typeof LIMIT>>
 
 export type LimitChange = { readonly kind: 'limit'; readonly limit: Limit }
-
-export const LimitResult = { unchanged: 0, changed: 1, full: 2 } as const

@@ -33,6 +33,7 @@ import {
   type Terms
 } from './limits.ts'
 
+export type { Amounts, Estimate, Limit, Selector, Settings, StepUsage, Terms } from './limits.ts'
 export type { Value }
 
 const text = b.text(MAX_TEXT_BYTES)

@@ -135,12 +135,7 @@ function tableOf<T>(items: readonly T[], noun: string, head: string[], rowOf: (i
 
 export function formatSchedule({ nextAt, lastAt, lastJob, data, ...definition }: ScheduleRecord): string {
   const ticks = { next: formatTime(nextAt) ?? 'never', last: formatTime(lastAt), 'last job': lastJob }
-  return fieldLines({
-    ...definition,
-
-    ...ticks,
-    data: formatPayload(data)
-  }).join('\n')
+  return fieldLines({ ...definition, ...ticks, data: formatPayload(data) }).join('\n')
 }
 
 /** Each field takes exactly one line, and the lines of a stack are indented, so a user's text cannot pass for another field. */

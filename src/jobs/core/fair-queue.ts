@@ -3,7 +3,7 @@
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 
 /** One party of a fair queue. `at` is its virtual time: the service that it has had, divided by its weight. */
-export class Share implements Due {
+class Share implements Due {
   at = 0
   slot = -1
   weight = 1

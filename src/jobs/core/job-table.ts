@@ -10,10 +10,10 @@ import {
   RECORD_OVERHEAD,
   UpdateResult
 } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
   type Command,
   type SubmittedJob,
+  type Terms,
   type Update,
   versionOf,
   type WireState

@@ -1,6 +1,6 @@
 /** Finds the jobs to which a submission's `onKey` applies, and decides which of them it cancels. */
 
-import type { Terms } from '../../../protocols/replicated-jobs/limits.ts'
+import type { Terms } from '../../../protocols/replicated-jobs/messages.ts'
 import { NONE, type Rows, Status } from './rows.ts'
 
 export interface KeyRivalsTable {

@@ -1,15 +1,7 @@
 /** The replicated state of all limits, and of what has been spent under their rates. */
 
-import {
-  type Amounts,
-  EACH_TENANT,
-  type Limit,
-  LimitResult,
-  MAX_LIMITS,
-  type Selector,
-  type Settings,
-  type StepUsage
-} from '../../../protocols/replicated-jobs/limits.ts'
+import { EACH_TENANT, LimitResult, MAX_LIMITS } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Amounts, Limit, Selector, Settings, StepUsage } from '../../../protocols/replicated-jobs/messages.ts'
 import { Shares } from '../../base/core/flow/fair-share.ts'
 import { RateWindow, sum } from './rate-window.ts'
 

@@ -1,6 +1,6 @@
 /** Decides which of the steps that wait for resources goes next. Its state is in the leader's memory. */
 
-import type { Amounts, Selector } from '../../../protocols/replicated-jobs/limits.ts'
+import type { Amounts, Selector } from '../../../protocols/replicated-jobs/messages.ts'
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { FairQueue, Lane } from './fair-queue.ts'
 import type { JobTable } from './job-table.ts'

@@ -1,6 +1,6 @@
 /** The replicated state of what jobs have used, and of their budgets. */
 
-import type { Amounts, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
+import type { Amounts, Estimate } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Family } from './family.ts'
 import { sum } from './rate-window.ts'
 import { NONE, type Rows } from './rows.ts'

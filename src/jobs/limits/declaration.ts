@@ -5,10 +5,9 @@ import {
   MAX_AMOUNT,
   MAX_PERIOD_MS,
   MAX_RESOURCE_BYTES,
-  MAX_TENANT_BYTES,
-  type Selector,
-  type Settings
-} from '../../../protocols/replicated-jobs/limits.ts'
+  MAX_TENANT_BYTES
+} from '../../../protocols/replicated-jobs/constants.ts'
+import type { Selector, Settings } from '../../../protocols/replicated-jobs/limits.ts'
 import { invalidOption, optionError, unknownOption } from '../../base/core/option-errors.ts'
 import { checkText } from '../client/filter.ts'
 import { selectorOf } from '../core/limit-table.ts'

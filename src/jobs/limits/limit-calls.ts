@@ -1,7 +1,7 @@
 /** The leader's side of the calls that set, remove and list limits. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { LimitResult, MAX_LIMITS } from '../../../protocols/replicated-jobs/limits.ts'
+import { LimitResult, MAX_LIMITS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { CallOf } from '../../../protocols/replicated-jobs/messages.ts'
 import { CONTROL_PLANE } from '../../base/core/control-plane.ts'
 import { selectorOf } from '../core/limit-table.ts'

@@ -1,6 +1,7 @@
 /** Reports the use of limits, and the largest tenants. */
 
-import { EACH_TENANT, type Limit } from '../../../protocols/replicated-jobs/limits.ts'
+import { EACH_TENANT } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Limit } from '../../../protocols/replicated-jobs/limits.ts'
 import { boundsIn, type LimitTable, type Scope, scopeKey, selectorOf, usedBy } from '../core/limit-table.ts'
 import { sum } from '../core/rate-window.ts'
 import type { FlowQueue } from '../core/scheduler.ts'

@@ -2,7 +2,8 @@
 
 import { statusOf } from '../../../protocols/error-fields.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { type Amounts, MAX_AMOUNT, MAX_RESOURCES, type StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
+import { MAX_AMOUNT, MAX_RESOURCES } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Amounts, StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
 import { transientOf } from '../../delivery/transient-error.ts'

@@ -1,15 +1,13 @@
 /** The options that say when a replicated job may run, and what it and its steps may use. */
 
 import {
-  type Amounts,
   EACH_TENANT,
   MAX_AMOUNT,
   MAX_RESOURCE_BYTES,
   MAX_RESOURCES,
-  MAX_TENANT_BYTES,
-  ON_KEY,
-  type Terms
-} from '../../../protocols/replicated-jobs/limits.ts'
+  MAX_TENANT_BYTES
+} from '../../../protocols/replicated-jobs/constants.ts'
+import { type Amounts, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import { invalidOption, optionError } from '../../base/core/option-errors.ts'
 import type { SendOptions } from '../types.ts'
 import { isDuration } from './options.ts'

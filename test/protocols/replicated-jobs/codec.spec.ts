@@ -4,18 +4,17 @@ import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { JOB_CALLS } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
-import { MAX_AWAITED, MAX_NOTIFICATION_NAME_BYTES, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
-import { decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import {
-  type Amounts,
-  type Limit,
+  MAX_AWAITED,
+  MAX_NOTIFICATION_NAME_BYTES,
   MAX_PERIOD_MS,
   MAX_RESOURCE_BYTES,
   MAX_RESOURCES,
   MAX_TENANT_BYTES,
-  ON_KEY,
-  type Terms
-} from '../../../protocols/replicated-jobs/limits.ts'
+  NEVER
+} from '../../../protocols/replicated-jobs/constants.ts'
+import { decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
+import { type Amounts, type Limit, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
   type AwaitedEvents,
   type Call,

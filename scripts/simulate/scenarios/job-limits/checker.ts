@@ -25,7 +25,7 @@ import { estimateOf, type JobPlan, type Limit, type Tenant } from './plan.ts'
 import { SLOTS } from './worker.ts'
 
 /** A commit and a message, each at the highest latency. */
-export const TRANSIT_MS = 80
+const TRANSIT_MS = 80
 /** A worker renews its leases at least this often. */
 const RENEWAL_MS = LEASE_MS / 3
 /** The time after a repair in which stalled connections deliver their messages. */

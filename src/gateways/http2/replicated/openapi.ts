@@ -29,12 +29,12 @@ const NAMES = { type: 'array', items: STRING }
 const NUMBER = { type: 'number' }
 const SELECTOR = { agent: STRING, type: STRING, tenant: STRING, resource: STRING }
 const LOAD = { running: INTEGER, waiting: INTEGER }
-const USE = { ...LOAD, used: { ...NUMBER, description: 'How much of the rate was used in the last period' } }
-const largest = (use: object): object => ({
+const USED = { used: { ...NUMBER, description: 'How much of the rate was used in the last period' } }
+const TENANTS = {
   type: 'array',
-  items: record({ tenant: STRING, ...use }),
+  items: record({ tenant: STRING, ...LOAD }, USED),
   description: 'The 10 largest tenants'
-})
+}
 const listOf = (name: string): object => ({ type: 'array', items: ref(name) })
 
 export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
@@ -120,12 +120,12 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   JobPause: record({ agent: STRING, since: TIME }, { type: STRING }),
   Amounts: { type: 'object', additionalProperties: NUMBER, description: 'Amounts by resource' },
   JobLimit: record(
-    { ...USE, tenants: largest(USE) },
+    { ...LOAD, ...USED, tenants: TENANTS },
     { ...SELECTOR, concurrency: INTEGER, rate: NUMBER, per: INTEGER, weight: NUMBER, heldUntil: TIME }
   ),
   JobCounts: record(
     { agent: STRING, ...Object.fromEntries(JOB_STATES.map((state) => [state, INTEGER])) },
-    { paused: INTEGER, tenants: largest(LOAD) }
+    { paused: INTEGER, tenants: TENANTS }
   ),
   JobPage: record({ jobs: listOf('JobRecord') }, { next: { ...STRING, description: 'The path of the next page' } }),
   ScheduleDefinition: { ...record({}, members(SCHEDULE_MEMBERS)), required: ['cron', 'agent'] },
