@@ -48,8 +48,6 @@ const TRANSIENT_LABELS: ReadonlySet<unknown> = new Set([
 export interface Transient {
   /** The least delay before the next call, in ms. */
   readonly retryAfter: number | undefined
-  /** Set if a provider has refused the call because of its rate limit. */
-  readonly isRateLimit?: true
 }
 
 /** Undefined unless the thrown value is transient. `now` is in ms since 1970. Never throws. */
@@ -63,16 +61,27 @@ export function transientOf(error: unknown, now: number): Transient | undefined 
     // One error that waiting cannot fix would fail the work in the end.
     if (verdict === undefined && (causes.length === 0 || causes.includes(undefined))) return undefined
     const longest = causes.reduce((ms, cause) => Math.max(ms, cause?.retryAfter ?? 0), 0)
-    const isRateLimit = isThrottled(one) || causes.some((cause) => cause?.isRateLimit)
-    return { retryAfter: retryAfterOf(one, now) ?? (longest || undefined), ...(isRateLimit && { isRateLimit }) }
+    return { retryAfter: retryAfterOf(one, now) ?? (longest || undefined) }
   }
   return judge(error, 0)
+}
+
+/** Whether a transient error, or one of its causes, is a provider's rate limit. Never throws. */
+export function isRateLimit(error: unknown): boolean {
+  const isLabel = (label: unknown): boolean => THROTTLING_LABELS.has(label) || RATE_LIMIT_LABELS.includes(label)
+  const errors = new Set([error])
+  for (const one of errors) {
+    if (typeof one !== 'object' || one === null) continue
+    if (errorStatusOf(one) === 429 || LABEL_PATHS.some((path) => isLabel(fieldAt(one, path)))) return true
+    for (const cause of causesOf(one, MAX_ERRORS - errors.size)) if (errors.size < MAX_ERRORS) errors.add(cause)
+  }
+  return false
 }
 
 /** What a worker tells the sender about the error that a handler with these options has thrown. */
 export function adviceFor(error: unknown, options: RetryOptions | undefined, now: number): RetryAdvice | undefined {
   const transient = transientOf(error, now)
-  return transient === undefined ? options : { ...options, retryAfter: transient.retryAfter, transient: true }
+  return transient === undefined ? options : { ...options, ...transient, transient: true }
 }
 
 /** Whether the error itself is transient. Undefined if only its causes can tell. */
@@ -95,11 +104,6 @@ function verdictOf(error: object): boolean | undefined {
   if (labels.includes('APIConnectionError') && fieldAt(error, 'cause.name') === 'TypeError') return undefined
   if (propertyOf(error, '$fault') === 'server' || isRequestTimeout(error)) return true
   return labels.some((label) => TRANSIENT_LABELS.has(label)) ? true : undefined
-}
-
-function isThrottled(error: object): boolean {
-  const isLabel = (label: unknown): boolean => THROTTLING_LABELS.has(label) || RATE_LIMIT_LABELS.includes(label)
-  return errorStatusOf(error) === 429 || LABEL_PATHS.some((path) => isLabel(fieldAt(error, path)))
 }
 
 /** The 4xx or 5xx status of the response, or else the one that an event of a stream has as its code. */

@@ -6,7 +6,7 @@ import { MAX_AMOUNT, MAX_RESOURCES } from '../../../protocols/replicated-jobs/co
 import type { Amounts, StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
-import { transientOf } from '../../delivery/transient-error.ts'
+import { isRateLimit, transientOf } from '../../delivery/transient-error.ts'
 import { usedAmounts } from '../../messaging/options/terms.ts'
 import type { StepContext } from '../../messaging/step.ts'
 import { sum } from '../core/rate-window.ts'
@@ -41,12 +41,13 @@ export class StepMeter {
 
   /** The function has thrown. `now` is in ms since 1970. */
   threw(error: unknown, now: number): StepUsage {
-    const { isRateLimit, retryAfter = DEFAULT_HOLD_MS } = transientOf(error, now) ?? {}
-    const holds = isRateLimit && this.#granted.length > 0
+    const transient = transientOf(error, now)
+    const { retryAfter = DEFAULT_HOLD_MS } = transient ?? {}
+    const holds = transient !== undefined && isRateLimit(error) && this.#granted.length > 0
     // A call that has timed out may still be paid for, and one that its provider has refused is not.
     const hasTimedOut = error instanceof MeshError && error.code === 'ERR_TIMEOUT'
     const status = statusOf(error) ?? 0
-    const isRefused = status >= 400 && status < 500 && status !== 408 && !isRateLimit
+    const isRefused = status >= 400 && status < 500 && transient === undefined
     const assumed: Amounts = hasTimedOut
       ? this.#granted
       : isRefused
