@@ -159,9 +159,9 @@ export class JobTable {
   observer: TableObserver | undefined
   /** Called when nothing refers to a page any more. */
   onReleased: (page: number) => void = () => {}
-  /** The backlog of each tenant, and its size without progress. */
-  readonly #tenantJobs = new Shares()
-  readonly #tenantBytes = new Shares()
+  /** By the number of a tenant: its backlog, and the size of that without progress. */
+  readonly #tenantJobs: number[] = [0]
+  readonly #tenantBytes: number[] = [0]
   readonly #flowsByIndex: Flow[] = []
   /** The rows of the latest jobs, by sequence number. Most updates are for these, and need no fingerprint. */
   readonly #recent = new Int32Array(RECENT_JOBS)
@@ -352,10 +352,10 @@ export class JobTable {
     usage.backlog += jobs
     usage.backlogBytes += bytes
     usage.progressBytes += progressBytes
-    if (jobs === 0 || this.rows.tenant[row] === 0) return
-    const tenant = this.tenantOf(row)
-    this.#tenantJobs.add(tenant, jobs)
-    this.#tenantBytes.add(tenant, bytes - progressBytes)
+    const tenant = this.rows.tenant[row]!
+    if (jobs === 0 || tenant === 0) return
+    this.#tenantJobs[tenant] = (this.#tenantJobs[tenant] ?? 0) + jobs
+    this.#tenantBytes[tenant] = (this.#tenantBytes[tenant] ?? 0) + bytes - progressBytes
   }
 
   /** In version 2, progress has a limit of its own, so that it cannot take the reserve of other agents. */
@@ -377,10 +377,11 @@ export class JobTable {
   #hasRoomFor(tenant: string, bytes: number, { backlog, backlogBytes }: Command['limits']): boolean {
     const fits = (limit: number, total: number, own: number, size: number): boolean =>
       fitsShare(limit, total, own, size, (RESERVE * limit) / 2)
+    const number = this.tenants.numberOf(tenant) ?? 0
     return (
       tenant !== '' &&
-      fits(backlog, this.backlog, this.#tenantJobs.of(tenant), 1) &&
-      fits(backlogBytes, this.backlogBytes - this.progressBytes, this.#tenantBytes.of(tenant), bytes)
+      fits(backlog, this.backlog, this.#tenantJobs[number] ?? 0, 1) &&
+      fits(backlogBytes, this.backlogBytes - this.progressBytes, this.#tenantBytes[number] ?? 0, bytes)
     )
   }
 

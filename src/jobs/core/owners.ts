@@ -15,6 +15,10 @@ export class Owners {
     return this.#owners[number]!.name
   }
 
+  numberOf(name: string): number | undefined {
+    return this.#numbers.get(name)
+  }
+
   /** Counts one more job of the owner, and returns the owner's number. */
   retain(name: string): number {
     let number = this.#numbers.get(name)
