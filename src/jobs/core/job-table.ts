@@ -443,7 +443,7 @@ export class JobTable {
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
     if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.rivals.started.add(row)
-    if (kind === 'waiting') this.usage.estimates.delete(row)
+    if (kind === 'running' && this.usage.estimates.size > 0) this.usage.began(row, update.attempt)
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
     if (kind === 'step') return this.#addStep(row, update, time, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
@@ -493,7 +493,7 @@ export class JobTable {
   }
 
   /** Counts a start of the job, or grants the estimate of a step if the rates and the budgets have room for it. */
-  #spend(row: number, { setbacks }: Update, time: number): number {
+  #spend(row: number, { attempt, setbacks }: Update, time: number): number {
     const { usage, limits } = this
     const estimate = setbacks?.estimate
     if (estimate === undefined) limits.started(this.subjectOf(row), time)
@@ -501,7 +501,7 @@ export class JobTable {
     else if (!usage.isGranted(row, estimate)) {
       if (!this.undoing.has(row) && usage.excessOf(row, estimate) !== undefined) return UpdateResult.full
       if (!limits.take(this.subjectOf(row), estimate.uses, time)) return UpdateResult.full
-      usage.grant(row, { ...estimate, at: time })
+      usage.grant(row, { ...estimate, at: time, attempt })
     }
     return UpdateResult.applied
   }

@@ -74,9 +74,9 @@ export class Places<Waiter> {
     for (const { waiters } of this.#places.get(row)?.meters ?? []) yield* waiters ?? []
   }
 
-  /** The first bound that has no room for another run. Rates apply only if that `isStart`. */
-  refusal(bounds: readonly Bound[], now: number, isStart: boolean): Bound | undefined {
-    return bounds.find((bound) => this.isFull(bound) || (isStart && this.#startAt(bound) > now))
+  /** The first bound that has no room for a run. Rates apply only if that `isStart`, and concurrency unless it `hasPlace`. */
+  refusal(bounds: readonly Bound[], now: number, isStart: boolean, hasPlace = false): Bound | undefined {
+    return bounds.find((bound) => (!hasPlace && this.isFull(bound)) || (isStart && this.#startAt(bound) > now))
   }
 
   isFull({ key, concurrency }: Bound): boolean {

@@ -140,14 +140,17 @@ export class Scheduler {
     return this.#lanes[row] !== undefined && this.#links.previous[row] === TAKEN
   }
 
-  /** Whether a taken job may start now. If so, it has a place. */
+  /**
+   * Whether a taken job may start now. If so, it has a place. A job that is sent again keeps the one that it has,
+   * because only its link may have failed.
+   */
   admit(row: number, now: number): boolean {
     const { table, awaits } = this.#components
     if (table.isPaused(row)) return false
     const bounds = this.boundsOf(row)
     if (bounds.length === 0 || this.places.mayStart(row)) return true
-    this.places.release(row)
     if (awaits(table.flowOf(row).agent) || this.#refusal(row, now) !== undefined) return false
+    this.places.release(row)
     this.places.hold(row, true, !this.#resumes(row))
     return true
   }
@@ -283,7 +286,7 @@ export class Scheduler {
   }
 
   #refusal(row: number, now: number): Bound | undefined {
-    return this.places.refusal(this.boundsOf(row), now, !this.#resumes(row))
+    return this.places.refusal(this.boundsOf(row), now, !this.#resumes(row), this.places.has(row))
   }
 
   #grow(size: number): void {

@@ -8,7 +8,7 @@ import { NONE, type Rows } from './rows.ts'
 type Totals = Map<number, Map<string, number>>
 
 /** `at` is in ms since 1970. */
-type Grant = Estimate & { readonly at: number }
+type Grant = Estimate & { readonly at: number; readonly attempt: number }
 
 /** A budget that has no room for a step. `row` is the job that has the budget. */
 export interface Excess {
@@ -78,6 +78,13 @@ export class UsageTable {
 
   grant(row: number, estimate: Grant): void {
     this.estimates.set(row, (this.estimates.get(row) ?? new Map()).set(estimate.key, estimate))
+  }
+
+  /** The estimates of a lost attempt stay until the next one begins, because its worker may come back with their steps. */
+  began(row: number, attempt: number): void {
+    const estimates = this.estimates.get(row)
+    for (const grant of estimates?.values() ?? []) if (grant.attempt < attempt) estimates!.delete(grant.key)
+    if (estimates?.size === 0) this.estimates.delete(row)
   }
 
   /** The step with this key is stored. */

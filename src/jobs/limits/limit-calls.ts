@@ -32,7 +32,7 @@ export async function setLimit(parts: Serving, peer: string, call: CallOf<'limit
   const result = (await proposer.committed).results[index]
   if (result === LimitResult.full)
     throw new MeshError(
-      'ERR_CONFIG',
+      'ERR_LIMIT',
       `The control plane keeps about ${MAX_LIMITS} limits. Use the tenant '*', or remove some.`
     )
   if (result === LimitResult.unchanged) return false

@@ -44,7 +44,7 @@ export class Quotas {
     proposer.requireWaits('A step with "uses"')
     const known = table.usage.estimates.get(row)?.get(key)
     // The step of an HTTP worker goes on while its job moves to another gateway.
-    if (known !== undefined && (known.nonce === nonce || dispatcher.get(row)?.portable))
+    if (known !== undefined && (known.nonce === nonce || (known.attempt === attempt && dispatcher.get(row)?.portable)))
       return { status: 'granted', at: known.at, uses: known.uses }
     const refusal = this.#refusal(row, estimate)
     if (refusal !== undefined) {

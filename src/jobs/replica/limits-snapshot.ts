@@ -29,8 +29,8 @@ export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Ar
   out.number(usage.estimates.size)
   for (const [row, estimates] of usage.estimates) {
     out.number(positions[row]!).number(estimates.size)
-    for (const { key, nonce, at, uses } of estimates.values())
-      AMOUNTS.write(out.text(key).number(nonce).number(at), uses)
+    for (const { key, nonce, at, attempt, uses } of estimates.values())
+      AMOUNTS.write(out.text(key).number(nonce).number(at).number(attempt), uses)
   }
   out.number(limits.scopes.size)
   for (const scope of limits.scopes.values()) {
@@ -77,7 +77,15 @@ export function readLimits(input: ByteReader, table: JobTable): void {
     times(() => totals.set(row(), new Map(AMOUNTS.read(input))))
   times(() => {
     const at = row()
-    times(() => usage.grant(at, { key: text(), nonce: input.number(), at: input.number(), uses: AMOUNTS.read(input) }))
+    times(() =>
+      usage.grant(at, {
+        key: text(),
+        nonce: input.number(),
+        at: input.number(),
+        attempt: input.number(),
+        uses: AMOUNTS.read(input)
+      })
+    )
   })
   times(() => {
     const declared = times(() => parse(LIMIT, readMap(input), 'limit'), 1)

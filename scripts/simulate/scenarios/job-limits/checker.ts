@@ -5,7 +5,7 @@
  * - its worker has been cut off for a lease, less one interval of its reports,
  * - it started before the end of the cut, or from a message that the cut had delayed, and
  * - no step that it has ended since the cut began has resolved. It therefore finishes one step at most.
- * The stale runs that a worker starts before the cut ends keep the limit among themselves. Each cut-off worker can thus
+ * The stale runs that are busy before the cut ends keep the limit among themselves. Each cut-off worker can thus
  * add as many runs as the limit allows. With the delayed messages, it can add as many as it has slots.
  *
  * Rates. The leader counts a start or an estimate before the handler sees it: up to `TRANSIT_MS` before, or that long
@@ -95,7 +95,7 @@ export class Checker {
           if (cut === undefined) must(work, most, 'the runs keep a concurrency limit')
           else
             for (const stale of Map.groupBy(work, ({ run }) => run.worker).values()) {
-              const held = stale.filter(({ run }) => run.at < cut.to)
+              const held = stale.filter(({ from }) => from < cut.to)
               must(held, most, 'a cut-off worker adds no more runs than the limit allows')
               must(stale, SLOTS, 'delayed messages add no more runs than a worker has slots')
             }
