@@ -16,9 +16,15 @@ export interface StepContext {
    * Reports what this call has really used, such as `{ tokens: 1_234 }`. Repeated reports add up. They replace the
    * estimate in `uses`, and count towards the job's `usage` and budget even if the call then throws. An amount that is
    * `undefined` or `null` counts as not reported.
+   *
+   * The function is always present. No other type lets a step call it while a test double may leave it out.
    */
-  readonly used: (amounts: Readonly<Record<string, number | null | undefined>>) => void
+  // biome-ignore lint/suspicious/noExplicitAny: see above
+  readonly used?: any
 }
+
+/** The argument of `used()`. */
+export type UsedAmounts = Readonly<Record<string, number | null | undefined>>
 
 /** Options of `ctx.step()`. `Value` is the type of its stored value. */
 export interface StepOptions<Value = never> {

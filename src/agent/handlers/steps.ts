@@ -19,6 +19,7 @@ import {
   type StepContext,
   type StepOptions,
   type StepRunner,
+  type UsedAmounts,
   type WaitCall,
   withFailedAt
 } from '../../messaging/step.ts'
@@ -153,7 +154,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   const contextOf = (step: Step): StepContext => ({
     signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
     idempotencyKey: keyOf(step, origin),
-    used: (amounts) => void usedAmounts(amounts)
+    used: (amounts: UsedAmounts) => void usedAmounts(amounts)
   })
   return {
     step: async (step, work) => {

@@ -443,7 +443,6 @@ export class JobTable {
     const needsQueue = kind === 'running' || kind === 'waiting' || kind === 'delayed' || kind === 'step'
     if (needsQueue && !this.isQueued(row)) return false
     if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.rivals.started.add(row)
-    if (kind === 'running' && this.usage.estimates.size > 0) this.usage.began(row, update.attempt)
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
     if (kind === 'step') return this.#addStep(row, update, time, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
@@ -498,6 +497,7 @@ export class JobTable {
     const estimate = setbacks?.estimate
     if (estimate === undefined) limits.started(this.subjectOf(row), time)
     else if (!this.isQueued(row)) return UpdateResult.ignored
+    else if (estimate.uses.length === 0) usage.dropEarlier(row, attempt)
     else if (!usage.isGranted(row, estimate)) {
       if (!this.undoing.has(row) && usage.excessOf(row, estimate) !== undefined) return UpdateResult.full
       if (!limits.take(this.subjectOf(row), estimate.uses, time)) return UpdateResult.full

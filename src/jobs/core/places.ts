@@ -74,14 +74,17 @@ export class Places<Waiter> {
     for (const { waiters } of this.#places.get(row)?.meters ?? []) yield* waiters ?? []
   }
 
-  /** The first bound that has no room for a run. Rates apply only if that `isStart`, and concurrency unless it `hasPlace`. */
+  /** The first bound that has no room for a run. Rates apply only if that `isStart`. */
   refusal(bounds: readonly Bound[], now: number, isStart: boolean, hasPlace = false): Bound | undefined {
-    return bounds.find((bound) => (!hasPlace && this.isFull(bound)) || (isStart && this.#startAt(bound) > now))
+    return bounds.find((bound) => this.isFull(bound, hasPlace) || (isStart && this.#startAt(bound) > now))
   }
 
-  isFull({ key, concurrency }: Bound): boolean {
+  /** A job that `hasPlace` may keep it, unless the bound is exceeded. */
+  isFull({ key, concurrency }: Bound, hasPlace = false): boolean {
     const meter = concurrency && this.#meters.get(key)
-    return meter !== undefined && meter.rows.size + (meter.returning?.size ?? 0) >= concurrency!.settings!.concurrency!
+    if (meter === undefined) return false
+    const others = hasPlace ? meter.rows.size - 1 : meter.rows.size + (meter.returning?.size ?? 0)
+    return others >= concurrency!.settings!.concurrency!
   }
 
   #startAt(bound: Bound): number {

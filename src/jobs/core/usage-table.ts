@@ -80,8 +80,17 @@ export class UsageTable {
     this.estimates.set(row, (this.estimates.get(row) ?? new Map()).set(estimate.key, estimate))
   }
 
-  /** The estimates of a lost attempt stay until the next one begins, because its worker may come back with their steps. */
-  began(row: number, attempt: number): void {
+  hasEarlier(row: number, attempt: number): boolean {
+    return (
+      this.estimates
+        .get(row)
+        ?.values()
+        .some((grant) => grant.attempt < attempt) === true
+    )
+  }
+
+  /** The estimates of a lost attempt stay until a later one asks, because its worker may come back with their steps. */
+  dropEarlier(row: number, attempt: number): void {
     const estimates = this.estimates.get(row)
     for (const grant of estimates?.values() ?? []) if (grant.attempt < attempt) estimates!.delete(grant.key)
     if (estimates?.size === 0) this.estimates.delete(row)

@@ -42,9 +42,16 @@ export class Quotas {
     const estimate = { key, nonce, uses }
     const at = Math.floor(clock.now())
     proposer.requireWaits('A step with "uses"')
+    const spend = async (asked: Estimate): Promise<number | undefined> => {
+      const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer, amount: 0 }
+      const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, setbacks: { estimate: asked } })
+      return (await proposer.committed).results[index]
+    }
+    if (table.usage.hasEarlier(row, attempt))
+      return spend({ ...estimate, uses: [] }).then(() => this.acquire(peer, call))
     const known = table.usage.estimates.get(row)?.get(key)
     // The step of an HTTP worker goes on while its job moves to another gateway.
-    if (known !== undefined && (known.nonce === nonce || (known.attempt === attempt && dispatcher.get(row)?.portable)))
+    if (known !== undefined && (known.nonce === nonce || dispatcher.get(row)?.portable))
       return { status: 'granted', at: known.at, uses: known.uses }
     const refusal = this.#refusal(row, estimate)
     if (refusal !== undefined) {
@@ -55,9 +62,7 @@ export class Quotas {
     }
     if (uses.length === 0) return { status: 'granted', at, uses }
     if (!this.queue.ask(row, key, uses, at)) return { status: 'wait', stays: this.queue.isOverdue(row, key) }
-    const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer, amount: 0 }
-    const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, setbacks: { estimate } })
-    const result = (await proposer.committed).results[index]
+    const result = await spend(estimate)
     if (result === UpdateResult.full && this.#refusal(row, estimate) === undefined) {
       this.queue.putBack(row, key)
       return { status: 'wait', stays: this.queue.isOverdue(row, key) }

@@ -26,7 +26,14 @@ import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { adviceFor, transientOf } from '../../delivery/transient-error.ts'
-import { type ChildCall, Step, type StepContext, type StepRunner, type WaitCall } from '../../messaging/step.ts'
+import {
+  type ChildCall,
+  Step,
+  type StepContext,
+  type StepRunner,
+  type UsedAmounts,
+  type WaitCall
+} from '../../messaging/step.ts'
 import { WaitInterest } from '../../messaging/wait-interest.ts'
 import { olderVoter } from '../records.ts'
 import type { RunAddress } from './commit-records.ts'
@@ -336,7 +343,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       const digest = child && this.#replay.digestOf(child)
       let { key, idempotencyKey, known } = this.#replay.begin(call, racedMs)
       const wait = typeof work === 'function' ? undefined : work
-      const used: StepContext['used'] = (amounts) => (call.meter ??= new StepMeter([], 0)).add(amounts)
+      const used = (amounts: UsedAmounts): void => (call.meter ??= new StepMeter([], 0)).add(amounts)
       const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey, used })
       if (isReplayOnly) known = this.#undo!.outcomeOf(known)
       if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined

@@ -8,7 +8,7 @@ import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
 import { isRateLimit, transientOf } from '../../delivery/transient-error.ts'
 import { usedAmounts } from '../../messaging/options/terms.ts'
-import type { StepContext } from '../../messaging/step.ts'
+import type { UsedAmounts } from '../../messaging/step.ts'
 import { sum } from '../core/rate-window.ts'
 
 /** How long a rate limit without `Retry-After` holds its resources. */
@@ -26,7 +26,7 @@ export class StepMeter {
   }
 
   /** Throws `ERR_CONFIG`. */
-  add(amounts: Parameters<StepContext['used']>[0]): void {
+  add(amounts: UsedAmounts): void {
     for (const [resource, amount] of usedAmounts(amounts)) {
       if (this.#used.size === MAX_RESOURCES && !this.#used.has(resource))
         throw optionError('used', `a step can report up to ${MAX_RESOURCES} resources.`)

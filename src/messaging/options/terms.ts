@@ -9,6 +9,7 @@ import {
 } from '../../../protocols/replicated-jobs/constants.ts'
 import { type Amounts, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import { invalidOption, optionError } from '../../base/core/option-errors.ts'
+import type { UsedAmounts } from '../step.ts'
 import type { SendOptions } from '../types.ts'
 import { isDuration } from './options.ts'
 
@@ -58,7 +59,7 @@ export function amountsOf(key: string, amounts: Readonly<Record<string, number>>
 }
 
 /** A provider may leave out its figures, which must not fail a call that is paid for. Throws `ERR_CONFIG`. */
-export function usedAmounts(amounts: Readonly<Record<string, number | null | undefined>>): Amounts {
+export function usedAmounts(amounts: UsedAmounts): Amounts {
   const isObject = Object.prototype.toString.call(amounts) === '[object Object]'
   const given = isObject
     ? Object.fromEntries(Object.entries(amounts).filter(([, amount]) => (amount ?? undefined) !== undefined))
