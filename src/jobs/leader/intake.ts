@@ -58,9 +58,10 @@ export class Intake {
     const keys = batches.flatMap(({ batch }) => replacedKeys(this.#components, peer, batch))
     if (keys.length === 0) return this.#store(peer, batches, body.length)
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#components.dispatcher.gate.holdKeys(keys, promise)
+    const since = Math.floor(this.#components.clock.now())
+    this.#components.dispatcher.gate.holdKeys(keys, { since, end: promise })
     try {
-      await settleStarts(this.#components, keys)
+      await settleStarts(this.#components, keys, since)
       return await this.#store(peer, batches, body.length)
     } finally {
       resolve()

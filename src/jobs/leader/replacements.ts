@@ -20,14 +20,12 @@ export function replacedKeys({ state, access }: Dispatching, peer: string, { att
  * A first attempt costs no commit, so the table takes a job for unstarted until a worker has reported it. This recalls
  * such jobs, and records a start for each that does not come back. The dispatcher must be holding the keys.
  */
-export async function settleStarts(parts: Dispatching, keys: readonly number[]): Promise<void> {
-  const { clock, state, dispatcher } = parts
+export async function settleStarts(parts: Dispatching, keys: readonly number[], since: number): Promise<void> {
+  const { state, dispatcher } = parts
   const { table } = state
   const unstarted = (): JobSend[] =>
     keys.flatMap((key) =>
-      table.rivals
-        .rowsOf(key)
-        .flatMap((row) => (table.rivals.isReplaceable(row, clock.now()) && dispatcher.get(row)) || [])
+      table.rivals.rowsOf(key).flatMap((row) => (table.rivals.isReplaceable(row, since) && dispatcher.get(row)) || [])
     )
   const held = (): JobSend[] => unstarted().filter(({ holder, recorded }) => holder && recorded.kind !== 'running')
   dispatcher.gate.recall(held())

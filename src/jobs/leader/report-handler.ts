@@ -139,7 +139,9 @@ export class ReportHandler {
     const portable = header.portables?.[position] ?? undefined
     // A gateway that has taken the job over may also hold an earlier copy of its message.
     if (known.portable !== undefined && known.portable[0] !== portable?.[0]) return Verdict.drop
-    const hasLostPlace = known.holder === undefined && !scheduler.places.has(known.row) && !roster.silent.has(peer)
+    // A new leader trusts a run that the log does not show, unless an earlier leader has given it up.
+    const isTrusted = roster.silent.has(peer) && known.recorded.attempt < attempt
+    const hasLostPlace = known.holder === undefined && !scheduler.places.has(known.row) && !isTrusted
     const send = known.holder === undefined ? dispatcher.adopt(known, peer, attempt) : known
     if (hasLostPlace && phase === 'running') send.hasLostPlace = scheduler.isLimited(send.row)
     dispatcher.found(send, peer, attempt)

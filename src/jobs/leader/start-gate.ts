@@ -16,11 +16,17 @@ export interface StartGateComponents extends Term {
   putBack(send: JobSend): void
 }
 
+/** `since` is in ms since 1970. The submission's command is no earlier, so it replaces no job that was safe by then. */
+interface KeyHold {
+  readonly since: number
+  readonly end: Promise<void>
+}
+
 /** Invariant: a job is transmitted, or left in a worker's queue, only while `mayStart` allows it. */
 export class StartGate {
   readonly #components: StartGateComponents
-  /** The keys whose unstarted jobs may be about to be replaced, each with the end of that. */
-  readonly #heldKeys = new Map<number, Promise<unknown>>()
+  /** The keys whose unstarted jobs may be about to be replaced, each with the submissions under way. */
+  readonly #heldKeys = new Map<number, Set<KeyHold>>()
 
   constructor(components: StartGateComponents) {
     this.#components = components
@@ -74,21 +80,20 @@ export class StartGate {
     return [...new Set(sends.flatMap(({ holder }) => (holder === undefined ? [] : [holder])))]
   }
 
-  /** Starts no job with one of these keys that could be replaced, until `end` has settled. */
-  holdKeys(keys: readonly number[], end: Promise<unknown>): void {
+  /** Starts no job with one of these keys that could be replaced, until the hold ends. */
+  holdKeys(keys: readonly number[], hold: KeyHold): void {
     for (const key of keys) {
-      const all: Promise<unknown> = Promise.allSettled([this.#heldKeys.get(key), end]).then(() => {
-        if (this.#heldKeys.get(key) === all) this.#heldKeys.delete(key)
-      })
-      this.#heldKeys.set(key, all)
+      const holds = this.#heldKeys.get(key) ?? new Set()
+      this.#heldKeys.set(key, holds.add(hold))
+      void hold.end.then(() => holds.delete(hold) && holds.size === 0 && this.#heldKeys.delete(key))
     }
   }
 
-  /** The end of the hold on the job's key, if there is one. */
-  holdOf(row: number): Promise<unknown> | undefined {
-    const { clock, state } = this.#components
-    const hold = this.#heldKeys.size === 0 ? undefined : this.#heldKeys.get(state.table.rows.key[row]!)
-    return hold && state.table.rivals.isReplaceable(row, clock.now()) ? hold : undefined
+  /** The end of a hold on the job, if there is one. */
+  holdOf(row: number): Promise<void> | undefined {
+    const { rows, rivals } = this.#components.state.table
+    const holds = this.#heldKeys.size === 0 ? undefined : this.#heldKeys.get(rows.key[row]!)
+    return holds?.values().find(({ since }) => rivals.isReplaceable(row, since))?.end
   }
 
   /** The jobs that are known to run, or to wait on their workers. */
