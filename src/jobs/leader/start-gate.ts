@@ -25,7 +25,7 @@ interface KeyHold {
 /** Invariant: a job is transmitted, or left in a worker's queue, only while `mayStart` allows it. */
 export class StartGate {
   readonly #components: StartGateComponents
-  /** The keys whose unstarted jobs may be about to be replaced, each with the submissions under way. */
+  /** By key, the `replace` submissions that are not committed yet. Unstarted jobs with that key wait for them. */
   readonly #heldKeys = new Map<number, Set<KeyHold>>()
 
   constructor(components: StartGateComponents) {
@@ -117,8 +117,8 @@ export class StartGate {
     }
   }
 
-  /** Follows what a running job's report says about its place. Returns whether the run may go on. */
-  place(send: JobSend, need: 'held' | 'released' | 'wanted'): boolean {
+  /** Follows what a running job's report says about its place. */
+  place(send: JobSend, need: 'held' | 'released' | 'wanted'): void {
     const { scheduler, roster } = this.#components
     const { places } = scheduler
     const asks = need === 'wanted' || (need === 'held' && send.hasLostPlace)
@@ -129,7 +129,6 @@ export class StartGate {
     send.isPlaceAssumed = false
     send.isResting = asks ? mustWait || !places.resume(send.row) : need === 'released'
     send.hasLostPlace &&= need === 'held' && send.isResting
-    return !send.isResting
   }
 
   /** Tells the job's worker to ask again: for the step with this key, or without one for its place. It also polls. */
