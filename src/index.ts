@@ -46,7 +46,13 @@ export type {
 } from '../protocols/monitoring/messages.ts'
 export type { DeclareReply, PositionRecord } from '../protocols/replicated-topics/messages.ts'
 export type { Agent } from './agent/agent.ts'
-export type { ContractHandlers, OperationHandler } from './agent/handlers/contract-handlers.ts'
+export type {
+  ContractHandlers,
+  NotificationOf,
+  OperationContext,
+  OperationHandler,
+  TypedWaits
+} from './agent/handlers/contract-handlers.ts'
 export type { AgentKey, AgentKeys, RevokedKey } from './agent/host/keys.ts'
 export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
 export type { GatherOptions, GatherResult } from './agent/sending/gather.ts'
@@ -54,7 +60,10 @@ export type { Stored, StoredData, StoredKey, StoredParts } from './agent/stored.
 export type {
   AgentHandlers,
   AgentState,
+  ChildData,
   ChildOptions,
+  ChildResult,
+  ChildType,
   CommitOptions,
   Context,
   HandlerOptions,
@@ -62,6 +71,8 @@ export type {
   MailboxOptions,
   Receiver,
   RequestHandler,
+  Settled,
+  SettledAs,
   StateChange,
   SubscribeHandlerOptions
 } from './agent/types.ts'
@@ -98,14 +109,21 @@ export type {
   AgentContract,
   AgentDescription,
   CallParameters,
+  ContractClient,
   ContractEvent,
   DataOf,
   DiscoveryQuery,
+  InputOf,
   JobClient,
   JobOperation,
+  JobsOf,
+  JobTracker,
+  JobValueEvent,
   JsonSchema,
+  NotificationsOf,
   OperationContract,
   OperationDescription,
+  RecordOf,
   TopicContract,
   TypedSubscription
 } from './contracts/types.ts'
@@ -128,7 +146,7 @@ export type {
   Rumour,
   SpreadOptions
 } from './gossip/types.ts'
-export type { StepContext, StepOptions } from './messaging/step.ts'
+export type { StepContext, StepOptions, UsedAmounts } from './messaging/step.ts'
 export type {
   GuaranteeOptions,
   MailboxOverflow,

@@ -2,6 +2,7 @@ import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { Clock } from '../base/ports.ts'
 import type { JobResult } from '../contracts/client.ts'
 import type { Discovery } from '../contracts/discovery.ts'
+import type { JobReader } from '../contracts/job-tracker.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { Schedule } from '../delivery/sender/scheduled/scheduled-send.ts'
 import type { SendOverrides } from '../delivery/sender/sends/send-policy.ts'
@@ -29,6 +30,7 @@ export interface JobWaits {
 export interface JobSubmissions {
   submit(template: Template, data: unknown, overrides: SendOverrides | undefined, when?: Schedule): Promise<Receipt>
   readonly result: JobResult
+  api(): JobReader
   /** Cancels the unfinished job with this source and id. Resolves with whether there was one. */
   cancel(source: string, id: string): Promise<boolean>
 }
@@ -41,6 +43,7 @@ export interface AgentNode {
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>
   readonly jobResult: JobResult
+  readonly jobs: JobReader
   /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   readonly resolver: Pick<Resolver, 'members' | 'resolve' | 'routeToUnlisted'>

@@ -5,14 +5,14 @@ import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import { createClient } from '../contracts/client.ts'
 import { isTopicContract } from '../contracts/define.ts'
+import { createJobTracker } from '../contracts/job-tracker.ts'
 import { runValidator } from '../contracts/run-validator.ts'
 import { typedSubscription } from '../contracts/typed-subscription.ts'
 import type {
-  AgentClient,
   AgentContract,
   AgentDescription,
+  ContractClient,
   DiscoveryQuery,
-  JobClient,
   TopicContract,
   TypedSubscription
 } from '../contracts/types.ts'
@@ -418,13 +418,14 @@ export class Agent {
 
   /**
    * Returns a typed method for each operation of a contract. Requests and streams yield the data of their replies.
-   * Each method also has `submit()` and `result()`, which run the operation as a replicated job.
+   * Each method also has `submit()`, `result()`, `watch()`, `notify()`, `get()` and `list()` for the operation's
+   * replicated jobs.
    *
    * @example
    * const text = await planner.client(greeter).greet({ name: 'Ada' }, { timeout: 500 })
    */
-  client<C extends AgentContract>(contract: C): AgentClient<C> & JobClient<C> {
-    return createClient(this, contract, this.#node.jobResult)
+  client<C extends AgentContract>(contract: C): ContractClient<C> {
+    return createClient(this, contract, this.#node.jobResult, (type) => createJobTracker(this.#node, contract, type))
   }
 
   /**

@@ -1,8 +1,10 @@
 import type { Priority } from '../../protocols/envelope/message/message.ts'
+import type { JobValueEvent } from '../contracts/types.ts'
 import type { MailboxOverflow } from '../messaging/types.ts'
 
 /** Events about the handlers, mailboxes and load of local agents. */
 export type AgentEvent =
+  | JobValueEvent
   /** A local agent's queue passed its high watermark, so its senders are being slowed. */
   | { kind: 'slow-consumer'; agent: string; queued: number }
   /**

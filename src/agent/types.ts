@@ -2,6 +2,7 @@
 
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { RetryOptions } from '../../protocols/errors.ts'
+import type { DataOf, InputOf, JobsOf } from '../contracts/types.ts'
 import type { StepContext, StepOptions } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
 import type { JobNotification, WaitForOptions } from '../messaging/wait-options.ts'
@@ -13,6 +14,19 @@ export interface CloseOptions extends WaitOptions {
   /** Waits for running handlers, for `timeout` or by default 25 s. Default true. */
   drain?: boolean | undefined
 }
+
+/**
+ * What `ctx.nak()`, `ctx.postpone()` and `ctx.term()` return, which a handler may return in place of its result. It is
+ * `undefined` at run time.
+ */
+export type Settled = void & { readonly '~settled': true }
+
+/** `Settled`, unless the calling function declares a `Result` without it. */
+export type SettledAs<Result> = 0 extends 1 & Result ? Result : Settled extends Result ? Settled : Result & undefined
+
+// Test doubles of a context must stay assignable, although they return nothing from `nak()`, `postpone()` and `term()`,
+// give a step no `used()`, and take the agent of `child()` for a string. The compiler ignores type parameters when it
+// compares overloads, and uses their constraints within a double. The signatures below rely on both.
 
 /** The second argument of a handler: details of this delivery, acknowledgement and access to the agent's state. */
 export interface Context {
@@ -33,15 +47,18 @@ export interface Context {
    * Requests redelivery after `delay` ms, or by default according to the sender's retry strategy. Throws `ERR_CONFIG`
    * if `delay` exceeds one day. It costs a retry. Not for requests.
    */
-  nak(delay?: number): void
+  nak<Result = Settled>(delay?: number): SettledAs<Result>
+  nak<_Result = Settled>(delay?: number): void
   /**
    * Hands the message back to its sender, which delivers it again after `ms`. It costs no retry, and other messages can
    * use the slot once the handler returns. Throws `ERR_CONFIG` if `ms` exceeds one day, and `ERR_UNSUPPORTED` for an
    * at-most-once message. Not for requests.
    */
-  postpone(ms: number): void
+  postpone<Result = Settled>(ms: number): SettledAs<Result>
+  postpone<_Result = Settled>(ms: number): void
   /** Rejects the message permanently. The send fails with `ERR_TERMINATED` and is not retried. Not for requests. */
-  term(reason?: string): void
+  term<Result = Settled>(reason?: string): SettledAs<Result>
+  term<_Result = Settled>(reason?: string): void
   /** Restarts `maxDuration` and an explicit attempt timeout. Not for requests. */
   working(): void
   /**
@@ -66,31 +83,39 @@ export interface Context {
    * @example
    * const plan = await ctx.step('plan', ({ signal, idempotencyKey }) => model(topic, { signal, idempotencyKey }))
    */
-  step<T>(
+  step<T, Call extends { context: StepContext } = { context: Required<StepContext> }>(
     name: unknown extends T
       ? string
       : [Awaited<T>, Stored<Awaited<T>>] extends [Stored<Awaited<T>>, Awaited<T>]
         ? never
         : string,
-    fn: (context: StepContext) => T,
+    fn: (context: Call['context']) => T,
     options?: StepOptions<NoInfer<Stored<Awaited<T>>>>
   ): Promise<Stored<Awaited<T>>>
   // No name fits the overload above if the type stays the same or is still generic. One must fit for `unknown`, because
   // the compiler checks the name once before it has inferred `T`.
   /** Plain data keeps its type, and so does a type that is still generic. */
-  step<T>(
+  step<T, Call extends { context: StepContext } = { context: Required<StepContext> }>(
     name: string,
-    fn: (context: StepContext) => T,
+    fn: (context: Call['context']) => T,
     options?: StepOptions<NoInfer<Awaited<T>>>
   ): Promise<Awaited<T>>
   /**
    * Submits a replicated job, and resolves with its result or rejects with its error. A later attempt finds the same
    * child. A replicated job that only awaits children gives up its slot meanwhile.
    *
+   * With a contract in place of the agent's name, the data and the result have the types of the operation
+   * `options.type`. That option is needed unless the contract has only one operation.
+   *
    * @example
    * const pages = await Promise.all(urls.map((url) => ctx.child('read', 'reader', url, { type: 'read' })))
    */
-  child<T = Payload>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<NoInfer<T>>
+  child<T = Payload, C extends { name: string } = { name: string }, Type extends ChildType<C> = ChildType<C>>(
+    name: string,
+    agent: string | (C extends { requests: object } | { streams: object } | { messages: object } ? C : string),
+    data: NoInfer<ChildData<JobsOf<C>, Type>>,
+    options?: ChildOptions & { type?: Type | undefined }
+  ): Promise<ChildResult<JobsOf<C>, Type, NoInfer<T>>>
   /**
    * Waits for `time` ms, or until that date. A replicated job stores the deadline like a step, and leaves its worker
    * meanwhile. Outside a replicated job, it just sleeps.
@@ -134,6 +159,23 @@ export interface Context {
 
 /** Options of `ctx.child()`. `timeout` and `signal` end the wait for the result, and not the child. */
 export type ChildOptions = Omit<SendOptions, 'id' | 'durable' | 'rerun' | 'to' | 'onKey' | 'maxDelay'>
+
+/** The message types of a child with the contract `C`. Without a contract, any type is allowed. */
+export type ChildType<C> = unknown extends JobsOf<C> ? string : keyof JobsOf<C> & string
+
+/** The data of a child. Nothing fits if `Type` is several operations, as it is when `options.type` is missing. */
+export type ChildData<Jobs, Type, All = Type> = unknown extends Jobs
+  ? unknown
+  : Type extends keyof Jobs
+    ? [All] extends [Type]
+      ? InputOf<Jobs[Type], 'input'>
+      : { 'options.type must name one operation': never }
+    : never
+
+/** The result of a child. Without a contract, it is `Untyped`. */
+export type ChildResult<Jobs, Type, Untyped> = unknown extends Jobs
+  ? Untyped
+  : DataOf<Jobs[Type & keyof Jobs], 'output'>
 
 /** Options of `ctx.commit()`. */
 export interface CommitOptions {

@@ -3,7 +3,7 @@
 import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { MessageOptions, SendOptions, WaitOptions } from '../messaging/types.ts'
 import { compile } from './define.ts'
-import type { AgentClient, AgentContract, JobClient } from './types.ts'
+import type { AgentContract, ContractClient, JobTracker } from './types.ts'
 
 interface Sender {
   request(target: string, data: unknown, options: MessageOptions): Promise<Message>
@@ -21,8 +21,9 @@ const dataOf = (message: Message): unknown => message.data
 export function createClient<C extends AgentContract>(
   sender: Sender,
   contract: C,
-  jobResult: JobResult
-): AgentClient<C> & JobClient<C> {
+  jobResult: JobResult,
+  trackerOf?: (type: string) => JobTracker<unknown>
+): ContractClient<C> {
   const { name, operations } = compile(contract).description
   const entries = operations.map(({ type, kind }) => {
     // Reusing one options object lets the sender reuse its message template.
@@ -36,7 +37,7 @@ export function createClient<C extends AgentContract>(
     }
     const submit: Method = (data, options) => sender.send(name, data, { ...options, type, durable: 'replicated' })
     const result = (id: string, options?: WaitOptions): Promise<unknown> => jobResult(name, type, id, options)
-    return [type, Object.assign(methods[kind], { submit, result })]
+    return [type, Object.assign(methods[kind], { submit, result }, trackerOf?.(type))]
   })
   return Object.fromEntries(entries)
 }

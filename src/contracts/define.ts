@@ -8,6 +8,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { MAX_RETRY_AFTER } from '../base/core/retry.ts'
 import { covers } from '../base/core/topic-pattern.ts'
 import { isCount, isDuration } from '../messaging/options/options.ts'
+import { isNotificationName, NOTIFICATION_NAME } from '../messaging/wait-options.ts'
 import { inputSchemaOf, replySchemaOf } from './json-schema/export.ts'
 import type { AgentContract, AgentDescription, OperationContract, TopicContract } from './types.ts'
 
@@ -16,7 +17,11 @@ export interface CompiledContract {
   /** Input validators by message type, for `handle` and `receive` handlers. */
   readonly handle: ReadonlyMap<string, StandardSchemaV1>
   readonly receive: ReadonlyMap<string, StandardSchemaV1>
+  /** By message type. Discovery does not advertise them. */
+  readonly jobs: ReadonlyMap<string, JobSchemas>
 }
+
+type JobSchemas = Pick<OperationContract, 'progress' | 'notifications'>
 
 const SECTIONS = [
   ['requests', 'request'],
@@ -35,9 +40,20 @@ const schema = v.optional(
     'must be a Standard Schema validator, such as z.object({ ... }), or a JSON Schema'
   )
 )
-const messageFields = {
+const validator = v.custom(isValidator, 'must be a Standard Schema validator')
+const notificationName = v.custom<string>(isNotificationName, `must be ${NOTIFICATION_NAME}`)
+const notifications = v.pipe(
+  v.custom<Record<string, unknown>>(
+    (value) => isPlainObject(value) && !isValidator(value),
+    'must be an object of validators by name, such as { approve: z.object({ ... }) }'
+  ),
+  v.record(notificationName, validator)
+)
+const operationFields = {
   description: v.optional(string),
   input: schema,
+  output: schema,
+  notifications: v.optional(notifications),
   idempotent: v.optional(v.boolean('must be true or false')),
   maxDuration: v.optional(v.custom((ms) => isDuration(ms) && ms > 0, 'must be a positive number of ms')),
   maxRetries: v.optional(v.custom(isCount, 'must be a non-negative integer')),
@@ -53,9 +69,12 @@ const AGENT = v.strictObject(
     name: label,
     description: v.optional(string),
     tags: v.optional(v.array(label, 'must be a list of strings')),
-    requests: section({ ...messageFields, output: schema }),
-    streams: section({ ...messageFields, output: schema }),
-    messages: section(messageFields)
+    requests: section({ ...operationFields, progress: v.optional(validator) }),
+    streams: section({
+      ...operationFields,
+      progress: v.optional(v.never('is not supported, because the parts of a stream are its progress. Use output'))
+    }),
+    messages: section({ ...operationFields, progress: v.optional(validator) })
   },
   keyProblem
 )
@@ -63,7 +82,7 @@ const TOPIC = v.strictObject(
   {
     name: label,
     description: v.optional(string),
-    schema: v.custom(isValidator, 'must be a Standard Schema validator')
+    schema: validator
   },
   keyProblem
 )
@@ -102,7 +121,7 @@ export function defineTopic<Input, Output>(
 /** The contract of a description that has no validators and has been through the codec. Its size is not limited. */
 export function contractOf(description: AgentDescription): AgentContract {
   const contract = { name: description.name }
-  compiled.set(contract, { description, handle: new Map(), receive: new Map() })
+  compiled.set(contract, { description, handle: new Map(), receive: new Map(), jobs: new Map() })
   return contract
 }
 
@@ -122,24 +141,27 @@ export function compile(contract: AgentContract): CompiledContract {
   check(AGENT, contract)
   const handle = new Map<string, StandardSchemaV1>()
   const receive = new Map<string, StandardSchemaV1>()
+  const jobs = new Map<string, JobSchemas>()
   const operations = new Map<string, object>()
   for (const [key, kind] of SECTIONS) {
     for (const [type, operation] of Object.entries<OperationContract>(contract[key] ?? {})) {
       if (operations.has(type)) throw invalidContract(`${key}.${type}`, 'repeats a type from another section')
       if (type === '*') throw invalidContract(`${key}.*`, 'must name one message type')
-      const { input, output } = operation
+      const { input, output, progress, notifications, ...fields } = operation
       const validators = kind === 'message' ? receive : handle
       if (isValidator(input)) validators.set(type, input)
+      jobs.set(type, { progress, notifications })
       operations.set(type, {
         type,
         kind,
-        ...operation,
+        ...fields,
         input: isValidator(input) ? inputSchemaOf(input) : input,
-        output: isValidator(output) ? replySchemaOf(output) : output
+        // Gateways would take it for the schema of the reply, which a message does not have.
+        output: kind === 'message' ? undefined : isValidator(output) ? replySchemaOf(output) : output
       })
     }
   }
-  const result = { description: describe(contract, [...operations.values()]), handle, receive }
+  const result = { description: describe(contract, [...operations.values()]), handle, receive, jobs }
   compiled.set(contract, result)
   return result
 }

@@ -17,10 +17,9 @@ export interface StepContext {
    * estimate in `uses`, and count towards the job's `usage` and budget even if the call then throws. An amount that is
    * `undefined` or `null` counts as not reported.
    *
-   * The function is always present. No other type lets a step call it while a test double may leave it out.
+   * Only a test double may leave it out. A step's function gets a `Required<StepContext>`.
    */
-  // biome-ignore lint/suspicious/noExplicitAny: see above
-  readonly used?: any
+  readonly used?: (amounts: UsedAmounts) => void
 }
 
 /** The argument of `used()`. */
@@ -47,7 +46,7 @@ export interface StepOptions<Value = never> {
    * Reverses the step if its replicated job fails for good or is cancelled. It runs as a step of its own, on any worker,
    * after the `undo` of all later steps.
    */
-  readonly undo?: ((value: Value, context: StepContext) => unknown) | undefined
+  readonly undo?: ((value: Value, context: Required<StepContext>) => unknown) | undefined
 }
 
 /** The characters of a name that a job's record and a child's id show. */
@@ -221,7 +220,11 @@ export interface WaitCall {
   readonly names: readonly string[]
   readonly time: number | Date | undefined
   readonly interest: WaitInterest
+  readonly check?: NotificationCheck | undefined
 }
+
+/** Resolves with the data for the handler, or with undefined if no wait may take the notification. Never rejects. */
+export type NotificationCheck = (name: string, data: unknown) => Promise<{ readonly value: unknown } | undefined>
 
 export interface StepRunner {
   wait(step: Step, wait: WaitCall): Promise<unknown>

@@ -53,9 +53,14 @@ export function notificationNames(given: string | readonly string[]): string[] {
   return names as string[]
 }
 
+export const NOTIFICATION_NAME = `the name of a notification: 1 to ${MAX_NOTIFICATION_NAME_BYTES} bytes, and not "*"`
+
+export function isNotificationName(name: unknown): boolean {
+  const isText = typeof name === 'string' && name !== '' && name !== '*' && name.isWellFormed()
+  return isText && Buffer.byteLength(name) <= MAX_NOTIFICATION_NAME_BYTES
+}
+
 /** Throws `ERR_CONFIG`. */
 export function checkNotificationName(name: unknown): void {
-  const isText = typeof name === 'string' && name !== '' && name !== '*' && name.isWellFormed()
-  if (!isText || Buffer.byteLength(name) > MAX_NOTIFICATION_NAME_BYTES)
-    throw invalidOption('name', `the name of a notification: 1 to ${MAX_NOTIFICATION_NAME_BYTES} bytes, and not "*"`)
+  if (!isNotificationName(name)) throw invalidOption('name', NOTIFICATION_NAME)
 }

@@ -5,6 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
 import { handled } from '../../base/deadline.ts'
 import type { Clock, Coordinator } from '../../base/ports.ts'
+import type { AgentContract } from '../../contracts/types.ts'
 import { adviceFor } from '../../delivery/transient-error.ts'
 import type { JobControl, ServedCall } from '../../messaging/calls/served-call.ts'
 import { checkDelay } from '../../messaging/options/options.ts'
@@ -196,7 +197,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return handled((this.#steps ??= this.newSteps()).step(name, fn, options))
   }
 
-  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+  child<T>(name: string, agent: string | AgentContract, data: unknown, options?: ChildOptions): Promise<T> {
     return handled((this.#steps ??= this.newSteps()).child<T>(name, agent, data, options))
   }
 
@@ -368,7 +369,7 @@ export class CallContext implements Context {
     return handled((this.#steps ??= new Steps(this.call, this, this.#host)).step(name, fn, options))
   }
 
-  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+  child<T>(name: string, agent: string | AgentContract, data: unknown, options?: ChildOptions): Promise<T> {
     return handled((this.#steps ??= new Steps(this.call, this, this.#host)).child<T>(name, agent, data, options))
   }
 

@@ -1,12 +1,46 @@
 /** Derives handler types from a contract. */
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
-import type { AgentContract, DataOf } from '../../contracts/types.ts'
-import type { AgentHandlers, Context, WithOptions } from '../types.ts'
+import type { AgentContract, DataOf, InputOf, NotificationsOf } from '../../contracts/types.ts'
+import type { JobNotification, WaitForOptions } from '../../messaging/wait-options.ts'
+import type { Stored } from '../stored.ts'
+import type { AgentHandlers, Context, Settled, WithOptions } from '../types.ts'
+
+/**
+ * The context of an operation's handler. It is a `Context` whose `progress()` and `waitFor()` have the types that the
+ * operation declares.
+ *
+ * @example
+ * async function write({ data }: Message<string>, ctx: OperationContext<typeof writer.requests.write>) { … }
+ */
+export type OperationContext<Operation> = Operation extends { progress: object } | { notifications: object }
+  ? Omit<Context, 'progress' | 'waitFor'> & {
+      progress(value: InputOf<Operation, 'progress'>): void
+    } & (Operation extends { notifications: object }
+        ? TypedWaits<NotificationsOf<Operation>>
+        : Pick<Context, 'waitFor'>)
+  : Context
+
+/** `ctx.waitFor()` for the notifications with these schemas. */
+export interface TypedWaits<Schemas> {
+  waitFor<Name extends keyof Schemas & string>(
+    names: Name | readonly Name[],
+    options: WaitForOptions
+  ): Promise<NotificationOf<Schemas, Name> | undefined>
+  waitFor<Name extends keyof Schemas & string>(names: Name | readonly Name[]): Promise<NotificationOf<Schemas, Name>>
+}
+
+/** A valid notification, whose `name` narrows its `data`. The validator's output is stored like the value of a step. */
+export type NotificationOf<Schemas, Name extends string> = Name extends unknown
+  ? JobNotification<Name, Stored<DataOf<Schemas, Name>>>
+  : never
 
 /** The handler of one operation, optionally with its options. */
 export type OperationHandler<Operation, Result> = WithOptions<
-  (message: Message<DataOf<Operation, 'input'>>, ctx: Context) => Result | PromiseLike<Result>
+  (
+    message: Message<DataOf<Operation, 'input'>>,
+    ctx: OperationContext<Operation>
+  ) => Result | Settled | PromiseLike<Result | Settled>
 >
 
 /** Like `AgentHandlers`, with one typed handler for each operation of the contract. */
@@ -25,4 +59,6 @@ export type ContractHandlers<C extends AgentContract> = Omit<AgentHandlers, 'han
       }) &
   (keyof C['messages'] extends never
     ? Pick<AgentHandlers, 'receive'>
-    : { receive: { [K in keyof C['messages']]: OperationHandler<C['messages'][K], unknown> } })
+    : {
+        receive: { [K in keyof C['messages']]: OperationHandler<C['messages'][K], DataOf<C['messages'][K], 'output'>> }
+      })

@@ -6,6 +6,7 @@ import type { Random } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { handled, sleep } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
+import type { AgentContract } from '../../contracts/types.ts'
 import type { StepContext, StepOptions } from '../../messaging/step.ts'
 import { promiseOfWait } from '../../messaging/wait-interest.ts'
 import type { WaitForOptions } from '../../messaging/wait-options.ts'
@@ -189,7 +190,7 @@ class Run implements Context {
     return handled((this.#steps ??= this.#context.newSteps()).step(name, fn, options))
   }
 
-  child<T>(name: string, agent: string, data: unknown, options?: ChildOptions): Promise<T> {
+  child<T>(name: string, agent: string | AgentContract, data: unknown, options?: ChildOptions): Promise<T> {
     return handled((this.#steps ??= this.#context.newSteps()).child<T>(name, agent, data, options))
   }
 

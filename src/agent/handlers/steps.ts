@@ -1,12 +1,14 @@
 /** Implements `ctx.step()`, `ctx.child()`, `ctx.sleep()` and `ctx.waitFor()` for one call of a handler. */
 
-import type { Payload } from '../../../protocols/envelope/message/message.ts'
+import type { Message, Payload } from '../../../protocols/envelope/message/message.ts'
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { ExistingJob } from '../../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { NO_JITTER } from '../../base/core/retry.ts'
 import { handled } from '../../base/deadline.ts'
 import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
+import { childTarget } from '../../contracts/job-values.ts'
+import type { AgentContract } from '../../contracts/types.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
@@ -15,6 +17,7 @@ import {
   type ChildCall,
   EXISTING,
   failedAtOf,
+  type NotificationCheck,
   Step,
   type StepContext,
   type StepOptions,
@@ -41,6 +44,8 @@ export interface StepHost {
   /** Sends as the handler's agent. */
   send(agent: string, data: unknown, options: TurnOptions): Promise<Receipt>
   jobResult(agent: string, id: string, options: WaitOptions): Promise<unknown>
+  /** Undefined unless a contract declares notifications for the message's type. */
+  notificationCheck?(message: Message): NotificationCheck | undefined
 }
 
 const FIXED_OPTIONS = ['id', 'durable', 'rerun', 'to']
@@ -62,7 +67,7 @@ export class Steps {
 
   async step<T>(
     name: string,
-    work: (context: StepContext) => T,
+    work: (context: Required<StepContext>) => T,
     options?: StepOptions,
     forgetsErrors = false
   ): Promise<Awaited<T>> {
@@ -76,8 +81,10 @@ export class Steps {
     step.uses = uses?.length ? uses : undefined
     step.undo = options?.undo as Step['undo']
     step.forgetsErrors = forgetsErrors
+    // Every runner passes `used`.
+    const fn = work as (context: StepContext) => T
     const call = (context: StepContext): unknown =>
-      timeout === undefined ? step.run(() => work(context)) : callWithin(step, work, context, timeout, this.#host.clock)
+      timeout === undefined ? step.run(() => fn(context)) : callWithin(step, fn, context, timeout, this.#host.clock)
     return (await step.follow(this.#runner.step(step, call))) as Awaited<T>
   }
 
@@ -97,16 +104,23 @@ export class Steps {
   #wait<T>(name: string, names: readonly string[], time: WaitCall['time']): OpenWait<T> {
     const step = this.#root.next(name)
     const interest = new WaitInterest()
+    const wait = { names, time, interest, check: this.#host.notificationCheck?.(this.#item.message) }
     step.isWait = true
-    return { outcome: handled(step.follow(this.#runner.wait(step, { names, time, interest }))) as Promise<T>, interest }
+    return { outcome: handled(step.follow(this.#runner.wait(step, wait))) as Promise<T>, interest }
   }
 
-  async child<T = Payload>(name: string, agent: string, data: unknown, options: ChildOptions = {}): Promise<T> {
+  async child<T = Payload>(
+    name: string,
+    target: string | AgentContract,
+    data: unknown,
+    options: ChildOptions = {}
+  ): Promise<T> {
     const host = this.#host
     const { message, job } = this.#item
     const { timeout, signal: given, ...rest } = options
     checkName(name)
-    if (typeof agent !== 'string') throw invalidOption('agent', "a name, as in ctx.child('read-1', 'reader', data)")
+    const { agent, type } = childTarget(target, rest.type)
+    if (type !== undefined) rest.type = type
     checkWait(options)
     const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
     if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')

@@ -14,7 +14,8 @@ import type { GroupComponents } from '../../consensus/group.ts'
 import type { ConsensusGroups } from '../../consensus/groups.ts'
 import { candidateKey } from '../../consensus/placement-record.ts'
 import type { Catalog } from '../../contracts/catalog.ts'
-import { compile } from '../../contracts/define.ts'
+import { type CompiledContract, compile } from '../../contracts/define.ts'
+import { notificationCheck } from '../../contracts/job-values.ts'
 import type { AgentContract } from '../../contracts/types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Directory } from '../../directory/types.ts'
@@ -134,7 +135,7 @@ export class AgentManager {
     if (isEnabled(placed)) this.#checkSingleInstance(name)
     const backend = shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.state()
     const state = new AgentStateStore(name, backend)
-    const host = { ...this.#inboxHost(name, instance, state, () => agent), placed: isEnabled(placed), slots }
+    const host = { ...this.#inboxHost(name, instance, state, () => agent, contract), placed: isEnabled(placed), slots }
     const inbox = new Inbox(host, mailbox, contract)
     const agent: Agent = this.#agent(name, instance, state, inbox)
     const usesLocalState = (): boolean => localState.usesState(name)
@@ -377,7 +378,13 @@ export class AgentManager {
     )
   }
 
-  #inboxHost(name: string, instance: string, state: AgentStateStore, agent: () => Agent): InboxHost {
+  #inboxHost(
+    name: string,
+    instance: string,
+    state: AgentStateStore,
+    agent: () => Agent,
+    contract?: CompiledContract
+  ): InboxHost {
     const { self, clock, rng, limits, timerQueue, handling, offers, shedder, registry, work } = this.#components
     const { messageBuilder, tracer, counters, emit } = this.#components
     const source = sourceOf(self, name)
@@ -389,6 +396,7 @@ export class AgentManager {
       offers,
       send: (target, data, options) => agent().send(target, data, options),
       jobResult: (target, id, options) => this.#components.node.jobResult(target, undefined, id, options),
+      notificationCheck: (message) => contract && notificationCheck(contract, message, emit),
       permits: (item, type) => registry.permits(item, type),
       protection: this.#components.protection,
       handlerFailed: (message, attempt, error) => {

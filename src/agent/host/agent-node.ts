@@ -84,6 +84,7 @@ export function agentNode(components: AgentNodeComponents): AgentNode {
         : delivery.scheduler.schedule(template, data, overrides, when),
     cancel: async (source, id) => (await delivery.cancel(source, id)) || jobs.cancel(source, id),
     jobResult: (agent, type, id, options) => jobs.result(agent, type, id, options),
+    jobs: jobs.api(),
     nextSequence: (template, id, key, timeout) => delivery.totalOrder.forAll(template, id, key, timeout),
     resolver,
     counted: (work) => caller.counted(work),

@@ -96,15 +96,16 @@ export class JobsApi implements TurnJobs {
     this.#caller = caller
   }
 
-  async get(agent: string, id: string, options: GetJobOptions = {}): Promise<JobRecord | undefined> {
+  /** Here and below, a typed client passes the `type` that it expects. */
+  async get(agent: string, id: string, options: GetJobOptions = {}, type?: string): Promise<JobRecord | undefined> {
     checkCall(agent, id, options, 'data', 'steps')
     const [data, steps] = [flagOf('data', options.data), flagOf('steps', options.steps)]
     const call = { op: 'get', agent, id, data, steps, outcomes: steps } as const
     const record = await this.#call<WireRecord | undefined>(call, options)
+    if (record !== undefined) checkType(record, type)
     return record && this.#recordOf(record)
   }
 
-  /** A typed client passes the `type` that it expects. */
   result<T = Payload>(agent: string, id: string, options: WaitOptions = {}, type?: string): Promise<T> {
     const job = { agent }
     return this.#components.waits().trackResult(job, this.#result<T>(job, id, options, type))
@@ -113,11 +114,9 @@ export class JobsApi implements TurnJobs {
   async #result<T>(job: AwaitedJob, id: string, options: WaitOptions, type: string | undefined): Promise<T> {
     const { agent } = job
     checkCall(agent, id, options)
-    const { result, error, type: found } = await this.#succeeded(job, id, options)
-    if (type !== undefined && type !== found) {
-      const message = `Job "${id}" has the type "${found}", not "${type}". Ask that operation for its result.`
-      throw new MeshError('ERR_NO_JOB', message, { details: { agent, id } })
-    }
+    const record = await this.#succeeded(job, id, options)
+    const { result, error } = record
+    checkType(record, type)
     if (error !== undefined && !hasCommittedResult(error, result)) throw new RemoteError(error)
     return this.#decode(result) as T
   }
@@ -144,19 +143,20 @@ export class JobsApi implements TurnJobs {
     }
   }
 
-  watch(agent: string, id: string, options: WatchJobOptions = {}): AsyncIterable<JobUpdate> {
+  watch(agent: string, id: string, options: WatchJobOptions = {}, type?: string): AsyncIterable<JobUpdate> {
     checkCall(agent, id, options, 'after')
     const { after = 0 } = options
     if (!isCount(after)) throw invalidOption('after', 'the sequence of an update (a non-negative integer)')
     const job = { agent }
-    return this.#components.waits().trackUpdates(job, this.#watch(this.#poller(job, id, options), after))
+    return this.#components.waits().trackUpdates(job, this.#watch(this.#poller(job, id, options), after, type))
   }
 
-  async *#watch(poll: Poll, after: number): AsyncGenerator<JobUpdate> {
+  async *#watch(poll: Poll, after: number, type: string | undefined): AsyncGenerator<JobUpdate> {
     let sequence = after
     let reported: string | undefined
     for (;;) {
       const { record, parts, last, dropped = 0 } = await poll(sequence)
+      checkType(record, type)
       const { state } = record
       const isFinal = isFinished(state)
       if (!isFinal && seenOf(record) !== reported) yield { kind: 'state', sequence, state, job: this.#recordOf(record) }
@@ -524,6 +524,12 @@ type ListFilter = WireFilter & { readonly turnsOf?: string }
 function errorOf({ name, code, message, detailsJson, child }: NonNullable<WireRecord['error']>): JobError {
   const details = decodeDetails(detailsJson)
   return { name, code, message, ...(details && { details }), ...(child && { child }) }
+}
+
+function checkType({ agent, id, type }: WireRecord, expected: string | undefined): void {
+  if (expected === undefined || expected === type) return
+  const message = `Job "${id}" has the type "${type}", not "${expected}". Ask that operation for it.`
+  throw new MeshError('ERR_NO_JOB', message, { details: { agent, id } })
 }
 
 function skipping(skipped: number): { skipped: number } | undefined {
