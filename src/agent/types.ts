@@ -22,11 +22,11 @@ export interface CloseOptions extends WaitOptions {
 export type Settled = void & { readonly '~settled': true }
 
 /** `Settled`, unless the calling function declares a `Result` without it. */
-export type SettledAs<Result> = 0 extends 1 & Result ? Result : Settled extends Result ? Settled : Result & undefined
+export type SettledAs<Result> = Settled extends Result ? Settled : Result & undefined
 
 // Test doubles of a context must stay assignable, although they return nothing from `nak()`, `postpone()` and `term()`,
-// give a step no `used()`, and take the agent of `child()` for a string. The compiler ignores type parameters when it
-// compares overloads, and uses their constraints within a double. The signatures below rely on both.
+// give a step no `used()`, and take the agent of `child()` for a string. So those signatures have type parameters:
+// the compiler checks a double against their constraints, and a call against their defaults or inferred types.
 
 /** The second argument of a handler: details of this delivery, acknowledgement and access to the agent's state. */
 export interface Context {
@@ -47,18 +47,15 @@ export interface Context {
    * Requests redelivery after `delay` ms, or by default according to the sender's retry strategy. Throws `ERR_CONFIG`
    * if `delay` exceeds one day. It costs a retry. Not for requests.
    */
-  nak<Result = Settled>(delay?: number): SettledAs<Result>
-  nak<_Result = Settled>(delay?: number): void
+  nak<Result = Settled, Double extends [unknown] = [never]>(delay?: number): SettledAs<Result> | Double[0]
   /**
    * Hands the message back to its sender, which delivers it again after `ms`. It costs no retry, and other messages can
    * use the slot once the handler returns. Throws `ERR_CONFIG` if `ms` exceeds one day, and `ERR_UNSUPPORTED` for an
    * at-most-once message. Not for requests.
    */
-  postpone<Result = Settled>(ms: number): SettledAs<Result>
-  postpone<_Result = Settled>(ms: number): void
+  postpone<Result = Settled, Double extends [unknown] = [never]>(ms: number): SettledAs<Result> | Double[0]
   /** Rejects the message permanently. The send fails with `ERR_TERMINATED` and is not retried. Not for requests. */
-  term<Result = Settled>(reason?: string): SettledAs<Result>
-  term<_Result = Settled>(reason?: string): void
+  term<Result = Settled, Double extends [unknown] = [never]>(reason?: string): SettledAs<Result> | Double[0]
   /** Restarts `maxDuration` and an explicit attempt timeout. Not for requests. */
   working(): void
   /**

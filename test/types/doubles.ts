@@ -77,6 +77,7 @@ export async function earlyReturns(): Promise<void> {
   await ctx.step('a', ({ idempotencyKey }: StepContext) => idempotencyKey)
   if (calls.length > 0) return ctx.term()
   ctx.nak()
+  ctx[calls.length > 1 ? 'nak' : 'postpone'](1)
   calls.push('This line is reachable.')
 }
 
