@@ -10,7 +10,7 @@ const LAYERS = Object.values({
   routingAndSecurity: ['selection', 'causality', 'messaging', 'routing', 'security', 'datagram'],
   patterns: ['consensus', 'rate-limits', 'delivery', 'pubsub', 'gossip', 'contracts', 'agent', 'pipeline', 'jobs'],
   gateways: ['monitoring', 'gateways'],
-  node: ['node', 'dashboard', 'cli', 'testing']
+  node: ['node', 'dashboard', 'cli', 'testing', 'ai']
 }).flat()
 
 /** The folders of src/pubsub/ that all ways build on, lowest first. */
@@ -149,6 +149,12 @@ const rules = [
     comment: 'Use the interfaces in src/base/ports.ts, so that the code also runs in a simulation.',
     from: { path: '^src/', pathNot: IO_ALLOWED.map((path) => `^src/${path}`) },
     to: { path: '^(node:)?(net|tls|dgram|fs|fs/promises|crypto|http|http2)$|node_modules/(@chainsafe|libp2p/)' }
+  },
+  {
+    name: 'ai-sdk-is-optional',
+    comment: 'Only phoenix-mesh/ai may need the optional peer.',
+    from: { path: '^(src|protocols)/', pathNot: '^src/ai/' },
+    to: { path: '^src/ai/|node_modules/(ai|@ai-sdk)/' }
   },
   { name: 'scripts-and-tests-are-leaves', from: { path: '^(src|protocols)/' }, to: { path: '^(scripts|test)/' } }
 ]

@@ -7,8 +7,9 @@ const INTRODUCTION = `# API reference
 
 <!-- Generated from the doc comments by \`npm run docs\`. Do not edit. -->
 
-Start with [createNode](#createnode), [Node](#node) and [Agent](#agent). Import the test kit from \`phoenix-mesh/testing\`
-and everything else from \`phoenix-mesh\`. Durations are in milliseconds unless stated otherwise.`
+Start with [createNode](#createnode), [Node](#node) and [Agent](#agent). Import the test kit from \`phoenix-mesh/testing\`,
+the AI SDK integration from \`phoenix-mesh/ai\`, and everything else from \`phoenix-mesh\`. Durations are in milliseconds
+unless stated otherwise.`
 
 /** An export goes into the last section whose pattern matches `path:name`. */
 const SECTIONS: [title: string, pattern: RegExp][] = [
@@ -24,6 +25,7 @@ const SECTIONS: [title: string, pattern: RegExp][] = [
   ['Gateways', /^src\/gateways\//],
   ['Node configuration', /\/config\/|:Limit(s|Options)$/],
   ['Events', /^src\/.*Event(Body)?$/],
+  ['The AI SDK', /^src\/ai\//],
   ['Test kit', /^src\/testing\//]
 ]
 

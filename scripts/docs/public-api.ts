@@ -2,7 +2,7 @@
 
 import { type Declaration, membersOf, Source, type Syntax, typeNamesIn } from './declarations.ts'
 
-const ENTRY_POINTS = ['src/index.ts', 'src/testing/index.ts']
+const ENTRY_POINTS = ['src/index.ts', 'src/testing/index.ts', 'src/ai/index.ts']
 
 export interface Export {
   name: string

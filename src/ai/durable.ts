@@ -1,0 +1,79 @@
+import { generateText, streamText, ToolLoopAgent } from 'ai'
+import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
+import { amountsOf } from '../messaging/options/terms.ts'
+import { Conversation, withThrowingConsumer } from './conversation.ts'
+import type { Settings } from './sdk-types.ts'
+import type { Durable, DurableContext, DurableOptions } from './types.ts'
+
+/** The SDK's default prints each error with its whole request. The caller gets the error instead. */
+const QUIET = { onError: (): void => {} }
+
+/**
+ * Returns the AI SDK's functions for one run of a handler. In a replicated job, each model call and each tool call is a
+ * step, and streamed text is the job's progress. Throws `ERR_CONFIG`.
+ *
+ * @example
+ * const { text } = await durable(ctx).generateText({ model, tools, prompt, stopWhen: isStepCount(20) })
+ */
+export function durable(ctx: DurableContext, options: DurableOptions = {}): Durable {
+  if (typeof ctx?.step !== 'function') throw invalidOption('ctx', 'the second argument of a handler')
+  checkOptions(options)
+  const begin = (): Conversation => new Conversation(ctx, options)
+  const generate = async (given: Parameters<typeof generateText>[0]) => {
+    const conversation = begin()
+    return await conversation.generate(conversation.settings(given), generateText)
+  }
+  const stream = (given: Settings) => {
+    const conversation = begin()
+    return withThrowingConsumer(streamText(conversation.streamOptions(conversation.settings({ ...QUIET, ...given }))))
+  }
+  return {
+    generateText: generate as Durable['generateText'],
+    streamText: stream as Durable['streamText'],
+    agent: (agent) => durableAgent(agent as never, begin) as never
+  }
+}
+
+/** Each call gets its own copy of the agent. Its settings become durable after its `prepareCall` has changed them. */
+function durableAgent(
+  agent: ToolLoopAgent,
+  begin: () => Conversation
+): Pick<ToolLoopAgent, 'version' | 'id' | 'tools' | 'generate' | 'stream'> {
+  const { generate, stream } = ToolLoopAgent.prototype
+  if (agent?.generate !== generate || agent.stream !== stream)
+    throw invalidOption('agent', 'a ToolLoopAgent that overrides neither generate() nor stream()')
+  const { settings, version, id, tools } = agent
+  const copy = (conversation: Conversation): ToolLoopAgent =>
+    new ToolLoopAgent({
+      ...QUIET,
+      ...settings,
+      prepareCall: async (call) => conversation.settings((await settings.prepareCall?.(call)) ?? call)
+    })
+  return {
+    version,
+    id,
+    tools,
+    generate(given) {
+      const conversation = begin()
+      return conversation.generate(given, (call) => copy(conversation).generate(call))
+    },
+    async stream(given) {
+      const conversation = begin()
+      return withThrowingConsumer(await copy(conversation).stream(conversation.streamOptions(given)))
+    }
+  }
+}
+
+function checkOptions(options: DurableOptions): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidOption('options', 'an object, such as { uses: { tokens: 4000 } }')
+  const { name, uses, used, progress, ...unknown } = options
+  const [key] = Object.keys(unknown)
+  if (key !== undefined) throw unknownOption('durable()', key)
+  if (name !== undefined && (typeof name !== 'string' || name === '')) throw invalidOption('name', 'a non-empty string')
+  if (uses !== undefined && typeof uses !== 'function') amountsOf('uses', uses)
+  if (used !== undefined && typeof used !== 'function')
+    throw invalidOption('used', 'a function, such as (usage) => ({ tokens: usage.totalTokens })')
+  if (progress !== undefined && progress !== false && typeof progress !== 'function')
+    throw invalidOption('progress', 'false or a function, such as (delta) => delta')
+}

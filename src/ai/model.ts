@@ -1,0 +1,208 @@
+/** Runs each call of a model as a step. */
+
+import { gateway, type LanguageModel, type LanguageModelUsage, wrapLanguageModel } from 'ai'
+import { propertyOf } from '../../protocols/errors.ts'
+import type { StepContext } from '../messaging/step.ts'
+import { digest } from './digest.ts'
+import { cutOff, Recording } from './recording.ts'
+import { relay } from './relay.ts'
+import type { Answer, Model, ModelParams, Settings, StreamPart } from './sdk-types.ts'
+import { TokenProgress } from './token-progress.ts'
+import type { DurableContext, DurableOptions, ModelDelta, ModelRequest } from './types.ts'
+
+export interface ModelHost {
+  readonly ctx: DurableContext
+  readonly options: DurableOptions
+  /** A model call begins. Returns its number within the conversation, from 0. */
+  calling(signal: AbortSignal | undefined): number
+  /** The SDK is about to get the answer of the step with this idempotency key. */
+  answered(key: string): void
+}
+
+type ResponseHeaders = Record<string, string> | undefined
+
+/** Like the SDK, it takes a string for a model of the default provider. `output` validates the final answer. */
+export function durableModel(given: LanguageModel, output: Settings['output'], host: ModelHost): Model {
+  const resolved =
+    typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(given) : given
+  return wrapLanguageModel({
+    model: resolved,
+    middleware: {
+      wrapGenerate: ({ model, params }) => new ModelCall(model, params, output, host).generate(),
+      wrapStream: ({ model, params }) => new ModelCall(model, params, output, host).stream()
+    }
+  })
+}
+
+/** Invariant: only a complete and valid answer becomes a value. Anything else is the step's error, so a retry asks again. */
+class ModelCall {
+  readonly #model: Model
+  readonly #params: ModelParams
+  readonly #output: Settings['output']
+  readonly #host: ModelHost
+  readonly #request: ModelRequest
+  readonly #round: number
+
+  constructor(model: Model, params: ModelParams, output: Settings['output'], host: ModelHost) {
+    const { prompt, maxOutputTokens, abortSignal } = params
+    this.#model = model
+    this.#params = params
+    this.#output = output
+    this.#host = host
+    this.#request = { provider: model.provider, modelId: model.modelId, prompt, maxOutputTokens }
+    this.#round = host.calling(abortSignal)
+  }
+
+  async generate(): Promise<Answer> {
+    const stored = await this.#step('generate', async (params, context) => {
+      // The request holds the whole conversation, and the response's body repeats the answer.
+      const { request: _, response, ...answer } = await this.#model.doGenerate(params)
+      const metadata = this.#metadataOf(response, context)
+      const text = answer.content.map((part) => (part.type === 'text' ? part.text : '')).join('')
+      await this.#accept(answer, answer.content, answer.structuredOutputText ?? text, metadata, context)
+      const headers = withoutCookies(response?.headers)
+      return { ...answer, response: { ...metadata, ...(headers && { headers }) } }
+    })
+    return { ...stored, content: stored.content.map(withUrl) }
+  }
+
+  /** Every error becomes a part of the stream, so that the SDK treats a stored error like the original. */
+  async stream(): Promise<Awaited<ReturnType<Model['doStream']>>> {
+    const recording = new Recording()
+    const responded = Promise.withResolvers<ResponseHeaders>()
+    const parts = relay<StreamPart>(async (emit) => {
+      const pass = (part: StreamPart): void => emit(this.#withOwnId(part))
+      try {
+        const stored = await this.#step('stream', async (params, context) => {
+          const { stream, response } = await this.#model.doStream(params)
+          const headers = withoutCookies(response?.headers)
+          responded.resolve(headers)
+          return { headers, parts: await this.#record(stream, recording, pass, context) }
+        })
+        responded.resolve(stored.headers)
+        for (const part of stored.parts.slice(recording.passed)) pass(withUrl(part))
+      } catch (error) {
+        responded.resolve(undefined)
+        emit({ type: 'error', error })
+      }
+    })
+    const headers = await responded.promise
+    return { stream: ReadableStream.from(parts), response: { ...(headers && { headers }) } }
+  }
+
+  async #record(
+    stream: ReadableStream<StreamPart>,
+    recording: Recording,
+    pass: (part: StreamPart) => void,
+    context: StepContext
+  ): Promise<StreamPart[]> {
+    const { ctx, options } = this.#host
+    const { progress: convert = textOf } = options
+    const progress = new TokenProgress((delta) => {
+      const value = convert === false ? undefined : convert(delta)
+      if (value !== undefined && !context.signal.aborted) ctx.progress(value as never)
+    })
+    try {
+      let response: Answer['response']
+      for await (const part of stream) {
+        if (recording.add(part)) pass(part)
+        if (part.type === 'response-metadata') response = { ...response, ...part }
+        progress.add(part)
+      }
+      progress.flush()
+      const finish = recording.finish()
+      const metadata = this.#metadataOf(response, context)
+      await this.#accept(finish, recording.parts, recording.text, metadata, context)
+      return [...recording.parts, { type: 'response-metadata', ...metadata }, finish]
+    } catch (error) {
+      // The SDK retries only before the first output, and would see none before the stored copy of this error.
+      if (recording.hasOutput && propertyOf(error, 'isRetryable')) Reflect.set(error as object, 'isRetryable', false)
+      throw error
+    } finally {
+      progress.stop()
+    }
+  }
+
+  async #step<T extends object>(
+    kind: 'generate' | 'stream',
+    call: (params: ModelParams, context: StepContext) => Promise<T>
+  ): Promise<T> {
+    const { ctx, options } = this.#host
+    const { provider, modelId } = this.#request
+    const { abortSignal: given, headers: _, ...request } = this.#params
+    const name = `${kind} ${options.name ?? `${modelId} ${digest(provider, modelId, request)}`}`
+    const uses = typeof options.uses === 'function' ? options.uses(this.#request) : options.uses
+    const work = async (context: StepContext) => {
+      const abortSignal = given === undefined ? context.signal : AbortSignal.any([context.signal, given])
+      try {
+        abortSignal.throwIfAborted()
+        return { key: context.idempotencyKey, answer: await call({ ...this.#params, abortSignal }, context) }
+      } catch (error) {
+        throw abortSignal.aborted ? abortSignal.reason : error
+      }
+    }
+    const { key, answer } = (await ctx.step(name, work, { uses })) as Awaited<ReturnType<typeof work>>
+    this.#host.answered(key)
+    return answer
+  }
+
+  /** Reports the usage. Throws if the answer has failed, or is the last one and does not fit `output`. */
+  async #accept(
+    { finishReason: { unified: finishReason, raw }, usage: counts }: Pick<Answer, 'finishReason' | 'usage'>,
+    parts: readonly (StreamPart | Answer['content'][number])[],
+    text: string,
+    response: { id: string; timestamp: Date; modelId: string },
+    context: StepContext
+  ): Promise<void> {
+    const usage = usageOf(counts)
+    const { used } = this.#host.options
+    context.used(used === undefined ? { tokens: usage.totalTokens } : used(usage, this.#request))
+    if (finishReason === 'interrupted') throw cutOff()
+    if (finishReason === 'error')
+      throw new Error(`Model "${this.#request.modelId}" ended its answer with an error (${raw ?? 'no reason'}).`)
+    const answered = new Set(parts.map((part) => part.type === 'tool-result' && part.toolCallId))
+    const goesOn = parts.some((part) => part.type === 'tool-call' && !answered.has(part.toolCallId))
+    if (!goesOn) await this.#output?.parseCompleteOutput({ text }, { response, usage, finishReason })
+  }
+
+  /** The SDK would make up the missing fields anew in each attempt. */
+  #metadataOf(response: Answer['response'], { idempotencyKey }: StepContext) {
+    const { id = idempotencyKey, timestamp = new Date(), modelId = this.#request.modelId } = response ?? {}
+    return { id, timestamp, modelId }
+  }
+
+  /** The SDK replaces an id that an earlier round had with a generated one, at a time that would shift its other ids. */
+  #withOwnId(part: StreamPart): StreamPart {
+    const isRenamed = this.#round > 0 && 'id' in part && /^(text|reasoning)-/.test(part.type)
+    return isRenamed ? { ...part, id: `${part.id}#${this.#round}` } : part
+  }
+}
+
+function textOf({ type, text }: ModelDelta): string | undefined {
+  return type === 'text' ? text : undefined
+}
+
+/** Everyone who may read a job sees its steps. */
+function withoutCookies(headers: ResponseHeaders): ResponseHeaders {
+  return headers && Object.fromEntries(Object.entries(headers).filter(([name]) => name.toLowerCase() !== 'set-cookie'))
+}
+
+/** A step stores a URL as text. */
+function withUrl<Part extends StreamPart | Answer['content'][number]>(part: Part): Part {
+  if ((part.type !== 'file' && part.type !== 'reasoning-file') || part.data.type !== 'url') return part
+  return { ...part, data: { ...part.data, url: new URL(part.data.url) } }
+}
+
+function usageOf({ inputTokens: input, outputTokens: output }: Answer['usage']): LanguageModelUsage {
+  return {
+    inputTokens: input.total,
+    inputTokenDetails: {
+      noCacheTokens: input.noCache,
+      cacheReadTokens: input.cacheRead,
+      cacheWriteTokens: input.cacheWrite
+    },
+    outputTokens: output.total,
+    outputTokenDetails: { textTokens: output.text, reasoningTokens: output.reasoning },
+    totalTokens: (input.total ?? output.total) === undefined ? undefined : (input.total ?? 0) + (output.total ?? 0)
+  }
+}

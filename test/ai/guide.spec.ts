@@ -1,0 +1,68 @@
+/** Runs the handlers that docs/ai.md prints. test/docs/programs.spec.ts runs its complete program. */
+
+import assert from 'node:assert/strict'
+import { isStepCount, tool } from 'ai'
+import { z } from 'zod'
+import { durable, stepOf } from '../../src/ai/index.ts'
+import type { Receiver } from '../../src/index.ts'
+import { fences, readRepositoryFile } from '../kit/markdown.ts'
+import { useJobs } from './kit.ts'
+import { mockProvider, TOKENS } from './provider.ts'
+
+const HANDLERS = fences(readRepositoryFile('docs/ai.md')).filter(({ language }) => language === 'js')
+
+function handler(name: string, given: object): Receiver {
+  const { text } = HANDLERS.find(({ text }) => text.startsWith(`const ${name} =`))!
+  const scope = { durable, stepOf, isStepCount, tool, z, ...given }
+  return new Function(...Object.keys(scope), `${text}\nreturn ${name}`)(...Object.values(scope))
+}
+
+describe('the handlers of docs/ai.md', () => {
+  const { run, node } = useJobs()
+  const sencha = () => ({ thinking: 'Hm.', tokens: ['Sencha.'] })
+
+  it('are all run here', () => {
+    assert.deepEqual(
+      HANDLERS.map(({ text }) => text.split(' ')[1]),
+      ['write', 'sell', 'advise', 'summarise']
+    )
+  })
+
+  it('stream text and reasoning', async () => {
+    await using provider = await mockProvider(sencha)
+    const job = await run(handler('write', { model: provider.models.messages }))
+    assert.deepEqual(await job.shown(), [
+      { type: 'reasoning', text: 'Hm.' },
+      { type: 'text', text: await job.result() }
+    ])
+  })
+
+  it('charge after an approval', async () => {
+    await using provider = await mockProvider(({ number }) =>
+      number === 1 ? { calls: [['charge', { cents: 450 }]] } : { tokens: ['Paid.'] }
+    )
+    const payments: string[] = []
+    const pay = (cents: number, key: string) => payments.push(`${cents} ${key}`)
+    const job = await run(handler('sell', { model: provider.models.responses, pay }))
+    await node().jobs.notify(job.agent, job.id, 'approve')
+    assert.equal(await job.result(), 'Paid.')
+    assert.match(payments.join(), /^450 [\w-]{36}$/)
+  })
+
+  it('name a conversation', async () => {
+    await using provider = await mockProvider(sencha)
+    const job = await run(handler('advise', { model: provider.models.chat }))
+    assert.equal(await job.result(), 'Sencha.')
+    assert.deepEqual(
+      (await job.record()).steps!.map(({ name }) => name),
+      ['today', 'generate advice']
+    )
+  })
+
+  it('report dollars', async () => {
+    await using provider = await mockProvider(sencha)
+    const job = await run(handler('summarise', { model: provider.models.chat }))
+    await job.result()
+    assert.deepEqual((await job.record()).usage, { dollars: 60 / 1e6, tokens: TOKENS })
+  })
+})
