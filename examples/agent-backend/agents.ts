@@ -18,7 +18,7 @@ export default async function start(node: Node): Promise<void> {
 
   /** Calls the model within the pool's quota, and stores each part of the reply as the job's progress. */
   function ask(prompts: string[], ctx: Context): Promise<string> {
-    async function call({ signal, used }: StepContext): Promise<string> {
+    async function call({ signal, used }: Required<StepContext>): Promise<string> {
       const response = await fetch(MODEL_URL, { method: 'POST', body: JSON.stringify(prompts), signal })
       // With the response as the cause, a 429 or a 503 counts as transient, and `Retry-After` applies.
       if (!response.ok) throw new Error(`The model answered with status ${response.status}.`, { cause: response })

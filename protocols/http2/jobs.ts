@@ -13,7 +13,9 @@ const POOL = {
   /** Those of `types` that are answered with parts. */
   streams: f.optional(f.list(TEXT)),
   idempotent: f.optional(f.flag),
-  maxDuration: f.optional(f.count)
+  maxDuration: f.optional(f.count),
+  /** The workers run their handlers through the route `commands`. */
+  commands: f.optional(f.flag)
 }
 
 /** Pulls with equal values form one instance of the agent. Without `types`, it takes every type. */

@@ -111,6 +111,7 @@ export const PARAMETERS = {
     stream: ['array', 'Like type, and tells MCP and A2A clients that the type is answered with parts'],
     idempotent: ['boolean', 'Let MCP and A2A gateways repeat a task whose worker is lost'],
     confirm: ['boolean', 'The worker calls extend before it starts a job, so a job that it never got can run at once'],
+    commands: ['boolean', 'The worker runs its handlers through the route commands. Implies confirm'],
     lease: ['integer', 'For how many ms the worker may be silent. Default 30000'],
     maxDuration: ['integer', 'How long one job may run, in ms. Default 30 minutes']
   },

@@ -20,7 +20,8 @@ export const JOB_ACTIONS = [
   'store',
   'child',
   'sleep',
-  'wait'
+  'wait',
+  'commands'
 ] as const
 
 export type JobAction = (typeof JOB_ACTIONS)[number]

@@ -565,6 +565,7 @@ export interface MovedRun extends Pick<RunReport, 'time' | 'attempt'> {
   readonly lease: number
   readonly nextPart: number
   readonly wakes?: Wakes | undefined
+  readonly redoneAt?: number | undefined
   /** The latest parts of the attempt, oldest first. Undefined if the job has no steps, and from 0.3.0. */
   readonly parts?: readonly Part[] | undefined
 }

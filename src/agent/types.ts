@@ -39,6 +39,8 @@ export interface Context {
   readonly attempt: number
   /** The peer ID of the sending node and the name of the sending agent. */
   readonly sender: { readonly peer: string; readonly agent: string }
+  /** The `tenant` of a replicated job. Undefined if it has none, and for any other message or request. */
+  readonly tenant?: string | undefined
   /** When the sender stops waiting, in ms since the Unix epoch. Undefined if there is no deadline. */
   readonly deadline: number | undefined
   /** Acknowledges the message now, regardless of what the handler does afterwards. Not for requests. */

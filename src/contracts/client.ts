@@ -22,7 +22,7 @@ export function createClient<C extends AgentContract>(
   sender: Sender,
   contract: C,
   jobResult: JobResult,
-  trackerOf?: (type: string) => JobTracker<unknown>
+  trackerOf: (type: string) => JobTracker<unknown>
 ): ContractClient<C> {
   const { name, operations } = compile(contract).description
   const entries = operations.map(({ type, kind }) => {
@@ -37,7 +37,7 @@ export function createClient<C extends AgentContract>(
     }
     const submit: Method = (data, options) => sender.send(name, data, { ...options, type, durable: 'replicated' })
     const result = (id: string, options?: WaitOptions): Promise<unknown> => jobResult(name, type, id, options)
-    return [type, Object.assign(methods[kind], { submit, result }, trackerOf?.(type))]
+    return [type, Object.assign(methods[kind], { submit, result }, trackerOf(type))]
   })
   return Object.fromEntries(entries)
 }

@@ -90,6 +90,8 @@ export class Step {
    */
   forgetsErrors = false
   retries = 0
+  /** How often its function has failed before the current call, also in earlier attempts. */
+  failedCalls = 0
   uses: Amounts | undefined
   isWait = false
   undo: ((value: unknown, context: StepContext) => unknown) | undefined
@@ -199,6 +201,12 @@ export function withFailedAt<E extends Error>(error: E, time: number): E {
 export function failedAtOf(error: unknown): number | undefined {
   return propertyOf(error, FAILED_AT) as number | undefined
 }
+
+/**
+ * What a handler outside this node says about a call. A `timed` call is no reaction to an outcome. A `crossed` one was
+ * made before the handler had its latest outcome.
+ */
+export type CallTiming = 'timed' | 'crossed'
 
 export interface ChildCall {
   readonly agent: string

@@ -1,7 +1,7 @@
 import type { Agent } from '../agent/agent.ts'
 import type { Election, KeyValueGroup, OpenConsensus } from '../consensus/types.ts'
 import { createClient } from '../contracts/client.ts'
-import type { JobOperation } from '../contracts/types.ts'
+import type { JobOperation, JobTracker } from '../contracts/types.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { GossipMap } from '../gossip/types.ts'
 import { StoredReceipt } from '../messaging/outgoing/receipt.ts'
@@ -74,11 +74,15 @@ function watchAgent(agent: Agent, follow: Follow): Agent {
       Array.isArray(receipts) ? receipts.map((one) => watchReceipt(one, follow)) : watchReceipt(receipts, follow)
     )
   const watched: Agent = watch(agent, follow, {
-    client: (contract) =>
-      createClient(watched, contract, (_, type, id, options) => {
-        const operations = agent.client(contract) as unknown as Record<string, JobOperation<unknown>>
-        return follow('call', operations[type!]!.result(id, options))
-      }),
+    client: (contract) => {
+      const operations = agent.client(contract) as Record<string, JobOperation<unknown> & JobTracker<unknown>>
+      return createClient(
+        watched,
+        contract,
+        (_, type, id, options) => follow('call', operations[type!]!.result(id, options)),
+        (type) => watchTracker(operations[type]!, follow)
+      )
+    },
     send: send as Agent['send'],
     state: watch(agent.state, follow, {
       entries: (...given) => watchIterable(agent.state.entries(...given), 'part', follow)
@@ -89,6 +93,15 @@ function watchAgent(agent: Agent, follow: Follow): Agent {
       watchIterable(agent.subscribe(...given), 'reading', follow)) as Agent['subscribe']
   })
   return watched
+}
+
+function watchTracker(tracker: JobTracker<unknown>, follow: Follow): JobTracker<unknown> {
+  return {
+    get: (...given) => follow('call', tracker.get(...given)),
+    notify: (...given) => follow('call', tracker.notify(...given)),
+    list: (...given) => watchIterable(tracker.list(...given), 'part', follow),
+    watch: (...given) => watchIterable(tracker.watch(...given), 'part', follow)
+  }
 }
 
 function watchShared(map: GossipMap, follow: Follow): GossipMap {

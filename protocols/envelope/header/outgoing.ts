@@ -28,6 +28,8 @@ export interface Extra {
   undo?: number | undefined
   /** When a replicated job was retried after an undo. */
   redoneAt?: number | undefined
+  /** The tenant of a replicated job. */
+  tenant?: string | undefined
   /** Merged with the extensions of the attribute set. */
   extensions?: Message['extensions']
   /** Sequence number in the total order, starting at 1. */

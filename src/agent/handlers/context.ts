@@ -124,6 +124,10 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return senderOf(this.inbound)
   }
 
+  get tenant(): string | undefined {
+    return this.job?.tenant
+  }
+
   get deadline(): number | undefined {
     const ttl = this.message.qos?.deadline
     if (this.at === Number.POSITIVE_INFINITY || this.inbound.timeout === undefined) return ttl
@@ -326,6 +330,10 @@ export class CallContext implements Context {
 
   get sender(): { peer: string; agent: string } {
     return senderOf(this.call)
+  }
+
+  get tenant(): string | undefined {
+    return this.call.job?.tenant
   }
 
   get deadline(): number | undefined {

@@ -151,6 +151,9 @@ class Run implements Context {
   get sender(): { peer: string; agent: string } {
     return this.#context.sender
   }
+  get tenant(): string | undefined {
+    return this.#context.tenant
+  }
   get deadline(): number | undefined {
     return this.#context.deadline
   }

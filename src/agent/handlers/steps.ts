@@ -180,6 +180,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
           const delay = stepDelay(step, failures, error, clock.now(), NO_JITTER)
           if (delay === undefined || context.signal.aborted) throw error
           step.restart()
+          step.failedCalls = failures
           await pause(clock, delay, context.signal)
         }
       }

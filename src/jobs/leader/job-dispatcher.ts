@@ -132,6 +132,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (send.undo === undefined && state.table.undoing.has(row)) send.restart(undoOf(state.table, row, update))
     send.announceRun()
     send.tenant = state.table.tenantOf(row)
+    if (send.tenant !== '') draft.extra = { ...draft.extra, tenant: send.tenant }
     send.isAlias = unreadable !== undefined && job.id === aliasOf(state.table.rows, row)
     return send
   }

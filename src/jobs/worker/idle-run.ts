@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { AwaitedEvents, ReportedSteps } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { RemoteRun } from '../../messaging/point-to-point/inbound.ts'
 import type { RunSlot } from '../../messaging/step.ts'
 import type { JobWaits } from './job-waits.ts'
 import type { OpenCall } from './step-scope.ts'
@@ -41,6 +42,7 @@ export interface IdlingRun {
   readonly mayRestart: boolean
   /** Called when the run gives up its slot. */
   readonly onWaiting: (() => void) | undefined
+  readonly remote: RemoteRun | undefined
 }
 
 export interface IdleRunComponents {
@@ -137,6 +139,7 @@ export class IdleRun {
       worker.waitingBytes += bytes
       this.#parkLater(this.#waiting.since)
       run.onWaiting?.()
+      run.remote?.idle()
       run.slot?.release()
       if (!store.isLimited || this.place !== undefined) return
       this.place = 'released'

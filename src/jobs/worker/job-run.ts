@@ -23,7 +23,7 @@ import type { Change } from '../../base/core/change.ts'
 import { handled } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
-import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/point-to-point/inbound.ts'
+import type { Inbound, JobOutput, Lease, PortableRun, RemoteRun } from '../../messaging/point-to-point/inbound.ts'
 import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
 import { type RunSlot, Step, type StepRunner } from '../../messaging/step.ts'
 import { encodeValue } from '../values.ts'
@@ -153,6 +153,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** Set by the first step or child. */
   steps: JobSteps<JobRun> | undefined
   portable: Portable | undefined
+  remote: RemoteRun | undefined
   readonly #host: RunHost
   #isLeaving = false
   /** The attempt began on another gateway. */
@@ -203,6 +204,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.skippedUndos !== undefined
   }
 
+  get tenant(): string | undefined {
+    return this.message.extra?.tenant
+  }
+
   get redoneAt(): number {
     return this.message.extra?.redoneAt ?? 0
   }
@@ -246,13 +251,13 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.dropped || this.withdrawn || hasEnded || this.#current.lease?.cancelled === true
   }
 
-  /** Continues a portable run that began on another gateway. */
-  async resume(key: string, { lease, nextPart, parts }: MovedRun): Promise<void> {
+  /** Continues a portable run that began on another gateway. With `isReplayed`, its worker repeats all its calls. */
+  async resume(key: string, { lease, nextPart, parts }: MovedRun, isReplayed: boolean): Promise<void> {
     this.portable = [key, lease]
     this.firstPart = nextPart
     this.#repeatedParts = parts?.at(-1)?.repeated ?? 0
     this.reported = this.#isResumed = true
-    if (parts !== undefined) await (this.steps = new JobSteps<JobRun>(this, this.#host)).resume(parts)
+    if (parts !== undefined) await (this.steps = new JobSteps<JobRun>(this, this.#host)).resume(parts, isReplayed)
   }
 
   /** A later copy of the message waits for this run, and does not start another. */
@@ -364,13 +369,13 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     const setLease = (ms: number): void => {
       this.portable = [portable[0], ms]
     }
-    const nextPart = this.firstPart - this.#repeatedParts
+    const nextPart = (): number => this.firstPart + this.parts.length - this.#repeatedParts
     return { nextPart, mayMove: () => this.#host.keepsPortables, setLease, stored, ended }
   }
 
-  /** A portable run moves with its steps in flight, so it need not end before the next one. */
+  /** A portable run moves with its steps in flight, so only the stop of its outside worker ends it. */
   get isLeaving(): boolean {
-    return this.#isLeaving && this.portable === undefined
+    return (this.#isLeaving && this.portable === undefined) || this.remote?.isLeaving === true
   }
 
   leave(): void {

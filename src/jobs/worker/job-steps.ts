@@ -120,6 +120,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** Set once the leader has refused a step. The job fails, whatever its handler would catch. */
   #refusal: MeshError | undefined
   #undo: StepUndo | undefined
+  readonly #lateUndos: Promise<void>[] = []
   readonly #idle: IdleRun
   #loaded: Promise<void> | undefined
   #signal: AbortSignal | undefined
@@ -172,11 +173,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   /** Continues an attempt that began on another gateway, which has produced `parts`. */
-  async resume(parts: readonly Part[]): Promise<void> {
+  async resume(parts: readonly Part[], isReplayed: boolean): Promise<void> {
     await this.load()
     // Its running steps may have estimates, which only the leader knows.
     this.store.mustAsk ||= this.store.keepsDetails
-    this.#replay.resume(this.#scope, parts)
+    this.#replay.resume(this.#scope, parts, isReplayed)
   }
 
   get store(): StepStore {
@@ -255,6 +256,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#replay.isFinal(error)
   }
 
+  markFinal(error: unknown): void {
+    this.#replay.markFinal(error)
+  }
+
+  whenUndone(): Promise<unknown> {
+    return Promise.all(this.#lateUndos)
+  }
+
   errorOf(name: string): { error: unknown } | undefined {
     const failed = this.#scope.blame(undefined, name).at(-1)
     return failed && { error: decodeStepError(failed.known.value) }
@@ -327,11 +336,13 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     }
     const scope = this.#scopeOf(step, outer)
     const isReplayOnly = this.store.isUndo && !step.isUndoing
-    const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic())
+    const timing = this.#run.remote?.timing
+    const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic(), timing)
     const { signal } = call.controller
     const { isTimed } = call
-    const rival = isTimed && !isReplayOnly && !this.#isFrozen(call) ? scope.rival : undefined
-    const racedMs = rival && call.beganAt - Math.max(scope.beganAt, rival.beganAt - TIMER_LEAD_MS)
+    const mayRace = isTimed && !isReplayOnly && !this.#isFrozen(call)
+    const rivalAt = !mayRace ? undefined : timing === 'crossed' ? scope.lastBeganAt : scope.rival?.beganAt
+    const racedMs = rivalAt === undefined ? undefined : call.beganAt - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
     if (isTimed && step.overlaps && !step.isWait)
       this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     const expire = step.expiry && ((): void => call.controller.abort(step.expiry!.reason))
@@ -349,7 +360,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined
       if (known === undefined)
         return await (wait ? this.#awaitEvent(call, key, wait) : this.#execute(call, key, digest, run))
-      if (known.details.lateMs > 0 && this.#run.portable === undefined && !isReplayOnly) {
+      if (known.details.lateMs > 0 && !this.#isCalledByName && !isReplayOnly) {
         // The error came before the calls that the handover held back, so those first get the time that they lost.
         await abortable(sleep(this.clock, Math.min(known.details.lateMs, LONG_ERROR_DELAY_MS)), signal)
         known = this.#replay.saveAgain(known, this.#lateMsOf(call))
@@ -383,8 +394,9 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
    * other calls, a delay could change a race.
    */
   #delayOf({ scope, beganAt }: OpenCall, { details, ms }: KnownStep): Promise<void> | undefined {
-    const { portable, suspect } = this.#run
-    if (details.kind !== 'error' || portable !== undefined || scope.open.size + scope.waits.size > 1) return undefined
+    const { portable, remote, suspect } = this.#run
+    const isLocal = portable === undefined && remote === undefined
+    if (details.kind !== 'error' || !isLocal || scope.open.size + scope.waits.size > 1) return undefined
     const left = beganAt + Math.min(ms, suspect ? LONG_ERROR_DELAY_MS : ERROR_DELAY_MS) - this.clock.monotonic()
     return left > 0 ? sleep(this.clock, left) : undefined
   }
@@ -423,8 +435,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       const elapsed = (): number => Math.round(this.clock.monotonic() - startedAt)
       let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
       try {
+        call.step.failedCalls = failures
         value = await run()
-        if (signal.aborted && call.step.undo !== undefined) void this.#undoUnstored(call, key, value, this.store.end)
+        if (signal.aborted && call.step.undo !== undefined)
+          this.#lateUndos.push(this.#undoUnstored(call, key, value, this.store.end))
         this.#throwIfVoid(call)
         known = replay.saveValue(call, key, elapsed(), value, digest)
       } catch (error) {
@@ -446,7 +460,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       }
       if (known === undefined) return value
       const saved = replay.store.whenSaved(known.position)
-      if (call.step.undo !== undefined) saved?.catch(() => this.#undoUnstored(call, key, value, known.position))
+      if (call.step.undo !== undefined)
+        saved?.catch(() => this.#lateUndos.push(this.#undoUnstored(call, key, value, known.position)))
       await this.#awaitTurn(call, known, true, saved)
       return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
     }
@@ -598,7 +613,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   async #settle(call: OpenCall, known: KnownStep, read: () => unknown): Promise<unknown> {
     this.hasAdvanced ||= known.position >= this.store.loaded
     // An HTTP worker may repeat a request, and its call would then seem to follow itself.
-    if (this.#run.portable !== undefined && call.scope.hasSettled(known)) return read()
+    if (this.#isCalledByName && call.scope.hasSettled(known)) return read()
     // A replay repeats the handler's delays, so it restarts the time limit where the first attempt did.
     if (call.isChild || known.details.kind !== 'error') this.#run.slot?.advanced(call.isChild)
     try {
@@ -628,6 +643,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return new Promise(() => {})
   }
 
+  /** Whether an HTTP worker makes each call in requests of its own, so that nothing is known about its handler. */
+  get #isCalledByName(): boolean {
+    return this.#run.portable !== undefined && this.#run.remote === undefined
+  }
+
   #hasOwnWork(call: OpenCall | undefined): boolean {
     return call?.hasOwnWork(this.clock.monotonic()) === true
   }
@@ -640,10 +660,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const beganAt = this.#waits.latest - (this.clock.monotonic() - call.beganAt)
     const { ms: startedAt, details, position } = replay.timerOf(call, key, wait, beganAt)
     const { promise, resolve, reject: fail } = Promise.withResolvers<KnownStep>()
-    const take: NonNullable<Waiter['end']>['take'] = (notification) => {
+    const take: NonNullable<Waiter['end']>['take'] = (notification, checked) => {
       const ms = Math.max(0, Math.round(this.#waits.now - startedAt))
       try {
-        resolve(replay.saveEvent(call, key, ms, notification))
+        resolve(replay.saveEvent(call, key, ms, notification, checked))
       } catch (error) {
         fail(error)
       }
@@ -805,11 +825,16 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#idle.reclaim()
   }
 
+  endOfIteration(callback: () => void): void {
+    const { remote } = this.#run
+    this.clock.endOfIteration(remote === undefined ? callback : () => remote.whenCaughtUp(callback))
+  }
+
   /** Acts at the end of the event loop iteration, when the handler has made its next calls. */
   review(): void {
     if (this.#active.size > 0 || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
     this.#isReviewDue = true
-    this.clock.endOfIteration(() => {
+    this.endOfIteration(() => {
       this.#isReviewDue = false
       if (this.#active.size > 0 || this.#abort.signal.aborted) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
@@ -910,7 +935,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   #report(calls: readonly OpenCall[], why: string, code: 'ERR_SETTLED' | 'ERR_STOPPED' = 'ERR_SETTLED'): void {
-    if (calls.length === 0 || this.#run.portable !== undefined) return
+    if (calls.length === 0 || this.#isCalledByName) return
     const names = calls.slice(0, 3).map(({ step }) => `"${step.name}"`)
     this.#host.resultDropped(this.#run, toRemoteShape(new MeshError(code, `The step ${names.join(', ')} ${why}`)))
   }

@@ -1,8 +1,10 @@
 /** Decides which of a run's open waits ends next, and with which notification. */
 
+import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
 import { MAX_AWAITED, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AwaitedEvents, InboxReply, StoredNotification } from '../../../protocols/replicated-jobs/messages.ts'
 import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
+import type { NotificationCheck } from '../../messaging/step.ts'
 import { WaitInterest } from '../../messaging/wait-interest.ts'
 
 /** A longer read has been repeated, so its duration says nothing about the age of its reply. */
@@ -15,6 +17,7 @@ export interface Waiter {
   /** By the leader's clock, or `NEVER`. */
   readonly dueAt: number
   readonly interest: WaitInterest
+  readonly check?: NotificationCheck | undefined
   /** Undefined for the delay of a step's own retry and for a quota, which end by themselves. */
   readonly end?: WaitEnd
   /** It is a step that waits for its estimate. */
@@ -24,13 +27,17 @@ export interface Waiter {
 export interface WaitEnd {
   /** Resolves once the caller has had all earlier outcomes, and the run has its slot. */
   awaitTurn(): Promise<void>
-  /** Stores the outcome. */
-  take(notification: StoredNotification | undefined): void
+  /** Stores the outcome. `checked` replaces the notification's data. */
+  take(notification: StoredNotification | undefined, checked: Checked): void
   fail(error: unknown): void
 }
 
+type Checked = Awaited<ReturnType<NotificationCheck>>
+
 export interface JobWaitsHost {
   readonly clock: Clock
+  /** Calls back once the handler has made its next calls. */
+  endOfIteration(callback: () => void): void
   readInbox(after: number): Promise<InboxReply>
   /** False while the attempt is ending, or while a child may turn out to have ended by this time. */
   mayEndWait(at: number): boolean
@@ -56,6 +63,7 @@ export class JobWaits {
   /** In call order, each with the review in which the handler last began to await it. */
   readonly #waiters = new Map<Waiter, number>()
   readonly #unread = new Set<StoredNotification>()
+  readonly #checked = new WeakMap<StoredNotification, Checked>()
   /** The children that had ended before this attempt, and that let earlier events go first. */
   readonly #children = new Map<() => void, number>()
   /** The notifications up to `#through` are known here, and the job has at least `#count`. */
@@ -165,7 +173,7 @@ export class JobWaits {
     if (this.#state !== 'resting' || this.#waiters.size + this.#children.size === 0) return
     this.#state = 'busy'
     this.#timer?.cancel()
-    this.#host.clock.endOfIteration(() => void this.#endWaits())
+    this.#host.endOfIteration(() => void this.#endWaits())
   }
 
   stop(): void {
@@ -186,6 +194,11 @@ export class JobWaits {
         await this.#readInbox(listeners)
         continue
       }
+      if (event?.notification && event.waiter.check && !this.#checked.has(event.notification)) {
+        turnOf = undefined
+        await this.#check(event.notification, event.waiter.check)
+        continue
+      }
       for (const [resolve, time] of this.#children)
         if ((!isDue || time <= event.at) && this.#children.delete(resolve)) resolve()
       if (!isDue || !this.#host.mayEndWait(event.at)) return this.#rest(isDue ? undefined : event?.at)
@@ -193,7 +206,7 @@ export class JobWaits {
       else {
         turnOf = undefined
         this.#end(event)
-        await new Promise<void>((resolve) => this.#host.clock.endOfIteration(resolve))
+        await new Promise<void>((resolve) => this.#host.endOfIteration(resolve))
         this.#reviews++
       }
     }
@@ -205,6 +218,19 @@ export class JobWaits {
       this.read(await this.#host.readInbox(this.#through), askedAt)
     } catch (error) {
       for (const waiter of listeners) if (this.#waiters.delete(waiter)) waiter.end!.fail(error)
+    }
+  }
+
+  /** This run ignores a rejected notification. It stays in the job's inbox, because a later deployment may accept it. */
+  async #check(notification: StoredNotification, check: NotificationCheck): Promise<void> {
+    const { name, code, data } = notification
+    try {
+      const checked = await check(name, readDataCopy(data, 0, code))
+      if (checked === undefined) this.#unread.delete(notification)
+      else this.#checked.set(notification, checked)
+    } catch {
+      // `take` reports data that cannot be decoded.
+      this.#checked.set(notification, undefined)
     }
   }
 
@@ -231,7 +257,7 @@ export class JobWaits {
     if (!waiter.interest.claim()) return
     this.#waiters.delete(waiter)
     this.#unread.delete(notification!)
-    waiter.end!.take(notification)
+    waiter.end!.take(notification, notification && this.#checked.get(notification))
   }
 
   #rest(until = NEVER): void {

@@ -59,6 +59,8 @@ export interface Takeover extends Omit<CallOf<'takeover'>, 'op'> {
   /** Resolves with the local instance that continues the run. */
   instance(): Promise<string>
   isWanted(): boolean
+  /** The outside worker repeats all calls of the attempt. */
+  readonly isReplayed: boolean
 }
 
 /** Reports within a lease. */
@@ -173,14 +175,14 @@ export class JobWorker implements RunHost {
   }
 
   /** Resolves with the node that holds the portable run now, or with undefined if the run is over. */
-  async takeOver({ instance, isWanted, ...call }: Takeover): Promise<string | undefined> {
+  async takeOver({ instance, isWanted, isReplayed, ...call }: Takeover): Promise<string | undefined> {
     const { client, registry, clock } = this.#components
     const reply = await client.call<TakeoverReply | undefined>({ op: 'takeover', ...call }, { isWanted })
     if (reply?.run === undefined) return reply?.holder
     const { agent, id } = call
     const { time } = reply.run
     const run = new JobRun(resumedMessage(agent, id, reply.run), runKey(agent, id, time), time, this)
-    await run.resume(call.key, reply.run)
+    await run.resume(call.key, reply.run, isReplayed)
     const inbox = registry.inboxOf(agent, await instance())
     if (inbox === undefined || this.#stopping) throw stoppedError()
     const former = this.#runs.get(run.key)

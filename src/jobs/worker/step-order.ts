@@ -8,6 +8,8 @@ const HOLD_MARGIN_MS = 1_000
 
 export interface StepOrderHost {
   readonly clock: Clock
+  /** Calls back once the handler has made its next calls. */
+  endOfIteration(callback: () => void): void
   /** Resolves once the run has its slot again. Undefined if it has it now. */
   reclaimSlot(): Promise<void> | undefined
   /** The order has begun or ceased to release outcomes. */
@@ -59,7 +61,7 @@ export class StepOrder {
     this.calls++
     if (this.#isCalling || (this.#isReleasing && !this.#awaitsSlot)) return true
     this.#isCalling = true
-    this.#host.clock.endOfIteration(() => {
+    this.#host.endOfIteration(() => {
       this.#isCalling = false
       this.round++
       if (this.#held !== undefined) this.#start(true)
@@ -108,7 +110,7 @@ export class StepOrder {
     this.#isReleasing = true
     this.#host.releasing(this, true)
     if (isNow) this.#release()
-    else this.#host.clock.endOfIteration(this.#release)
+    else this.#host.endOfIteration(this.#release)
   }
 
   readonly #release = (): void => {
@@ -125,7 +127,7 @@ export class StepOrder {
     if (slot !== undefined) return void slot.then(this.#release)
     this.#outcomes.remove(next)
     next.resolve()
-    this.#host.clock.endOfIteration(this.#release)
+    this.#host.endOfIteration(this.#release)
   }
 
   #isHeld({ at }: Outcome): boolean {

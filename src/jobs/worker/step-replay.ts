@@ -78,9 +78,10 @@ export class StepReplay {
     return inbox
   }
 
-  /** Continues an attempt of an HTTP worker. Only the steps show what it has seen, so all of them count as seen. */
-  resume(scope: StepScope, parts: readonly Part[]): void {
+  /** Continues an attempt of an HTTP worker. Unless it repeats its calls, all steps count as seen. */
+  resume(scope: StepScope, parts: readonly Part[], isReplayed: boolean): void {
     this.#earlierParts = Map.groupBy(parts, ({ step }) => step)
+    if (isReplayed) return
     scope.key = keyOf(new Step(), this.#origin)
     for (const known of this.store.outcomesInOrder())
       if (!known.isRetried) scope.settle(known, known.details, this.store.isNew(known), Symbol(), this.#sourceOf(known))
@@ -263,8 +264,14 @@ export class StepReplay {
   }
 
   /** Stores the end of a wait, which takes its notification out of the job's inbox. Throws. */
-  saveEvent(call: OpenCall, key: string, ms: number, taken: StoredNotification | undefined): KnownStep {
-    const value = taken && { name: taken.name, data: readDataCopy(taken.data, 0, taken.code) }
+  saveEvent(
+    call: OpenCall,
+    key: string,
+    ms: number,
+    taken: StoredNotification | undefined,
+    checked?: { readonly value: unknown }
+  ): KnownStep {
+    const value = taken && { name: taken.name, data: checked ? checked.value : readDataCopy(taken.data, 0, taken.code) }
     return this.saveValue(call, key, ms, value, undefined, taken?.number)!
   }
 
@@ -353,6 +360,7 @@ export class StepReplay {
     const { scope, inner, step, isChild } = call
     const nested = known.details.kind === 'error' ? inner?.blame(error)[0]?.source : undefined
     const child = isChild && error instanceof RemoteError ? error.child : undefined
+    scope.lastBeganAt = call.beganAt
     scope.settle(known, call, this.store.isNew(known), error, nested ?? { step: step.name, child })
   }
 

@@ -2,7 +2,7 @@
 
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { StepDetails } from '../../../protocols/replicated-jobs/messages.ts'
-import type { Step } from '../../messaging/step.ts'
+import type { CallTiming, Step } from '../../messaging/step.ts'
 import type { WaitInterest } from '../../messaging/wait-interest.ts'
 import { planRetry, type RetryPlan, type RetryRequest, type SeenCall, seriesOf } from '../core/retry-plan.ts'
 import type { StepMeter } from './step-meter.ts'
@@ -93,16 +93,23 @@ export class OpenCall {
   isDropped = false
   #blocksOuter = false
 
-  constructor(step: Step, isChild: boolean, scope: StepScope, outer: OpenCall | undefined, now: number) {
+  constructor(
+    step: Step,
+    isChild: boolean,
+    scope: StepScope,
+    outer: OpenCall | undefined,
+    now: number,
+    timing: CallTiming | undefined
+  ) {
     this.step = step
     this.isChild = isChild
     this.scope = scope
     this.outer = outer
-    this.seen = scope.seen
-    this.groupSeen = scope.oldest?.groupSeen ?? scope.seen
+    this.seen = timing === 'crossed' ? scope.seenBefore : scope.seen
+    this.groupSeen = scope.oldest?.groupSeen ?? this.seen
     this.ordinal = scope.order.calls
     this.round = scope.order.round
-    this.isTimed = !step.forgetsErrors && !scope.order.called()
+    this.isTimed = !step.forgetsErrors && (!scope.order.called() || timing !== undefined)
     this.stage = scope.nextStage(this.isTimed || step.forgetsErrors)
     this.beganAt = now
   }
@@ -164,6 +171,9 @@ export class StepScope {
   readonly waits: Set<OpenCall> = new Set()
   /** The caller has had the outcomes below this position. */
   seen = 0
+  /** The same before its latest outcome, and when the call of that outcome began. */
+  seenBefore = 0
+  lastBeganAt = 0
   /** The caller has had an error, so it matters what its later calls follow. */
   hasError = false
   /** The key of the outer step, once a race needs it. */
@@ -204,6 +214,7 @@ export class StepScope {
     error: unknown,
     source: FailedCall
   ): void {
+    this.seenBefore = this.seen
     this.seen = Math.max(this.seen, known.position + 1)
     this.#stage = { depth: (stage?.depth ?? 0) + 1, after: known.name }
     this.#maxDepth = Math.max(this.#maxDepth, this.#stage.depth)

@@ -6,7 +6,7 @@ import type { ProducerSequence } from '../../../protocols/point-to-point/codec.t
 import type { Portable } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
-import type { RunSlot, StepRunner } from '../step.ts'
+import type { CallTiming, RunSlot, StepRunner } from '../step.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
@@ -29,7 +29,7 @@ export interface Lease {
 /** A run that another node can take over, because a worker outside the mesh does its work. */
 export interface PortableRun {
   /** The number of the outside worker's next part. */
-  readonly nextPart: number
+  nextPart(): number
   /** False under a leader of 0.2.0. */
   mayMove(): boolean
   /** Changes how long the leader waits for another node, in ms. */
@@ -40,10 +40,26 @@ export interface PortableRun {
   readonly ended: Promise<boolean>
 }
 
+/** A run whose handler is outside this node, and reacts to an outcome only after a round trip. */
+export interface RemoteRun {
+  /** Set while the handler is making a call. */
+  readonly timing: CallTiming | undefined
+  /** The handler's own process is stopping. */
+  readonly isLeaving: boolean
+  /** Calls back once the handler has reacted to all that it has been told. */
+  whenCaughtUp(callback: () => void): void
+  /** The run has given up its slot. */
+  idle(): void
+}
+
 interface RunSteps {
   readonly willWait: boolean
   /** The handler of an undo has ended. */
   replayEnded(error?: unknown): void
+  /** A retry would meet this error again. */
+  markFinal(error: unknown): void
+  /** Resolves once each step that has returned too late to be stored is undone, if its job is over. */
+  whenUndone(): Promise<unknown>
   /** Names the failed call with which an HTTP worker is about to end the attempt. */
   blame(name: string): void
   /** The stored error that this attempt has had from the call with this name. */
@@ -55,6 +71,7 @@ export interface JobOutput {
   readonly attempt: number
   /** A run that resumes after a wait shows the attempt that began the wait. */
   readonly shownAttempt: number
+  readonly tenant: string | undefined
   /** The run undoes the job's steps. */
   readonly isUndo: boolean
   /** The calling code is the handler of such a run, and no `undo`. It must neither end the attempt nor commit. */
@@ -79,6 +96,7 @@ export interface JobOutput {
   readonly stranded: Promise<never>
   /** Set from the start for a run that was taken over. */
   readonly portable: Portable | undefined
+  remote: RemoteRun | undefined
   makePortable(portable: Portable): PortableRun
   /** The worker is stopping. The job moves before its next step. */
   leave(): void

@@ -48,19 +48,22 @@ const SCHEMAS = {
     { subscribers: INTEGER, sequence: INTEGER, status: { const: 'duplicate' } }
   ),
   Agents: record({ peer: STRING, name: STRING, agents: { type: 'array', items: STRING } }),
-  Job: record({
-    id: STRING,
-    kind: { enum: ['message', 'request', 'stream'] },
-    attempt: INTEGER,
-    lease: INTEGER,
-    deadline: { type: ['number', 'null'] },
-    sender: record({ peer: STRING, agent: STRING }),
-    event: ref('CloudEvent'),
-    stepErrors: {
-      type: 'boolean',
-      description: 'The gateway stores the errors of steps, and takes transient in a failure'
-    }
-  }),
+  Job: record(
+    {
+      id: STRING,
+      kind: { enum: ['message', 'request', 'stream'] },
+      attempt: INTEGER,
+      lease: INTEGER,
+      deadline: { type: ['number', 'null'] },
+      sender: record({ peer: STRING, agent: STRING }),
+      event: ref('CloudEvent'),
+      stepErrors: {
+        type: 'boolean',
+        description: 'The gateway stores the errors of steps, and takes transient in a failure'
+      }
+    },
+    { tenant: STRING }
+  ),
   WaitOutcome: record({ timedOut: BOOLEAN }, { name: STRING, data: {}, data_base64: STRING }),
   Failure: record(
     {},
@@ -213,6 +216,13 @@ function workerPaths(): Record<string, object> {
       waited('The sleep is over')
     ),
     '/jobs/{id}/wait': action('waitFor', 'Wait for a notification', wait, undefined, waited('The wait is over')),
+    '/jobs/{id}/commands': action(
+      'sendCommands',
+      "Send a handler's commands, and wait for its events",
+      [PREFER],
+      json({ type: 'object', required: ['first', 'commands'] }),
+      { 200: ok('The events', { type: 'object' }), ...updated, 204: { description: 'The attempt is over' } } as never
+    ),
     '/jobs/{id}/progress': action('reportProgress', 'Store the progress of a replicated job', index, DATA),
     '/jobs/{id}/reply': action('replyToJob', 'Finish the job', [], DATA),
     '/jobs/{id}/fail': action('failJob', 'Fail the job', [], json(ref('Failure')))

@@ -2,7 +2,8 @@
 
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
-import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../../protocols/errors.ts'
+import { MeshError, propertyOf, RemoteError } from '../../../../protocols/errors.ts'
+import { parseCommands } from '../../../../protocols/http2/commands.ts'
 import { Media } from '../../../../protocols/http2/constants.ts'
 import {
   parseFailure,
@@ -16,9 +17,9 @@ import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
-import type { ChildOptions } from '../../../agent/types.ts'
 import type { OpenWait } from '../../../messaging/wait-interest.ts'
-import { type Assignment, dataMemberOf, PENDING, STORE_MS } from './assignment.ts'
+import { type Assignment, deliveryOf, PENDING, STORE_MS } from './assignment.ts'
+import { childOptionsOf, dataMemberOf, membersOf } from './worker-values.ts'
 
 export const GONE = 410
 /** The status of a step or child that has failed. */
@@ -45,14 +46,15 @@ export function isWait(action: JobAction, path: string): boolean {
   return action === 'sleep' || action === 'wait'
 }
 
-export function refusal(error: unknown, status: number = problemOf(error).status): WorkerAnswer {
-  return { status, contentType: Media.problem, body: JSON.stringify({ ...problemOf(error), status }) }
+export function refusal(error: unknown, status: number = problemOf(error).status, members?: object): WorkerAnswer {
+  return { status, contentType: Media.problem, body: toPlainText({ ...problemOf(error), status, ...members }) }
 }
 
 export function gone(
-  reason = 'The job has ended, has left to wait, was cancelled or has lost its lease.'
+  reason = 'The job has ended, has left to wait, was cancelled or has lost its lease.',
+  members?: object
 ): WorkerAnswer {
-  return refusal(new MeshError('ERR_SETTLED', reason), GONE)
+  return refusal(new MeshError('ERR_SETTLED', reason), GONE, members)
 }
 
 /** Invariant: the status is 410 only once this gateway has nothing more to report, so another may take over. */
@@ -62,7 +64,12 @@ export async function applyRequest(assignment: Assignment, request: WorkerReques
     if (answer !== undefined && (FINAL.has(request.action) || assignment.takeInterruption() === undefined))
       return answer
   }
-  return (await assignment.ended()) === PENDING ? refusal(unstored()) : gone(assignment.takeInterruption())
+  const hasSucceeded = await assignment.ended()
+  if (hasSucceeded === PENDING) return refusal(unstored())
+  if (request.action !== 'commands') return gone(assignment.takeInterruption())
+  const undo = await assignment.lateUndos()
+  // After 410 the router asks the leader, which is needless for a job that has succeeded.
+  return hasSucceeded && undo.length === 0 ? ACCEPTED : gone(assignment.takeInterruption(), { undo })
 }
 
 const FINAL: ReadonlySet<JobAction> = new Set(['reply', 'fail', 'postpone'])
@@ -107,6 +114,8 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
       known(await assignment.hold(assignment.steps.store(required('name', name), outcome, used), STORE_MS))
       return ACCEPTED
     }
+    case 'commands':
+      return commands(assignment, request)
     case 'child':
       return child(assignment, request, data())
     case 'sleep': {
@@ -132,9 +141,27 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
   }
 }
 
+async function commands(assignment: Assignment, { body, limit, wait }: WorkerRequest): Promise<WorkerAnswer> {
+  const { channel } = assignment
+  if (channel === undefined)
+    throw new MeshError('ERR_USAGE', 'Only a job from a pull with commands=true takes commands.')
+  const request = parseCommands(body, limit)
+  const ms = Math.min(wait ?? STORE_MS, assignment.leaseMs / 3)
+  if (channel.receive(request, body.length)) {
+    if (request.leave === 'now') assignment.giveBack()
+    const ready =
+      request.push || request.more ? deliveryOf(assignment.context).job?.whenWritable() : channel.whenReadable()
+    if (ready !== undefined) await assignment.hold(ready, ms)
+  }
+  // The events of a run that has just moved to another gateway must not reach the handler.
+  await assignment.settled()
+  return { status: 200, contentType: Media.json, body: channel.answer(request) }
+}
+
 async function child(assignment: Assignment, { path, wait }: WorkerRequest, data: unknown): Promise<WorkerAnswer> {
-  const { name, agent, at, ...query } = parseQuery(path, PARAMETERS.child)
-  const options = { ...query, ...(at !== undefined && { at: parseTime(at) }) } as ChildOptions
+  const query = parseQuery(path, PARAMETERS.child)
+  const { name, agent } = query
+  const options = childOptionsOf(query)
   try {
     const done = assignment.steps.child(required('name', name), required('agent', agent), data, options)
     const result = await assignment.hold(done, Math.min(wait ?? STORE_MS, assignment.leaseMs / 3))
@@ -190,18 +217,8 @@ function errorAnswer(error: unknown): WorkerAnswer {
   return failure(error, { thrown: true, error: membersOf(error) })
 }
 
-/** A handler on a node may have thrown any value, and the main fields of an `Error` are not enumerable. */
-function membersOf(error: unknown): object {
-  const { name, message } = toRemoteShape(error)
-  if (typeof error !== 'object' || Array.isArray(error)) return { message }
-  if (!(error instanceof Error)) return { ...error, message }
-  const cause = error.cause instanceof Error ? membersOf(error.cause) : error.cause
-  return { ...error, name, message, code: propertyOf(error, 'code'), status: propertyOf(error, 'status'), cause }
-}
-
 function failure(error: unknown, members: object): WorkerAnswer {
-  const body = toPlainText({ ...problemOf(error), status: FAILED, ...members })
-  return { status: FAILED, contentType: Media.problem, body }
+  return refusal(error, FAILED, members)
 }
 
 function required<T>(name: string, value: T | undefined): T {

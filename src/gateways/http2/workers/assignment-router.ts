@@ -106,7 +106,8 @@ export class AssignmentRouter {
     const { op, caller, path, contentType, dataForm, wait, body, action, signal } = request
     // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
     if (ticket.job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
-    const held = action === 'extend' ? (wait ?? 0) : action === 'child' || isWait(action, path) ? (wait ?? STORE_MS) : 0
+    const mayHold = action === 'child' || action === 'commands' || isWait(action, path)
+    const held = action === 'extend' ? (wait ?? 0) : mayHold ? (wait ?? STORE_MS) : 0
     const timeout = ticket.job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
     const hold = signal && randomUUID()
     const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
@@ -152,6 +153,7 @@ export class AssignmentRouter {
       key,
       from: this.#host.isLeaving ? undefined : former,
       instance: () => this.#host.instanceOf(caller, ticket),
+      isReplayed: ticket.commands === true,
       isWanted: () => clock.monotonic() < deadline
     })
       .catch((error: unknown) => {

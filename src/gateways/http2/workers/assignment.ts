@@ -4,6 +4,7 @@ import { toContext } from '../../../../protocols/envelope/cloudevents.ts'
 import { toPlainText } from '../../../../protocols/envelope/json/json.ts'
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
+import type { LateUndo } from '../../../../protocols/http2/commands.ts'
 import type { JobFailure } from '../../../../protocols/http2/jobs.ts'
 import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
@@ -14,9 +15,10 @@ import type { Clock, Timer } from '../../../base/ports.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { transientOf } from '../../../delivery/transient-error.ts'
 import { checkDelay } from '../../../messaging/options/options.ts'
-import type { PortableRun } from '../../../messaging/point-to-point/inbound.ts'
-import { isJsonObject } from '../../json-values.ts'
+import type { JobOutput, PortableRun } from '../../../messaging/point-to-point/inbound.ts'
+import { CommandChannel } from './command-channel.ts'
 import { LeasedSteps } from './leased-steps.ts'
+import { dataMemberOf, withLowerCaseHeaders } from './worker-values.ts'
 
 /** How long a request waits for the voters. */
 export const STORE_MS = 10_000
@@ -25,6 +27,7 @@ export const PENDING: unique symbol = Symbol('pending')
 
 export interface AssignmentHost extends StepHost {
   readonly clock: Clock
+  readonly usesCommands: boolean
   ended(assignment: Assignment): void
 }
 
@@ -33,21 +36,22 @@ export function leaseKeyOf(id: string, caller: string): string {
   return digestOf(`${id}/${caller}`).toString('base64url')
 }
 
-/** Data as a member of a JSON event. */
-export function dataMemberOf(data: unknown): object {
-  return data instanceof Uint8Array ? { data_base64: Buffer.from(data).toString('base64') } : { data: data ?? null }
-}
-
 /** The message or request that the handler runs. */
 export function deliveryOf(context: ReceiveContext | CallContext): WorkItem {
   return context instanceof CallContext ? context.call : context.inbound
+}
+
+/** An undo stays at its gateway, because its replay depends on which steps are undone already. */
+export function portableJobOf(context: ReceiveContext | CallContext): JobOutput | undefined {
+  const { job } = deliveryOf(context)
+  return job?.isUndo ? undefined : job
 }
 
 /**
  * One handler run that an HTTP worker performs under a lease.
  *
  * Invariants: the run ends exactly once. It keeps its routing key until the worker has answered, has been told of a
- * cancellation, or has let the lease expire.
+ * cancellation, or has let the lease expire. With a `channel`, it also lasts for the steps that outlive the handler.
  */
 export class Assignment {
   readonly key: string
@@ -55,8 +59,9 @@ export class Assignment {
   readonly result: unknown
   readonly context: ReceiveContext | CallContext
   readonly steps: LeasedSteps
-  /** Set for a replicated job. */
+  /** Set for a replicated job that can move. */
   readonly run: PortableRun | undefined
+  readonly channel: CommandChannel | undefined
   leaseMs = 0
   readonly #host: AssignmentHost
   readonly #outcome: Outcome
@@ -79,13 +84,45 @@ export class Assignment {
     this.#outcome = this.#kind === 'stream' ? streamedOutcome() : singleOutcome()
     this.result = this.#outcome.result
     this.steps = new LeasedSteps(() => new Steps(item, context, host), item.job)
-    this.run = item.job?.makePortable(portable)
-    this.#nextPart = this.run?.nextPart ?? 0
+    this.run = portableJobOf(context)?.makePortable(portable)
+    this.#nextPart = this.run?.nextPart() ?? 0
+    this.channel = host.usesCommands ? this.#openChannel(item) : undefined
     context.signal.addEventListener('abort', () => {
       if (this.leaseMs === 0) this.withdraw(context.signal.reason)
       // The leader has moved on, so a replicated job need not keep its key.
       else if (this.run !== undefined) this.abandon(context.signal.reason)
       else this.#interrupted.abort()
+    })
+  }
+
+  #openChannel(item: WorkItem): CommandChannel {
+    const { context, run } = this
+    const { job } = item
+    const end = (): void => this.reply(undefined)
+    const started = (result: Promise<unknown>): void => {
+      if (job?.isUndo)
+        result.then(
+          () => job.steps!.replayEnded(),
+          (error) => job.steps!.replayEnded(error)
+        )
+      else if (run !== undefined) result.then(this.#outcome.resolve, this.#outcome.reject)
+      else
+        result.then(
+          (data) => this.reply(data),
+          (error) => this.abandon(error)
+        )
+    }
+    if (job?.isUndo) job.stranded.catch(end)
+    else void run?.ended.then(end)
+    const steps = new Steps(item, context, this.#host)
+    return new CommandChannel({
+      clock: this.#host.clock,
+      context,
+      job,
+      run,
+      steps,
+      isRequest: this.#kind !== 'message',
+      started
     })
   }
 
@@ -96,9 +133,9 @@ export class Assignment {
 
   /** The assignment as JSON. Throws `ERR_UNREPRESENTABLE`. */
   describe(id: string, message: Message, lease: number): string {
-    const { attempt, deadline = null, sender } = this.context
+    const { attempt, deadline = null, sender, tenant } = this.context
     const event = { ...toContext(message), ...dataMemberOf(message.data) }
-    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, event, stepErrors: true })
+    return toPlainText({ id, kind: this.#kind, attempt, lease, deadline, sender, tenant, event, stepErrors: true })
   }
 
   /** Why the worker must stop, if it must. The caller tells the worker, so a cancelled run ends here. */
@@ -142,6 +179,11 @@ export class Assignment {
   /** Call after the end. Resolves with false if the voters have taken the job for anything but a success. */
   async ended(): Promise<boolean | typeof PENDING> {
     return this.run === undefined || within(this.run.ended, this.#host.clock, STORE_MS)
+  }
+
+  /** Resolves at the end of the event loop iteration, when a run that is over shows it. */
+  settled(): Promise<void> {
+    return new Promise((resolve) => this.#host.clock.endOfIteration(resolve))
   }
 
   /** Resolves like `progress`, and only when the caller's window has room for the part. */
@@ -221,6 +263,27 @@ export class Assignment {
     }
   }
 
+  /** The worker is stopping, and does not wait for its handler. A job or message runs again at no charge. */
+  giveBack(): void {
+    const reason = new MeshError('ERR_STOPPED', 'The HTTP worker has stopped before its handler had finished.')
+    const { context } = this
+    if (context instanceof CallContext) context.call.interrupt?.(INTERRUPTED, reason)
+    else {
+      context.interrupt(reason)
+      context.abort(reason)
+    }
+    this.abandon(reason)
+  }
+
+  /** Call after the end. Resolves with the steps that the worker has to undo by itself. */
+  async lateUndos(): Promise<readonly LateUndo[]> {
+    const { steps } = deliveryOf(this.context).job ?? {}
+    if (steps === undefined || !this.channel?.handler.hasUndo) return []
+    await this.settled()
+    await within(steps.whenUndone(), this.#host.clock, STORE_MS)
+    return this.channel.handler.lateUndos
+  }
+
   /** The gateway is stopping. */
   interrupt(reason: MeshError): void {
     if (this.run !== undefined && this.context instanceof CallContext) this.context.call.interrupt!(INTERRUPTED, reason)
@@ -253,24 +316,11 @@ export class Assignment {
     this.#over = true
     this.#timer?.cancel()
     this.steps.close()
+    this.channel?.handler.close()
     this.#host.ended(this)
     this.#interrupted.abort(ENDED)
     return true
   }
-}
-
-/** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */
-function withLowerCaseHeaders(error: unknown): unknown {
-  if (!isPlainObject(error)) return error
-  const { headers, response, cause } = error
-  const lowered = isPlainObject(headers)
-    ? Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]))
-    : headers
-  return { ...error, headers: lowered, response: withLowerCaseHeaders(response), cause: withLowerCaseHeaders(cause) }
-}
-
-function isPlainObject(value: unknown): value is Record<string, unknown> {
-  return isJsonObject(value) && Object.getPrototypeOf(value) === Object.prototype
 }
 
 /** Without a reason, `abort()` would create an exception for each assignment. */

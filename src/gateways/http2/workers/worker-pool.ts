@@ -1,6 +1,7 @@
 /** Assigns an agent's work to the HTTP workers that poll for them. */
 
 import { randomUUID } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
@@ -10,6 +11,7 @@ import { problemOf } from '../../../../protocols/http2/problem.ts'
 import type { Agent } from '../../../agent/agent.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
 import type { ExternalSlots } from '../../../agent/handlers/handler-queue.ts'
+import { pause } from '../../../agent/handlers/step-options.ts'
 import type { StepHost } from '../../../agent/handlers/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import { RETURNED } from '../../../agent/work-item.ts'
@@ -19,7 +21,7 @@ import { validating } from '../../../contracts/validate.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../listener/exchange.ts'
 import { refuse } from '../refuse.ts'
-import { Assignment, type AssignmentHost, deliveryOf, leaseKeyOf, PENDING } from './assignment.ts'
+import { Assignment, type AssignmentHost, deliveryOf, leaseKeyOf, PENDING, portableJobOf } from './assignment.ts'
 import { type KnownContracts, PoolContract } from './pool-contract.ts'
 
 /** The most assignments of each kind that one pool runs at once. */
@@ -76,10 +78,12 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   #rotation: Timer | undefined
   #sender: Agent | undefined
   #idleTimer: Timer | undefined
+  readonly #closing = new AbortController()
   #closed: { reason: unknown } | undefined
 
   constructor(components: GatewayComponents, options: WorkerPoolOptions) {
     this.clock = components.clock
+    setMaxListeners(0, this.#closing.signal)
     this.#components = components
     this.#options = options
     const { agent, types, maxDuration } = options.spec
@@ -88,6 +92,10 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     const handle = Object.fromEntries((types ?? ['*']).map((type) => [type, handler]))
     this.#agent = components.register(agent, { receive: types === undefined ? handler : handle, handle }, this)
     this.#agent.catch((error: unknown) => this.close(error))
+  }
+
+  get usesCommands(): boolean {
+    return this.#options.spec.commands === true
   }
 
   get free(): number {
@@ -144,14 +152,17 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     if (!this.#leased.delete(assignment)) return
     const { assignments } = this.#options
     const forget = (): boolean => assignments.get(assignment.key) === assignment && assignments.delete(assignment.key)
+    // The worker may be between two requests, and still has to hear of the steps that it must undo.
+    const forgetLater = (): unknown => pause(this.clock, MIN_IDLE_MS, this.#closing.signal).then(forget, forget)
     if (assignment.run === undefined) forget()
-    else void assignment.run.ended.then(forget)
+    else void assignment.run.ended.then(assignment.channel?.handler.hasUndo ? forgetLater : forget)
     this.watchIdle()
   }
 
   close(reason: unknown): void {
     if (this.#closed) return
     this.#closed = { reason }
+    this.#closing.abort(reason)
     this.#contract.close()
     this.#idleTimer?.cancel()
     this.#rotation?.cancel()
@@ -174,9 +185,9 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
       throw new MeshError('ERR_UNSUPPORTED', `The handler for "${message.type}" answers with a stream. ${advice}`)
     }
     const { job } = deliveryOf(context as CallContext)
-    if (job?.isUndo) {
-      const advice = 'Host the agent only with TypeScript handlers if its steps have an undo.'
-      throw new MeshError('ERR_UNSUPPORTED', `An HTTP worker cannot undo the steps of job "${message.id}". ${advice}`)
+    if (job?.isUndo && !this.usesCommands) {
+      const advice = 'Host the agent only with TypeScript handlers, the Python package or the route commands.'
+      throw new MeshError('ERR_UNSUPPORTED', `This HTTP worker cannot undo the steps of job "${message.id}". ${advice}`)
     }
     const resumed = job?.portable
     if (resumed !== undefined)
@@ -207,7 +218,7 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     context.signal.throwIfAborted()
     const { spec, caller } = this.#options
     const own = context as ReceiveContext | CallContext
-    const job = deliveryOf(own).job && message.id
+    const job = portableJobOf(own) && message.id
     const id = encodeTicket({ peer: this.#components.peer, nonce: randomUUID(), ...spec, job })
     const assignment = new Assignment(own, [leaseKeyOf(id, caller), this.#leaseMs], this)
     const offer = { id, message, isReady: assignment.run === undefined }

@@ -54,7 +54,8 @@ export class WorkerRoutes implements AssignmentRouterHost {
   pull(exchange: HttpExchange, caller: string, agent: string): void {
     this.checkHost(caller, agent)
     const query = parseQuery(exchange.path, PARAMETERS.jobs)
-    const { lease = DEFAULT_LEASE_MS, maxDuration, idempotent, confirm = false, type = [], stream = [] } = query
+    const { lease = DEFAULT_LEASE_MS, maxDuration, idempotent, type = [], stream = [] } = query
+    const commands = query.commands || undefined
     const [types, streams] = [[...type, ...stream], stream].map((list) =>
       list.length === 0 || type.includes('*') ? undefined : [...new Set(list)].sort()
     )
@@ -62,7 +63,8 @@ export class WorkerRoutes implements AssignmentRouterHost {
       throw new MeshError('ERR_USAGE', `The types of a pull exceed ${MAX_TYPES_BYTES} bytes. Pull all types instead.`)
     // A draining gateway gets no new assignments, so it must not keep a worker from the others.
     const wait = Math.max(this.isLeaving ? 0 : pollTimeOf(exchange.headers), MIN_WAIT_MS)
-    this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration }).pull(exchange, lease, wait, confirm)
+    const pool = this.#poolOf(caller, { agent, types, streams, idempotent, maxDuration, commands })
+    pool.pull(exchange, lease, wait, commands ?? query.confirm ?? false)
   }
 
   async update(exchange: HttpExchange, caller: string, id: string, action: JobAction, body: Uint8Array): Promise<void> {
@@ -128,8 +130,8 @@ export class WorkerRoutes implements AssignmentRouterHost {
 }
 
 /** Has its members in a fixed order, and no others. */
-function specOf({ agent, types, streams, idempotent, maxDuration }: PoolSpec): PoolSpec {
-  return { agent, types, streams, idempotent, maxDuration }
+function specOf({ agent, types, streams, idempotent, maxDuration, commands }: PoolSpec): PoolSpec {
+  return { agent, types, streams, idempotent, maxDuration, commands }
 }
 
 type Content = Record<'contentType' | 'dataForm', string | undefined>

@@ -1,0 +1,266 @@
+/** Stands in for a handler that runs in an HTTP worker, and makes its calls as a handler on a node would. */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
+import {
+  type Command,
+  type CommandOf,
+  HANDLER_FRAME,
+  type LateUndo,
+  type WorkerEvent
+} from '../../../../protocols/http2/commands.ts'
+import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
+import type { Steps } from '../../../agent/handlers/steps.ts'
+import type { Context } from '../../../agent/types.ts'
+import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
+import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
+import { type CallTiming, Step, type StepContext } from '../../../messaging/step.ts'
+import type { OpenWait, WaitInterest } from '../../../messaging/wait-interest.ts'
+import { childOptionsOf, dataIn, dataMemberOf, describedError, membersOf } from './worker-values.ts'
+
+type CallCommand = CommandOf<'step' | 'child' | 'sleep' | 'wait'>
+
+export interface RemoteHandlerComponents {
+  readonly context: Pick<Context, 'signal' | 'progress' | 'working' | 'postpone' | 'nak' | 'term'>
+  /** Undefined for a message or request that is not a job. */
+  readonly job: JobOutput | undefined
+  readonly isRequest: boolean
+  readonly steps: Steps
+  emit(event: WorkerEvent): void
+  /** The command no longer waits. */
+  applied(command: Command): void
+  /** A step's function has begun, or a call has ended. */
+  advanced(): void
+}
+
+/** One call of a worker's function: the handler, a step's function or an undo. */
+interface Frame {
+  /** Those that have not taken effect, oldest first. */
+  readonly commands: Set<Command>
+  /** Set once this gateway has called the function. */
+  entry?: {
+    readonly call: Call | undefined
+    readonly context: StepContext | undefined
+    readonly end: PromiseWithResolvers<unknown>
+    /** Runs code as a part of the function. */
+    readonly within: ReturnType<typeof AsyncLocalStorage.snapshot>
+  }
+  /** The call whose outcome the function has had last. */
+  last?: number
+}
+
+interface Call {
+  readonly id: number
+  readonly hasUndo: boolean
+  state: 'new' | 'entered' | 'ended'
+  /** The error that it has ended with, and the last one that its own function has thrown. */
+  error?: unknown
+  thrown?: unknown
+}
+
+/**
+ * Invariant: a command takes effect in its frame's order, and only after the outcome that it has followed in the
+ * worker. A gateway that takes over a job can therefore rebuild this state from the commands and the stored steps, and
+ * the worker's handler does not notice the move.
+ */
+export class RemoteHandler {
+  /** Set while a call is being made. */
+  timing: CallTiming | undefined
+  readonly lateUndos: LateUndo[] = []
+  readonly #components: RemoteHandlerComponents
+  readonly #frames = new Map<string, Frame>()
+  readonly #calls = new Map<number, Call>()
+  /** The open waits, each with the function that gives up the handler's interest in it. */
+  readonly #waits = new Map<number, { readonly interest: WaitInterest; release(): void }>()
+  readonly #dropped = new Set<number>()
+  #isBusy = false
+  #hasVerdict = false
+
+  constructor(components: RemoteHandlerComponents) {
+    this.#components = components
+  }
+
+  /** Settles as the worker's handler does. */
+  run(): Promise<unknown> {
+    return this.#enter({ kind: 'run', frame: HANDLER_FRAME })
+  }
+
+  /** `isBusy` says that the handler also awaits something that is not stored. */
+  take(commands: readonly Command[], isBusy: boolean): void {
+    const frames = new Set<Frame>()
+    for (const command of commands) {
+      if (command.op === 'drop') this.#dropped.add(command.call)
+      const frame = this.#frameOf(command.frame)
+      frame.commands.add(command)
+      frames.add(frame)
+    }
+    if (isBusy !== this.#isBusy) {
+      this.#isBusy = isBusy
+      for (const [call, { interest }] of this.#waits) this.#await(call, interest)
+    }
+    for (const frame of frames) this.#advance(frame)
+  }
+
+  /** Whether the worker may be running a function that this gateway is still to call. `steps` are the candidates. */
+  isBehind(steps: readonly number[]): boolean {
+    const hasQueued = this.#frames.values().some(({ entry, commands }) => entry !== undefined && commands.size > 0)
+    return hasQueued || steps.some((id) => this.#calls.get(id)?.state === 'new')
+  }
+
+  get hasUndo(): boolean {
+    return this.#calls.values().some(({ hasUndo }) => hasUndo)
+  }
+
+  /** The worker will report nothing more. An aborted step with an undo counts as returned, because it still may. */
+  close(): void {
+    for (const { entry } of this.#frames.values()) {
+      if (entry?.call?.hasUndo && entry.context!.signal.aborted) entry.end.resolve(undefined)
+      else entry?.end.reject(ATTEMPT_OVER)
+    }
+  }
+
+  #frameOf(id: string): Frame {
+    return this.#frames.get(id) ?? this.#frames.set(id, { commands: new Set() }).get(id)!
+  }
+
+  #enter(event: WorkerEvent & { frame: string }, call?: Call, context?: StepContext): Promise<unknown> {
+    const { emit, advanced } = this.#components
+    const frame = this.#frameOf(event.frame)
+    const end = Promise.withResolvers<unknown>()
+    const abort = (): void => emit({ kind: 'abort', frame: event.frame })
+    frame.entry = { call, context, end, within: AsyncLocalStorage.snapshot() }
+    if (call?.state === 'new') call.state = 'entered'
+    // A frame that has commands already began before the job moved here.
+    if (frame.commands.size === 0) emit(event)
+    context?.signal.addEventListener('abort', abort)
+    this.#advance(frame)
+    advanced()
+    return end.promise.finally(() => context?.signal.removeEventListener('abort', abort))
+  }
+
+  #advance(frame: Frame): void {
+    const { commands, entry } = frame
+    if (entry === undefined) return
+    for (const command of commands) {
+      if (command.after !== undefined && this.#calls.get(command.after)?.state !== 'ended') return
+      commands.delete(command)
+      try {
+        entry.within(() => this.#apply(command, frame))
+      } catch (error) {
+        entry.end.reject(error)
+      }
+      this.#components.applied(command)
+    }
+  }
+
+  #apply(command: Command, frame: Frame): void {
+    const { context } = this.#components
+    const { end, context: step } = frame.entry!
+    const { op } = command
+    if (op === 'drop') this.#waits.get(command.call)?.release()
+    else if (op === 'progress') context.progress(dataIn(command))
+    else if (op === 'used') step?.used?.(command.amounts)
+    else if (op === 'working') context.working()
+    else if (op === 'return') end.resolve(dataIn(command))
+    else if (op === 'throw') this.#throw(command, frame)
+    else if (op === 'term') context.term(command.reason)
+    else if (op === 'postpone' || op === 'nak') context[op](command.ms!)
+    else void this.#call(command, frame)
+    this.#hasVerdict ||= op === 'term' || op === 'postpone' || op === 'nak'
+  }
+
+  #throw({ error: members, causes = [], final }: CommandOf<'throw'>, frame: Frame): void {
+    const { context, job, isRequest } = this.#components
+    const { end, call } = frame.entry!
+    const errors = causes.flatMap((id) => this.#calls.get(id)?.error ?? [])
+    const error = members === undefined ? (errors[0] ?? ATTEMPT_OVER) : describedError(members, errors)
+    if (call !== undefined) {
+      call.thrown = error
+      if (final) job?.steps?.markFinal(error)
+    } else if (final && !isRequest && !job?.isUndo) {
+      context.term(toRemoteShape(error).message)
+      this.#hasVerdict = true
+    }
+    if (call === undefined && this.#hasVerdict) end.resolve(undefined)
+    else end.reject(error)
+  }
+
+  async #call(command: CallCommand, frame: Frame): Promise<void> {
+    const id = command.call
+    if (this.#calls.has(id)) return frame.entry!.end.reject(new MeshError('ERR_USAGE', `The call ${id} is repeated.`))
+    const call: Call = { id, hasUndo: command.op === 'step' && command.undo === true, state: 'new' }
+    let event: WorkerEvent
+    this.#calls.set(id, call)
+    try {
+      this.timing = command.after !== frame.last ? 'crossed' : command.timed ? 'timed' : undefined
+      const outcome = this.#begin(command, call)
+      this.timing = undefined
+      const value = await outcome
+      const taken = command.op === 'wait' ? (value as { name: string; data: unknown } | undefined) : undefined
+      event = {
+        kind: 'value',
+        call: id,
+        ...(taken && { name: taken.name }),
+        ...dataMemberOf(taken ? taken.data : value)
+      }
+    } catch (error) {
+      call.error = error
+      const members = error !== ATTEMPT_OVER && { error: membersOf(error), own: error === call.thrown }
+      event = { kind: 'error', call: id, ...members }
+    }
+    call.state = 'ended'
+    frame.last = id
+    this.#waits.delete(id)
+    // A command that follows the outcome shows that the worker has had it from another gateway.
+    if (frame.commands.values().next().value?.after !== id) this.#components.emit(event)
+    this.#advance(frame)
+    this.#components.advanced()
+  }
+
+  /** Makes the call before its first `await`. */
+  async #begin(command: CallCommand, call: Call): Promise<unknown> {
+    const { steps } = this.#components
+    if (command.op === 'step') {
+      const { name, retries, timeout, uses } = command
+      const undo = call.hasUndo ? (value: unknown, context: StepContext) => this.#undo(call, value, context) : undefined
+      const work = (context: StepContext): Promise<unknown> => {
+        const frame = `${call.id}.${Step.current!.failedCalls}`
+        return this.#enter({ kind: 'run', frame, call: call.id, idempotencyKey: context.idempotencyKey }, call, context)
+      }
+      return steps.step(name, work, { retries, timeout, uses, undo })
+    }
+    if (command.op === 'child') {
+      const { name, agent, query = '', timeout } = command
+      const options = childOptionsOf(parseQuery(`?${query}`, PARAMETERS.child))
+      return steps.child(name, agent, dataIn(command), { ...options, timeout })
+    }
+    const time = command.until === undefined ? command.ms : new Date(command.until)
+    const { outcome, interest }: OpenWait =
+      command.op === 'sleep' ? steps.sleep(command.name, time!) : steps.waitFor(command.names, { timeout: time })
+    this.#await(call.id, interest)
+    return outcome
+  }
+
+  /** A listener takes notifications too, but keeps its job on the worker. */
+  #await(call: number, interest: WaitInterest): void {
+    this.#waits.get(call)?.release()
+    if (this.#dropped.has(call)) this.#waits.delete(call)
+    else this.#waits.set(call, { interest, release: this.#isBusy ? listen(interest) : interest.hold() })
+  }
+
+  #undo(call: Call, value: unknown, context: StepContext): unknown {
+    const { idempotencyKey } = context
+    if (!this.#components.job!.isUndo) return void this.lateUndos.push({ call: call.id, idempotencyKey })
+    const event = { kind: 'undo', frame: `${call.id}.undo`, call: call.id, idempotencyKey } as const
+    return this.#enter({ ...event, ...dataMemberOf(value) }, { id: call.id, hasUndo: false, state: 'new' }, context)
+  }
+}
+
+function listen(interest: WaitInterest): () => void {
+  let isListening = true
+  interest.listen(1)
+  return () => {
+    if (isListening) interest.listen(-1)
+    isListening = false
+  }
+}

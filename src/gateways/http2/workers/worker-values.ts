@@ -1,0 +1,54 @@
+/** Converts data and errors between a worker's JSON and the values that a handler on a node would have. */
+
+import { propertyOf, toRemoteShape } from '../../../../protocols/errors.ts'
+import type { DataMembers } from '../../../../protocols/http2/commands.ts'
+import { type PARAMETERS, parseTime, type Query } from '../../../../protocols/http2/query.ts'
+import type { ChildOptions } from '../../../agent/types.ts'
+import { isJsonObject } from '../../json-values.ts'
+
+/** Data as a member of a JSON event. */
+export function dataMemberOf(data: unknown): DataMembers {
+  return data instanceof Uint8Array ? { data_base64: Buffer.from(data).toString('base64') } : { data: data ?? null }
+}
+
+export function dataIn({ data, data_base64 }: DataMembers): unknown {
+  return data_base64 === undefined ? data : new Uint8Array(Buffer.from(data_base64, 'base64'))
+}
+
+/** Throws `ERR_USAGE`. */
+export function childOptionsOf({ name: _, agent: __, at, ...query }: Query<typeof PARAMETERS.child>): ChildOptions {
+  return { ...query, ...(at !== undefined && { at: parseTime(at) }) } as ChildOptions
+}
+
+/** A handler on a node may have thrown any value, and the main fields of an `Error` are not enumerable. */
+export function membersOf(error: unknown, outer: readonly unknown[] = []): object {
+  const { name, message } = toRemoteShape(error)
+  if (typeof error !== 'object' || Array.isArray(error) || outer.includes(error)) return { message }
+  if (!(error instanceof Error)) return { ...error, message }
+  const inner = (one: unknown): unknown => (one instanceof Error ? membersOf(one, [...outer, error]) : one)
+  const [code, status, child, errors] = ['code', 'status', 'child', 'errors'].map((key) => propertyOf(error, key))
+  const causes = { cause: inner(error.cause), errors: Array.isArray(errors) ? errors.map(inner) : errors }
+  return { ...error, name, message, code, status, child, ...causes }
+}
+
+/** The error that a worker has described. `causes` are the errors of calls that it wraps. */
+export function describedError(members: Record<string, unknown>, causes: readonly unknown[]): Error {
+  const wrapped = causes.length > 1 ? { cause: undefined, errors: causes } : causes.length > 0 && { cause: causes[0] }
+  const { name = 'Error', message } = members
+  const fields = { stack: `${name}: ${message}`, ...(withLowerCaseHeaders(members) as object), ...wrapped }
+  return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields))
+}
+
+/** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */
+export function withLowerCaseHeaders(error: unknown): unknown {
+  if (!isPlainObject(error)) return error
+  const { headers, response, cause } = error
+  const lowered = isPlainObject(headers)
+    ? Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]))
+    : headers
+  return { ...error, headers: lowered, response: withLowerCaseHeaders(response), cause: withLowerCaseHeaders(cause) }
+}
+
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  return isJsonObject(value) && Object.getPrototypeOf(value) === Object.prototype
+}
