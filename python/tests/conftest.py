@@ -6,6 +6,7 @@ from collections.abc import Iterator
 import httpx
 import pytest
 from cluster import PATIENCE_SECONDS, Cluster, Proxy
+from workers import Pool
 
 
 @pytest.fixture(scope="session")
@@ -48,3 +49,11 @@ def without_user_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keeps the tests away from a developer's own mesh."""
     monkeypatch.delenv("MESH_URL", raising=False)
     monkeypatch.delenv("MESH_TOKEN", raising=False)
+
+
+@pytest.fixture
+def pool(agent: str, http: httpx.Client) -> Iterator[Pool]:
+    """Workers of `agent` behind the proxy, which stop at the end of the test."""
+    pool = Pool(agent, http)
+    yield pool
+    pool.close()

@@ -1,0 +1,380 @@
+"""Runs one attempt of a handler. The gateway decides what runs and in which order, and this module carries it out."""
+
+import asyncio
+import contextlib
+import contextvars
+import itertools
+import queue
+import threading
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import httpx
+
+from . import _thrown
+from ._channel import Channel, Command, log
+from ._loop import Quiet, is_gathering, timer_contexts
+from ._slots import Slots
+from .errors import MeshError
+
+# How long a thread has for its next call, before the gateway goes on without it.
+_THREAD_REACTION_SECONDS = 0.003
+
+Event = dict[str, Any]
+
+
+class Interrupted(asyncio.CancelledError):
+    """Unwinds a handler whose attempt is over. Like any cancellation, it passes `except Exception`."""
+
+
+@dataclass(eq=False)
+class Frame:
+    """One call of the handler, of a step's function or of an undo."""
+
+    attempt: "Attempt"
+    id: str
+    call: "Call | None" = None
+    idempotency_key: str | None = None
+    cancelled: threading.Event = field(default_factory=threading.Event)
+    task: asyncio.Task[Any] | None = None
+    thread: int | None = None
+    after: int | None = None
+    """The call whose outcome it has had last."""
+    is_reacting: bool = True
+    has_ended: bool = False
+    names: dict[str, bool] = field(default_factory=dict)
+    """The names of its calls, each with whether another thread has used it."""
+
+    @property
+    def is_undo(self) -> bool:
+        return self.id.endswith(".undo")
+
+
+@dataclass(eq=False)
+class Call:
+    """A step, child or wait. A thread gets its events in `inbox`, and a task its outcome in `future`."""
+
+    frame: Frame
+    members: dict[str, Any]
+    data: bytes = b""
+    function: Callable[[], Any] | None = None
+    undo: Callable[[Any], Any] | None = None
+    context: contextvars.Context = field(default_factory=contextvars.copy_context)
+    inbox: "queue.SimpleQueue[Event | Frame] | None" = None
+    future: "asyncio.Future[Event] | None" = None
+    is_branch: bool = False
+    """It was made by another task or thread than that of its frame."""
+    id: int = 0
+    thrown: BaseException | None = None
+    returned: list[Any] = field(default_factory=list)
+    """The encoded value, once the function of a step with an undo has returned."""
+
+
+FRAME: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoenix_mesh.frame", default=None)
+
+
+class Unstorable(Exception):
+    """Wraps an error that a retry would meet again."""
+
+
+class Attempt:
+    """All methods run on the event loop's thread, unless they say otherwise."""
+
+    def __init__(
+        self,
+        pulled: Event,
+        client: httpx.AsyncClient,
+        slots: Slots,
+        quiet: Quiet,
+        start_frame: Callable[[Frame, Event], None],
+    ) -> None:
+        """`start_frame` calls the function of a new frame, in a task or a thread."""
+        self.pulled = pulled
+        self.client = client
+        self.loop = asyncio.get_running_loop()
+        self.thread = threading.get_ident()
+        self.root = Frame(self, "0")
+        self.channel = Channel(client, f"/jobs/{pulled['id']}", pulled["lease"] / 1000, self)
+        self.is_over = False
+        self.has_failed = False
+        self._start_frame = start_frame
+        self._slots = slots
+        self._has_slot = False
+        self._quiet = quiet
+        self._ids = itertools.count(1)
+        self._frames: dict[str, Frame] = {}
+        self._started: set[str] = set()
+        self._open: dict[int, Call] = {}
+        self._waits: dict[int, Call] = {}
+        self._undoable: dict[int, Call] = {}
+        self._errors: dict[int, tuple[BaseException, int]] = {}
+        self._reacting: list[Frame] = []
+        self._reacting_threads = 0
+        self._unclaimed: list[Event] = []
+        self._leave: str | None = None
+        self._is_ending = False
+        self._changed = asyncio.Event()
+
+    async def run(self) -> None:
+        """Returns once the attempt is over and all its functions have ended."""
+        await self._slots.take_first()
+        self._has_slot = True
+        try:
+            end: Event = {}
+            try:
+                end = await self.channel.run(self._quiet.wait)
+            except MeshError as error:
+                log.error("The attempt of job %r was given up: %s", self.pulled["event"]["id"], error)
+            finally:
+                self._stop()
+            await self._until(lambda: not self._frames)
+            for late in end.get("undo", []):
+                await self._undo_unstored(late)
+        finally:
+            if self._has_slot:
+                self._slots.release()
+
+    def leave(self, how: str) -> None:
+        self._leave = how
+        self.channel.flush()
+
+    def soon(self, function: Callable[..., None], *args: Any) -> None:
+        """Calls the function on the loop's thread. Any thread may call this."""
+        if threading.get_ident() == self.thread:
+            return function(*args)
+        with contextlib.suppress(RuntimeError):
+            self.loop.call_soon_threadsafe(function, *args, context=contextvars.Context())
+
+    # ---- commands ----------------------------------------------------------------------------------------------------
+
+    def send(self, frame: Frame, members: Event, data: bytes = b"") -> None:
+        if self.is_over:
+            return
+        self._is_ending |= members["op"] in ("postpone", "nak", "term")
+        place = {"frame": frame.id} | ({"after": frame.after} if frame.after else {})
+        self.channel.send(Command({key: one for key, one in members.items() if one is not None} | place, data))
+
+    def begin(self, call: Call) -> None:
+        frame = call.frame
+        self._thread_reacted(call.inbox is not None)
+        if self.is_over:
+            # A loop that catches everything must not keep the processor busy.
+            self.loop.call_later(0.1, self._deliver, call, {"kind": "error"})
+            return
+        for event in self._unclaimed:
+            if event["name"] in call.members.get("names", ()):
+                self._unclaimed.remove(event)
+                return self._deliver(call, event)
+        call.id = next(self._ids)
+        self._open[call.id] = call
+        if call.members["op"] in ("sleep", "wait"):
+            self._waits[call.id] = call
+        if call.undo is not None:
+            self._undoable[call.id] = call
+        self.send(frame, {**call.members, "call": call.id, "timed": None if frame.is_reacting else True}, call.data)
+        self._note_reaction(frame)
+        call.data = b""
+
+    def drop(self, call: Call) -> None:
+        """Its caller was cancelled. A step or child goes on, because it is paid for, but a wait takes nothing."""
+        if self._waits.pop(call.id, None):
+            self.send(call.frame, {"op": "drop", "call": call.id})
+        elif call.future is not None and call.future.done() and not call.future.cancelled():
+            self._pass_on(call.future.result())
+
+    def end_frame(self, frame: Frame, data: bytes | None, error: BaseException | None) -> None:
+        frame.has_ended = True
+        if self.is_over and frame.is_undo and isinstance(error, Exception):
+            log.error("An undo has failed after the end of job %r.", self.pulled["event"]["id"], exc_info=error)
+        if data is not None:
+            self.send(frame, {"op": "return"}, data)
+        else:
+            assert error is not None
+            self.send(frame, {"op": "throw", **self._describe(frame, error)})
+        self._frames.pop(frame.id, None)
+        self._changed.set()
+        # The thread of a step goes on to wait for the step's outcome.
+        self._thread_reacted(frame.thread != self.thread)
+
+    def _describe(self, frame: Frame, error: BaseException) -> Event:
+        is_cancellation = isinstance(error, asyncio.CancelledError)
+        if self.is_over or (is_cancellation and (self._is_ending or frame.cancelled.is_set())):
+            return {}
+        is_final = isinstance(error, Unstorable)
+        if isinstance(error, Unstorable) and error.__cause__ is not None:
+            error = error.__cause__
+        if frame.call is not None:
+            frame.call.thrown = error
+        elif not self._is_ending:
+            self.has_failed = True
+            event = self.pulled["event"]
+            log.error("The handler for %r has failed on %r.", event["type"], event["id"], exc_info=error)
+        if id(error) in self._errors:
+            return {"causes": [self._errors[id(error)][1]]}
+        return {"error": _thrown.describe(error), "causes": self._causes_of(error), "final": is_final}
+
+    def _causes_of(self, error: BaseException) -> list[int]:
+        """The calls whose errors this one wraps."""
+        found, causes = [error], []
+        for one in found:
+            if id(one) in self._errors:
+                causes.append(self._errors[id(one)][1])
+                continue
+            members = getattr(one, "exceptions", None)
+            inner = [one.__cause__, *(members if isinstance(members, tuple | list) else ())]
+            found += [each for each in inner if isinstance(each, BaseException) and not any(each is f for f in found)]
+        return causes
+
+    def refused(self, command: Command, error: MeshError) -> Command:
+        members = command.members
+        place = {key: members[key] for key in ("frame", "after") if key in members}
+        if members["op"] in ("return", "throw", "postpone", "nak", "term"):
+            return Command({"op": "throw", **place, "error": _thrown.describe(error), "final": True})
+        if members["op"] != "drop" and members.get("call") in self._open:
+            self._waits.pop(members["call"], None)
+            self._deliver(self._open.pop(members["call"]), {"kind": "error", "error": _thrown.describe(error)})
+        else:
+            log.warning("A job's %s was dropped: %s", members["op"], error)
+        return Command({"op": "used", **place, "amounts": {}})
+
+    def state(self) -> Event:
+        for frame in self._reacting:
+            frame.is_reacting = False
+        self._reacting.clear()
+        return {"busy": self._is_busy()} | ({"leave": self._leave} if self._leave else {})
+
+    def _is_busy(self) -> bool:
+        """Whether a wait may be in a race with something that is not stored, which leaving the worker would lose."""
+        if not self._waits:
+            return False
+        counts = Counter(call.frame for call in self._waits.values())
+        for call in self._waits.values():
+            is_alone = counts[call.frame] == 1 and not is_gathering(call.frame.task)
+            if call.is_branch and (call.future is None or is_alone):
+                return True
+        if all(call.future is None for call in self._waits.values()):
+            return False
+        contexts = timer_contexts(self.loop)
+        frames = (context.get(FRAME) for context in contexts or ())
+        return contexts is None or any(one and one.attempt is self and not one.has_ended for one in frames)
+
+    # ---- events ------------------------------------------------------------------------------------------------------
+
+    async def react(self, events: list[Event]) -> None:
+        needs_slot = any(event["kind"] != "idle" for event in events)
+        if needs_slot and not self._has_slot:
+            await self._slots.take_again()
+            self._has_slot = True
+        # A timer that has just won a race makes its calls first, so that they do not seem to follow these events.
+        await self._quiet.wait()
+        self.channel.hold()
+        self._reacting_threads = 0
+        for event in events:
+            self._take(event)
+        await self._quiet.wait()
+        if self._reacting_threads > 0:
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._until(lambda: self._reacting_threads <= 0), _THREAD_REACTION_SECONDS)
+        if events[-1]["kind"] == "idle" and self._has_slot:
+            self._has_slot = False
+            self._slots.release()
+
+    def _take(self, event: Event) -> None:
+        """A gateway that has taken over the job may repeat events."""
+        kind = event["kind"]
+        if kind in ("run", "undo") and event["frame"] not in self._started:
+            calls = self._undoable if kind == "undo" else self._open
+            if "call" in event and event["call"] not in calls:
+                return
+            call = calls[event["call"]] if "call" in event else None
+            self._start(self.root if call is None else Frame(self, event["frame"], call), event)
+        elif kind == "abort" and event["frame"] in self._frames:
+            self._cancel(self._frames[event["frame"]])
+        elif kind in ("value", "error") and event["call"] in self._open:
+            call = self._open.pop(event["call"])
+            call.frame.after = call.id
+            self._note_reaction(call.frame)
+            self._waits.pop(call.id, None)
+            self._is_ending |= kind == "error" and "error" not in event
+            self._deliver(call, event)
+
+    def _start(self, frame: Frame, event: Event) -> None:
+        frame.idempotency_key = event.get("idempotencyKey")
+        self._started.add(frame.id)
+        self._frames[frame.id] = frame
+        self._note_reaction(frame)
+        self._start_frame(frame, event)
+        self._reacting_threads += frame.task is None
+
+    def _deliver(self, call: Call, event: Event) -> None:
+        if call.inbox is not None:
+            self._reacting_threads += 1
+            call.inbox.put(event)
+        elif call.future is not None and not call.future.done():
+            call.future.set_result(event)
+        else:
+            self._pass_on(event)
+
+    def _pass_on(self, event: Event) -> None:
+        """A notification whose wait was cancelled just too late goes to the next wait for its name."""
+        if "name" not in event:
+            return
+        heir = next((call for call in self._waits.values() if event["name"] in call.members.get("names", ())), None)
+        if heir is None:
+            return self._unclaimed.append(event)
+        self.drop(heir)
+        self._deliver(heir, event)
+
+    def error_in(self, call: Call, event: Event) -> BaseException:
+        """Any thread may call this."""
+        if "error" not in event:
+            return Interrupted()
+        is_own = event.get("own") and isinstance(call.thrown, Exception)
+        error = call.thrown if is_own and call.thrown is not None else _thrown.restore(event["error"])
+        if "call" in event:
+            self._errors[id(error)] = (error, call.id)
+        return error
+
+    def _note_reaction(self, frame: Frame) -> None:
+        frame.is_reacting = True
+        self._reacting.append(frame)
+
+    def _thread_reacted(self, is_thread: bool) -> None:
+        self._reacting_threads -= is_thread
+        self._changed.set()
+
+    async def _until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
+            self._changed.clear()
+            await self._changed.wait()
+
+    # ---- the end -----------------------------------------------------------------------------------------------------
+
+    def _cancel(self, frame: Frame) -> None:
+        """A step with an undo is left to finish, because an effect that was cut short could not be undone."""
+        call = frame.call
+        if call is not None and call.undo is not None and "timeout" not in call.members and not frame.is_undo:
+            return
+        frame.cancelled.set()
+        if frame.task is not None:
+            frame.task.cancel()
+
+    def _stop(self) -> None:
+        self.is_over = True
+        self.root.cancelled.set()
+        for frame in list(self._frames.values()):
+            self._cancel(frame)
+        for call in self._open.values():
+            self._deliver(call, {"kind": "error"})
+        self._open.clear()
+        self._waits.clear()
+
+    async def _undo_unstored(self, late: Event) -> None:
+        """The step has returned after the end of its job, so no other worker knows of it."""
+        call = self._undoable.get(late["call"])
+        if call is not None and call.returned:
+            event = {"kind": "undo", "idempotencyKey": late["idempotencyKey"], "data": call.returned[0]}
+            self._start(Frame(self, f"{call.id}.undo", call), event)
+            await self._until(lambda: not self._frames)

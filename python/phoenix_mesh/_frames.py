@@ -1,0 +1,203 @@
+"""Calls a user's functions: an async handler and its steps in tasks, and a plain one and its steps in threads."""
+
+import asyncio
+import contextvars
+import inspect
+import itertools
+import threading
+import typing
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import httpx
+
+from . import _stored
+from ._attempt import FRAME, Attempt, Call, Event, Frame, Interrupted, Unstorable
+from ._channel import JSON, data_in, data_member, is_outage, to_json
+from ._data import from_plain, to_plain
+from ._http import error_in
+from .errors import MeshError
+
+# A generator waits while this many of its parts have not reached a gateway.
+_MAX_UNSENT_PARTS = 256
+
+
+def plain_member(value: Any, path: str) -> bytes:
+    return data_member(value if isinstance(value, bytes) else to_plain(value, path))
+
+
+def step_value(event: Event) -> Any:
+    return _stored.decode(data_in(event))
+
+
+class Handler:
+    """A user's function for one message type."""
+
+    def __init__(self, function: Callable[[Any, Any], Any]) -> None:
+        self.function = function
+        target = function if inspect.isroutine(function) or hasattr(function, "func") else type(function).__call__
+        # A decorator may hide an async function behind a plain one.
+        kinds = (target, inspect.unwrap(target))
+        self.is_async = any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(one) for one in kinds)
+        self.is_stream = any(inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one) for one in kinds)
+        try:
+            signature = inspect.signature(function)
+            self._annotation = signature.parameters[next(iter(signature.bind(None, None).arguments))].annotation
+        except TypeError as error:
+            raise MeshError("ERR_CONFIG", f"A handler takes (data, job), but {function!r} does not: {error}") from None
+        self._globals = getattr(getattr(kinds[1], "func", kinds[1]), "__globals__", {})
+
+    def data_of(self, event: Event) -> Any:
+        """The message's data as the handler's annotation describes it. A name in that may be defined after it."""
+        holder = type("Holder", (), {"__annotations__": {"data": self._annotation}})
+        annotation = typing.get_type_hints(holder, self._globals, {}, include_extras=True)["data"]
+        try:
+            return from_plain(data_in(event), annotation)
+        except MeshError as error:
+            raise Unstorable from error
+
+
+def start_frame(frame: Frame, event: Event, handler: Handler, job: Any) -> None:
+    call = frame.call
+    context = (call.context if call else contextvars.copy_context()).copy()
+    if call is not None and event["kind"] == "run" and call.inbox is not None and "timeout" not in call.members:
+        # The caller's own thread runs it, so that the function finds that thread's connections.
+        return call.inbox.put(frame)
+    if call is None:
+        work = _handler_work(frame.attempt, handler, job)
+    else:
+        work = step_work(call) if event["kind"] == "run" else _undo_work(call, event)
+    if handler.is_async if call is None else call.future is not None:
+        context.run(FRAME.set, frame)
+        frame.thread = frame.attempt.thread
+        frame.task = context.run(asyncio.create_task, _run_in_task(frame, *work))
+        frame.task.add_done_callback(lambda _: _end_unstarted(frame))
+    else:
+        threading.Thread(target=context.run, args=(run_in_thread, frame, *work), daemon=True).start()
+
+
+def _end_unstarted(frame: Frame) -> None:
+    if not frame.has_ended:
+        frame.attempt.end_frame(frame, None, Interrupted())
+
+
+Work = tuple[Callable[[], Any], Callable[[Any], bytes]]
+"""A function, and the conversion of its result into the data member of a command."""
+
+
+def step_work(call: Call) -> Work:
+    def encode(value: Any) -> bytes:
+        encoded = _stored.encode(value, f"step {call.members['name']!r}: value")
+        if call.undo is not None:
+            call.returned = [encoded]
+        return data_member(encoded)
+
+    assert call.function is not None
+    return call.function, encode
+
+
+def _undo_work(call: Call, event: Event) -> Work:
+    undo = call.undo
+    assert undo is not None
+    return lambda: undo(step_value(event)), lambda _: b""
+
+
+def _handler_work(attempt: Attempt, handler: Handler, job: Any) -> Work:
+    def work() -> Any:
+        result = handler.function(handler.data_of(attempt.pulled["event"]), job)
+        if inspect.isasyncgen(result):
+            return _stream(attempt, result)
+        if not inspect.isgenerator(result):
+            return result
+        for index, part in enumerate(result):
+            _wait_in_thread(attempt, _send_part(attempt, index, part))
+        return None
+
+    return work, lambda result: plain_member(result, "result")
+
+
+async def _run_in_task(frame: Frame, function: Callable[[], Any], encode: Callable[[Any], bytes]) -> None:
+    try:
+        result = function()
+        while inspect.isawaitable(result):
+            result = await result
+        data = _encoded(result, encode)
+    except BaseException as error:
+        frame.attempt.end_frame(frame, None, error)
+        if isinstance(error, KeyboardInterrupt | GeneratorExit):
+            raise
+    else:
+        frame.attempt.end_frame(frame, data, None)
+
+
+def run_in_thread(frame: Frame, function: Callable[[], Any], encode: Callable[[Any], bytes]) -> None:
+    attempt = frame.attempt
+    frame.thread = threading.get_ident()
+    token = FRAME.set(frame)
+    try:
+        if attempt.is_over and not frame.is_undo:
+            raise Interrupted
+        result = function()
+        while inspect.isawaitable(result):
+            result = _wait_in_thread(attempt, result)
+        attempt.soon(attempt.end_frame, frame, _encoded(result, encode), None)
+    except BaseException as error:
+        attempt.soon(attempt.end_frame, frame, None, error)
+    finally:
+        FRAME.reset(token)
+
+
+def _encoded(result: Any, encode: Callable[[Any], bytes]) -> bytes:
+    try:
+        return encode(result)
+    except Exception as error:
+        raise Unstorable from error
+
+
+def _wait_in_thread(attempt: Attempt, awaitable: Awaitable[Any]) -> Any:
+    async def outcome() -> tuple[Any, BaseException | None]:
+        try:
+            return await awaitable, None
+        except asyncio.CancelledError as error:
+            return None, error
+
+    value, error = asyncio.run_coroutine_threadsafe(outcome(), attempt.loop).result()
+    if error is not None:
+        raise error
+    return value
+
+
+async def _stream(attempt: Attempt, parts: typing.AsyncGenerator[Any, None]) -> None:
+    indexes = itertools.count()
+    try:
+        async for part in parts:
+            await _send_part(attempt, next(indexes), part)
+    finally:
+        await parts.aclose()
+
+
+async def _send_part(attempt: Attempt, index: int, part: Any) -> None:
+    """The parts of a job are its progress. Those of a stream wait for its reader."""
+    if attempt.pulled["kind"] == "message":
+        attempt.send(attempt.root, {"op": "progress"}, plain_member(part, "part"))
+        await attempt.channel.wait_for_room(_MAX_UNSENT_PARTS)
+    else:
+        is_bytes = isinstance(part, bytes)
+        body = part if is_bytes else to_json(to_plain(part, "part"))
+        await _post_part(attempt, index, body, {"content-type": "application/octet-stream"} if is_bytes else JSON)
+    if attempt.is_over:
+        raise Interrupted
+
+
+async def _post_part(attempt: Attempt, index: int, body: bytes, headers: dict[str, str]) -> None:
+    path = f"{attempt.channel.path}/parts?index={index}"
+    while not attempt.is_over:
+        try:
+            response = await attempt.client.post(path, content=body, headers=headers)
+            if response.status_code == 204:
+                return
+            if response.status_code != 410 and not is_outage(response.status_code):
+                raise error_in(response)
+        except httpx.TransportError:
+            pass
+        await asyncio.sleep(0.1)

@@ -1,0 +1,336 @@
+"""The second argument of a handler: `Job` for a plain one, and `AsyncJob` for an async one."""
+
+import asyncio
+import inspect
+import queue
+import threading
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, overload
+
+from ._attempt import FRAME, Attempt, Call, Event, Frame, Interrupted
+from ._channel import data_in
+from ._data import from_plain
+from ._frames import plain_member, run_in_thread, step_value, step_work
+from ._http import ChildOptions, Duration, milliseconds, query_of
+from .errors import MeshError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["AsyncJob", "Interrupted", "Job", "Notification"]
+
+T = TypeVar("T")
+Amounts = Mapping[str, float]
+
+
+@dataclass(frozen=True)
+class Notification(Generic[T]):
+    name: str
+    data: T
+
+
+class _JobBase:
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+        self._names = threading.Lock()
+        self.event: dict[str, Any] = attempt.pulled["event"]
+        """The message as a CloudEvent."""
+        self.id: str = self.event["id"]
+        self.type: str = self.event["type"]
+        self.attempt: int = attempt.pulled["attempt"]
+        """Counts from 1."""
+        self.tenant: str | None = attempt.pulled.get("tenant")
+
+    @property
+    def idempotency_key(self) -> str:
+        """Within a step or an undo, a UUID that is the same in every attempt."""
+        key = self._frame.idempotency_key
+        if key is None:
+            raise MeshError("ERR_CONFIG", "job.idempotency_key exists only within the function of a step.")
+        return key
+
+    @property
+    def cancelled(self) -> threading.Event:
+        """Set once the result of the current step or handler is no longer wanted. Only a thread needs to check it."""
+        return self._frame.cancelled
+
+    def progress(self, value: Any) -> None:
+        """Stores a value that the job's followers get. It does not wait."""
+        self._send({"op": "progress"}, plain_member(value, "progress"))
+
+    def used(self, amounts: Mapping[str, float | None]) -> None:
+        """Reports what the current step has really used, such as {"tokens": 1234}. Repeated reports add up."""
+        if self._frame is self._attempt.root:
+            raise MeshError("ERR_CONFIG", "job.used() works only within the function of a step.")
+        self._send({"op": "used", "amounts": _amounts("used()", amounts)})
+
+    def working(self) -> None:
+        """Restarts the worker's `max_duration`."""
+        self._send({"op": "working"})
+
+    def postpone(self, delay: Duration) -> NoReturn:
+        """Ends the attempt. The job runs again after the delay, without using a retry."""
+        self._end({"op": "postpone", "ms": milliseconds(delay, "`delay`")})
+
+    def nak(self, delay: Duration | None = None) -> NoReturn:
+        """Ends the attempt, and uses a retry."""
+        self._end({"op": "nak", "ms": None if delay is None else milliseconds(delay, "`delay`")})
+
+    def term(self, reason: str | None = None) -> NoReturn:
+        """Fails the job without a retry."""
+        self._end({"op": "term", "reason": None if reason is None else str(reason)})
+
+    @property
+    def _frame(self) -> Frame:
+        frame = FRAME.get()
+        return frame if frame is not None and frame.attempt is self._attempt else self._attempt.root
+
+    def _send(self, members: Event, data: bytes = b"") -> None:
+        self._attempt.soon(self._attempt.send, self._frame, members, data)
+
+    def _end(self, verdict: Event) -> NoReturn:
+        self._send(verdict)
+        raise Interrupted
+
+    def _step(self, name: str, function: Any, retries: int, timeout: Any, uses: Any, undo: Any) -> Call:
+        if not callable(function):
+            if inspect.iscoroutine(function):
+                function.close()
+            raise MeshError("ERR_CONFIG", 'step() needs a function, as in job.step("ask", lambda: model(prompt)).')
+        if undo is not None and not callable(undo):
+            raise MeshError("ERR_CONFIG", "`undo` must be a function that takes the step's value.")
+        if isinstance(retries, bool) or not isinstance(retries, int) or retries < 0:
+            raise MeshError("ERR_CONFIG", f"`retries` must be an integer from 0 up, but is {retries!r}.")
+        members: Event = {"op": "step", "name": name, "retries": retries or None, "undo": True if undo else None}
+        members |= {"uses": None if uses is None else _amounts("`uses`", uses), **_timeout(timeout)}
+        return self._call(name, members, function=function, undo=undo)
+
+    def _child(self, name: str, agent: str, data: Any, timeout: Duration | None, options: Event) -> Call:
+        members = {"op": "child", "name": name, "agent": agent, "query": query_of(options), **_timeout(timeout)}
+        return self._call(name, members, data=plain_member(data, "data"))
+
+    def _sleep(self, name: str, time: Duration | datetime) -> Call:
+        return self._call(name, {"op": "sleep", "name": name, **_time(time)})
+
+    def _wait(self, names: str | Sequence[str], timeout: Duration | datetime | None) -> Call:
+        listed = [names] if isinstance(names, str) else list(names)
+        members = {"op": "wait", "names": listed, **({} if timeout is None else _time(timeout))}
+        return self._call(listed[0] if listed else "", members)
+
+    def _call(self, name: str, members: Event, **parts: Any) -> Call:
+        if not isinstance(name, str) or not name:
+            raise MeshError("ERR_CONFIG", f"A name must be a string that is not empty, but is {name!r}.")
+        frame = self._frame
+        is_other_thread = threading.get_ident() != frame.thread
+        with self._names:
+            # Timing would decide which of the calls gets which stored value.
+            if name in frame.names and (is_other_thread or frame.names[name]):
+                advice = f'Add the item\'s id, as in f"{name}-{{item.id}}".'
+                raise MeshError("ERR_CONFIG", f"A call in a thread of your own needs a name of its own. {advice}")
+            frame.names[name] = is_other_thread
+        return Call(frame, members, is_branch=is_other_thread, **parts)
+
+    def _checked(self, call: Call, event: Event) -> Event:
+        if event["kind"] == "error":
+            raise self._attempt.error_in(call, event)
+        return event
+
+
+class Job(_JobBase):
+    """Its calls block the handler's thread."""
+
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[[], Awaitable[T]],
+        *,
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: Callable[[T], object] | None = None,
+    ) -> T: ...
+
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[[], T],
+        *,
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: Callable[[T], object] | None = None,
+    ) -> T: ...
+
+    def step(
+        self, name: str, function: Any, *, retries: int = 0, timeout: Any = None, uses: Any = None, undo: Any = None
+    ) -> Any:
+        """Calls the function unless its outcome is stored, and returns the stored copy of its value."""
+        return step_value(self._run(self._step(name, function, retries, timeout, uses, undo)))
+
+    @overload
+    def child(
+        self,
+        name: str,
+        agent: str,
+        data: Any = None,
+        *,
+        returns: type[T],
+        timeout: Duration | None = None,
+        **options: "Unpack[ChildOptions]",
+    ) -> T: ...
+
+    @overload
+    def child(
+        self,
+        name: str,
+        agent: str,
+        data: Any = None,
+        *,
+        timeout: Duration | None = None,
+        **options: "Unpack[ChildOptions]",
+    ) -> Any: ...
+
+    def child(
+        self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
+    ) -> Any:
+        """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
+        return _result(self._run(self._child(name, agent, data, timeout, options)), returns)
+
+    def sleep(self, name: str, time: Duration | datetime) -> None:
+        """Sleeps for a time, or until one, without occupying the worker."""
+        self._run(self._sleep(name, time))
+
+    def wait_for(
+        self, names: str | Sequence[str], timeout: Duration | datetime | None = None
+    ) -> Notification[Any] | None:
+        """The oldest unread notification with one of these names, or None after the timeout."""
+        return _notification(self._run(self._wait(names, timeout)))
+
+    def _run(self, call: Call) -> Event:
+        if threading.get_ident() == self._attempt.thread:
+            raise MeshError("ERR_CONFIG", "A plain handler's job cannot be used in async code. Use `async def`.")
+        call.inbox = queue.SimpleQueue()
+        self._attempt.soon(self._attempt.begin, call)
+        while isinstance(received := call.inbox.get(), Frame):
+            run_in_thread(received, *step_work(call))
+        return self._checked(call, received)
+
+
+class AsyncJob(_JobBase):
+    """Its calls may run in parallel and in races."""
+
+    @overload
+    async def step(
+        self,
+        name: str,
+        function: Callable[[], Awaitable[T]],
+        *,
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: Callable[[T], object] | None = None,
+    ) -> T: ...
+
+    @overload
+    async def step(
+        self,
+        name: str,
+        function: Callable[[], T],
+        *,
+        retries: int = 0,
+        timeout: Duration | None = None,
+        uses: Amounts | None = None,
+        undo: Callable[[T], object] | None = None,
+    ) -> T: ...
+
+    async def step(
+        self, name: str, function: Any, *, retries: int = 0, timeout: Any = None, uses: Any = None, undo: Any = None
+    ) -> Any:
+        """Calls the function unless its outcome is stored, and returns the stored copy of its value."""
+        return step_value(await self._run(self._step(name, function, retries, timeout, uses, undo)))
+
+    @overload
+    async def child(
+        self,
+        name: str,
+        agent: str,
+        data: Any = None,
+        *,
+        returns: type[T],
+        timeout: Duration | None = None,
+        **options: "Unpack[ChildOptions]",
+    ) -> T: ...
+
+    @overload
+    async def child(
+        self,
+        name: str,
+        agent: str,
+        data: Any = None,
+        *,
+        timeout: Duration | None = None,
+        **options: "Unpack[ChildOptions]",
+    ) -> Any: ...
+
+    async def child(
+        self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
+    ) -> Any:
+        """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
+        return _result(await self._run(self._child(name, agent, data, timeout, options)), returns)
+
+    async def sleep(self, name: str, time: Duration | datetime) -> None:
+        """Sleeps for a time, or until one, without occupying the worker."""
+        await self._run(self._sleep(name, time))
+
+    async def wait_for(
+        self, names: str | Sequence[str], timeout: Duration | datetime | None = None
+    ) -> Notification[Any] | None:
+        """The oldest unread notification with one of these names, or None after the timeout."""
+        return _notification(await self._run(self._wait(names, timeout)))
+
+    async def _run(self, call: Call) -> Event:
+        if asyncio.get_running_loop() is not self._attempt.loop:
+            raise MeshError("ERR_CONFIG", "An async handler's job works only on the worker's event loop.")
+        call.future = self._attempt.loop.create_future()
+        call.is_branch = asyncio.current_task() is not call.frame.task
+        self._attempt.begin(call)
+        try:
+            event = await call.future
+        except asyncio.CancelledError:
+            self._attempt.drop(call)
+            raise
+        return self._checked(call, event)
+
+
+def _amounts(subject: str, amounts: Any) -> dict[str, float]:
+    def is_valid(name: object, amount: object) -> bool:
+        return isinstance(name, str) and isinstance(amount, int | float) and 0 <= amount < float("inf")
+
+    given = {name: one for name, one in amounts.items() if one is not None} if isinstance(amounts, Mapping) else None
+    if given is None or not all(is_valid(*entry) for entry in given.items()):
+        raise MeshError("ERR_CONFIG", f'{subject} needs amounts such as {{"tokens": 4000}}, but has {amounts!r}.')
+    return given
+
+
+def _timeout(timeout: Duration | None) -> Event:
+    return {} if timeout is None else {"timeout": milliseconds(timeout, "`timeout`")}
+
+
+def _time(time: Duration | datetime) -> Event:
+    if not isinstance(time, datetime):
+        return {"ms": milliseconds(time)}
+    if time.utcoffset() is None:
+        raise MeshError("ERR_CONFIG", "A deadline needs a time zone, as in datetime.now(timezone.utc).")
+    return {"until": max(0, round(time.timestamp() * 1000))}
+
+
+def _result(event: Event, annotation: Any) -> Any:
+    return from_plain(data_in(event), annotation, "result")
+
+
+def _notification(event: Event) -> Notification[Any] | None:
+    return Notification(event["name"], data_in(event)) if "name" in event else None

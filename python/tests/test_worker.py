@@ -1,0 +1,340 @@
+"""Workers in this process, behind a round-robin proxy in front of two real gateways."""
+
+import asyncio
+import threading
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+import pytest
+from cluster import Proxy, until
+from pydantic import BaseModel
+from workers import Pool
+
+from phoenix_mesh import AsyncJob, Job, MeshError, MeshTimeout, TransientError, Worker
+
+
+class Order(BaseModel):
+    item: str
+    due: datetime
+
+
+@dataclass
+class Quote:
+    price: float
+    tags: tuple[str, ...]
+
+
+class Busy(Exception):
+    pass
+
+
+def test_every_attempt_gets_the_decoded_copy(pool: Pool) -> None:
+    due = datetime(2030, 1, 1, tzinfo=timezone.utc)
+    original = (Order(item="tea", due=due), Quote(2.0, ("hot",)), due, {1: b"\0"})
+    seen: list[Any] = []
+
+    async def handler(order: Order, job: AsyncJob) -> Order:
+        seen.append(await job.step("quote", lambda: original))
+        if job.attempt == 1:
+            job.postpone(0)
+        return order
+
+    pool.start(handler)
+    assert pool.result(pool.submit({"item": "tea", "due": "2030-01-01T00:00:00Z"}))["item"] == "tea"
+    assert seen == [original, original]
+    assert seen[0][0] is not original[0]
+
+
+def test_a_nested_step_gets_its_own_value_in_a_retry(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> list[str]:
+        def document(name: str) -> str:
+            if name == "b" and job.attempt == 1:
+                raise RuntimeError("503")
+            return job.step("model", lambda: f"about {name}")
+
+        return [job.step("document", lambda: document(name)) for name in "abc"]  # noqa: B023
+
+    pool.start(handler)
+    assert pool.result(pool.submit(retryDelay=1)) == ["about a", "about b", "about c"]
+
+
+@pytest.mark.parametrize("value", [threading.Lock(), "x" * 40_000_000], ids=["object", "oversized"])
+def test_an_unstorable_value_is_paid_for_once(pool: Pool, value: Any) -> None:
+    calls: list[str] = []
+
+    def handler(_: None, job: Job) -> None:
+        def ask() -> Any:
+            calls.append(job.idempotency_key)
+            return value
+
+        job.step("ask", ask, retries=2)
+
+    pool.start(handler)
+    record = pool.finished(pool.submit())
+    assert (record["state"], record["attempts"], len(calls)) == ("failed", 1, 1)
+    assert record["error"]["code"] in ("ERR_UNREPRESENTABLE", "ERR_MESSAGE_TOO_LARGE")
+
+
+def test_data_that_does_not_fit_the_annotation_fails_without_a_retry(pool: Pool) -> None:
+    def handler(order: Order, job: Job) -> None:
+        raise AssertionError
+
+    pool.start(handler)
+    record = pool.finished(pool.submit({"item": "tea"}))
+    assert (record["state"], record["attempts"]) == ("failed", 1)
+    assert "due" in record["error"]["message"]
+
+
+def test_a_caught_error_keeps_its_class_and_branch_after_a_wait(pool: Pool) -> None:
+    calls: list[str] = []
+    caught: list[str] = []
+
+    async def handler(_: None, job: AsyncJob) -> str:
+        async def ask() -> str:
+            calls.append("ask")
+            raise Busy("later")
+
+        try:
+            text = await job.step("ask", ask)
+        except Busy as error:
+            caught.append(str(error))
+            text = await job.step("fallback", lambda: "small")
+        notification = await job.wait_for(["approve", "reject"], timedelta(days=7))
+        assert notification is not None
+        return f"{text} {notification.name} {notification.data}"
+
+    pool.start(handler)
+    id = pool.submit()
+    pool.parked(id)
+    pool.notify(id, "approve", "ops")
+    assert pool.result(id) == "small approve ops"
+    assert (calls, caught) == (["ask"], ["later", "later"])
+
+
+def test_a_transient_error_costs_no_retry(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> int:
+        def ask() -> int:
+            if job.attempt < 3:
+                raise ConnectionResetError if job.attempt == 1 else TransientError("overloaded", retry_after=0.05)
+            return job.attempt
+
+        try:
+            return job.step("ask", ask)
+        except Exception as error:
+            raise RuntimeError("The model has failed.") from error
+
+    pool.start(handler)
+    assert pool.result(pool.submit(maxRetries=0, retryFor=60_000, retryDelay=1, maxRetryDelay=5)) == 3
+
+
+def test_a_step_times_out_and_repeats_with_its_key(pool: Pool) -> None:
+    keys: list[str] = []
+    cancelled: list[bool] = []
+
+    async def handler(_: None, job: AsyncJob) -> str:
+        async def hang() -> None:
+            keys.append(job.idempotency_key)
+            try:
+                await asyncio.sleep(600)
+            finally:
+                cancelled.append(True)
+
+        with pytest.raises(MeshTimeout):
+            await job.step("ask", hang, timeout=0.5, retries=1)
+        return "gave up"
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == "gave up"
+    assert (len(keys), len(set(keys)), len(cancelled)) == (2, 1, 2)
+
+
+def test_parallel_children_free_one_slot(pool: Pool) -> None:
+    running = Counter[str]()
+    parts_may_end = threading.Event()
+
+    def parent(count: int, job: Job) -> list[int]:
+        def part(index: int) -> int:
+            return job.child(f"part-{index}", f"{pool.agent}-parts", index, type="run", returns=int)
+
+        with ThreadPoolExecutor(count) as threads:
+            return list(threads.map(part, range(count)))
+
+    def infer(_: None, job: Job) -> int:
+        running["infer"] += 1
+        time.sleep(0.05)
+        running["infer"] -= 1
+        return running["infer"] + 1
+
+    def part(index: int, job: Job) -> int:
+        running["parts"] += 1
+        parts_may_end.wait()
+        return index
+
+    pool.start(parent, infer=infer)
+    pool.start(part, agent=f"{pool.agent}-parts", concurrency=4)
+    id = pool.submit(4)
+    until("the children", lambda: running["parts"] == 4)
+    assert [pool.result(one) for one in [pool.submit(type="infer") for _ in range(4)]] == [1] * 4
+    parts_may_end.set()
+    assert pool.result(id) == [0, 1, 2, 3]
+
+
+def test_threads_may_not_share_a_name(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> list[str]:
+        with ThreadPoolExecutor(2) as threads:
+            return list(threads.map(lambda name: job.step("ask", lambda: name), "ab"))
+
+    pool.start(handler)
+    assert "a name of its own" in pool.finished(pool.submit(maxRetries=0))["error"]["message"]
+
+
+def test_a_wait_in_a_race_with_plain_code_stays_and_takes_nothing(pool: Pool) -> None:
+    async def handler(_: None, job: AsyncJob) -> Any:
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(job.wait_for("go"), 1.5)
+        loser = asyncio.create_task(job.wait_for("go"))
+        await asyncio.wait(
+            [loser, asyncio.create_task(asyncio.to_thread(time.sleep, 1.5))], return_when="FIRST_COMPLETED"
+        )
+        loser.cancel()
+        await job.step("announce", lambda: pool.notify(job.id, "go", 7))
+        notification = await job.wait_for("go")
+        return notification and notification.data
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == 7
+
+
+def test_a_job_that_sleeps_leaves_without_an_except_block(pool: Pool) -> None:
+    log: list[str] = []
+
+    def handler(_: None, job: Job) -> None:
+        try:
+            job.sleep("days", timedelta(days=3))
+        except Exception:
+            log.append("except")
+        finally:
+            log.append("finally")
+
+    pool.start(handler)
+    assert pool.parked(pool.submit())["waitingFor"]["sleeps"] == ["days"]
+    assert until("the handler's end", lambda: log) == ["finally"]
+
+
+@pytest.mark.parametrize("ending", ["term", "cancel"])
+def test_steps_are_undone_in_reverse_order(pool: Pool, ending: str) -> None:
+    undone: list[Any] = []
+
+    async def handler(_: None, job: AsyncJob) -> None:
+        await job.step("seat", lambda: Quote(1.0, ()), undo=undone.append)
+        await job.step("trip", lambda: job.step("hotel", lambda: "room", undo=undone.append))
+        if ending == "term":
+            job.term("declined")
+        await job.wait_for("never")
+
+    pool.start(handler)
+    id = pool.submit()
+    if ending == "cancel":
+        pool.parked(id)
+        pool.cancel(id)
+    assert pool.finished(id)["undo"]["state"] == "succeeded"
+    assert undone == ["room", Quote(1.0, ())]
+
+
+def test_a_step_in_flight_at_a_cancellation_is_undone(pool: Pool) -> None:
+    undone: list[str] = []
+    began = threading.Event()
+
+    def handler(_: None, job: Job) -> None:
+        cancelled = job.cancelled
+
+        def reserve() -> str:
+            began.set()
+            cancelled.wait()
+            return "seat"
+
+        job.step("reserve", reserve, undo=undone.append)
+
+    pool.start(handler)
+    id = pool.submit()
+    until("the step", began.is_set)
+    pool.cancel(id)
+    assert until("the undo", lambda: undone) == ["seat"]
+
+
+def test_steps_count_towards_a_budget(pool: Pool) -> None:
+    calls: list[None] = []
+
+    def handler(_: None, job: Job) -> None:
+        def ask() -> None:
+            calls.append(job.used({"tokens": 60}))  # type: ignore[func-returns-value]
+
+        assert job.tenant == "acme"
+        while True:
+            job.step("ask", ask, uses={"tokens": 10})
+
+    pool.start(handler)
+    record = pool.finished(pool.submit(budget="tokens:100", tenant="acme"))
+    assert (record["error"]["code"], record["usage"], len(calls)) == ("ERR_BUDGET_EXCEEDED", {"tokens": 120}, 2)
+
+
+def test_requests_and_streams(pool: Pool) -> None:
+    async def words(text: str, job: AsyncJob) -> Any:
+        for word in text.split():
+            yield word
+
+    def letters(text: str, job: Job) -> Any:
+        yield from text
+
+    pool.start(lambda name, job: job.step("greet", lambda: f"Hello, {name}"), words=words, letters=letters)
+    assert pool.result(pool.submit("Ada")) == "Hello, Ada"
+    assert pool.http.post(f"/agents/{pool.agent}/requests?type=run", json="Zoë").json() == "Hello, Zoë"
+    for type, text in (("words", "a b"), ("letters", "ab")):
+        assert pool.http.post(f"/agents/{pool.agent}/streams?type={type}", json=text).text.count('"b"') == 1
+        assert pool.progress(pool.submit(text, type=type)) == ["a", "b"]
+
+
+def test_a_handler_that_blocks_the_event_loop_keeps_its_lease(pool: Pool) -> None:
+    async def handler(_: None, job: AsyncJob) -> int:
+        await job.step("ask", lambda: time.sleep(4))
+        return job.attempt
+
+    pool.start(handler, lease=3)
+    assert pool.result(pool.submit()) == 1
+
+
+def test_lost_requests_and_responses_repeat_nothing(pool: Pool, proxy: Proxy) -> None:
+    calls: list[int] = []
+
+    async def handler(_: None, job: AsyncJob) -> list[int]:
+        async def ask(index: int) -> int:
+            calls.append(index)
+            job.progress(index)
+            return index
+
+        return await asyncio.gather(*(job.step("ask", lambda index=index: ask(index)) for index in range(20)))  # type: ignore[misc]
+
+    faults: Any = ("lose", None, "refuse", "cut", None)
+    proxy.fault = lambda request: faults[len(proxy.requests) % 5] if "/commands" in request else None
+    pool.start(handler)
+    id = pool.submit()
+    assert pool.result(id) == sorted(calls) == sorted(pool.progress(id)) == list(range(20))
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda: Worker(""),
+        lambda: Worker("a", concurrency=0),
+        lambda: Worker("a", lease=-1),
+        lambda: Worker("a").handler(lambda data: data),  # type: ignore[type-var]
+        lambda: Worker("a").run(),
+    ],
+)
+def test_bad_options_are_refused_at_once(make: Any) -> None:
+    with pytest.raises(MeshError, match="ERR_CONFIG"):
+        make()
