@@ -1,9 +1,9 @@
 /** Generates and loads the pre-shared key of a libp2p private network. */
 
 import { randomBytes } from 'node:crypto'
-import { open } from 'node:fs/promises'
 import type { ConnectionProtector } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
+import { withFile } from '../system/open-file.ts'
 import { ProtectedConnection } from './pnet/protected-connection.ts'
 import { loadXSalsa20 } from './pnet/xsalsa20.ts'
 
@@ -41,13 +41,14 @@ export async function protectorOf(textOrFile: string): Promise<() => ConnectionP
 
 async function readKey(file: string): Promise<string> {
   try {
-    await using handle = await open(file)
-    const { mode } = await handle.stat()
-    // Only a warning, since the operator controls the file. Group access is normal for container secrets.
-    if ((mode & 0o007) !== 0)
-      process.emitWarning(`privateNetwork is open to every user of this machine: chmod 600 ${file}`)
-    const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAX_FILE_BYTES))
-    return buffer.toString('latin1', 0, bytesRead)
+    return await withFile(file, 'r', async (handle) => {
+      const { mode } = await handle.stat()
+      // Only a warning, since the operator controls the file. Group access is normal for container secrets.
+      if ((mode & 0o007) !== 0)
+        process.emitWarning(`privateNetwork is open to every user of this machine: chmod 600 ${file}`)
+      const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAX_FILE_BYTES))
+      return buffer.toString('latin1', 0, bytesRead)
+    })
   } catch (cause) {
     if (cause instanceof MeshError) throw cause
     throw refusal(`cannot be read (${(cause as NodeJS.ErrnoException).code})`, cause)

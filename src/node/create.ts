@@ -49,6 +49,10 @@ export async function createNodeOn(
   through: (disk: Disk) => Disk,
   isLoading?: () => boolean
 ): Promise<Node> {
+  if (process.versions.bun !== undefined) {
+    const cause = `Bun ${process.versions.bun} cannot run a node, which needs the ChaCha20-Poly1305 cipher and the sockets of Node.js.`
+    throw new MeshError('ERR_UNSUPPORTED', `${cause} Run the program with Node.js, or use the HTTP gateway from Bun.`)
+  }
   const given = resolveConfig(options)
   // Not part of `resolveConfig`, because commands with a smaller heap than the node's read the same settings.
   const problem = heapProblem(given.limits.decodedBytes)

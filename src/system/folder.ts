@@ -1,7 +1,8 @@
 /** Creates private folders, fills them with new files and syncs them to disk. */
 
-import { mkdir, open, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { syncFile, withFile } from './open-file.ts'
 
 /**
  * Creates a folder and its missing parents durably with mode 0700, and returns those created, outermost first. Others
@@ -61,8 +62,7 @@ export async function createFiles(folder: string, files: Record<string, string>)
 /** Makes the folder's entries durable. Windows and some shared file systems cannot sync a folder. */
 export async function syncFolder(path: string): Promise<void> {
   if (process.platform === 'win32') return
-  await using folder = await open(path, 'r')
-  await folder.sync().catch((error: NodeJS.ErrnoException) => {
+  await withFile(path, 'r', syncFile).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EINVAL' && error.code !== 'ENOTSUP') throw error
   })
 }

@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto'
-import { link, open, rename, unlink } from 'node:fs/promises'
+import { link, rename, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { syncFolder } from './folder.ts'
+import { syncFile, withFile } from './open-file.ts'
 
 /** Atomic writes of owner-only files: write a temporary file, fsync it, then move it into place. */
 
@@ -37,13 +38,10 @@ async function writeAtomically(
   place: (temporary: string) => Promise<void>
 ): Promise<void> {
   const temporary = `${file}.${randomBytes(6).toString('hex')}`
-  const handle = await open(temporary, 'wx', 0o600)
-  try {
+  await withFile(temporary, 'wx', async (handle) => {
     await handle.writeFile(bytes)
-    await handle.sync()
-  } finally {
-    await handle.close()
-  }
+    await syncFile(handle)
+  })
   await place(temporary)
   await syncFolder(dirname(file))
 }

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import { type FileHandle, open, stat, writeFile } from 'node:fs/promises'
+import fs from 'node:fs'
+import { stat, writeFile } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import { makeFolder } from '../../src/system/folder.ts'
@@ -26,13 +28,17 @@ describe('makeFolder', () => {
 
   it('syncs the parent of each folder that it creates', async () => {
     await using folder = await temporaryFolder()
-    await using handle = await open(folder.path)
     const synced: number[] = []
-    const sync = mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: FileHandle) {
-      synced.push((await this.stat()).ino)
+    const sync = mock.method(fs, 'fsync', (fd: number, done: () => void) => {
+      synced.push(fs.fstatSync(fd).ino)
+      done()
     })
-    await makeFolder(join(folder.path, 'a', 'b')).finally(() => sync.mock.restore())
-    assert.deepEqual(synced, [(await handle.stat()).ino, (await stat(join(folder.path, 'a'))).ino])
+    syncBuiltinESMExports()
+    await makeFolder(join(folder.path, 'a', 'b')).finally(() => {
+      sync.mock.restore()
+      syncBuiltinESMExports()
+    })
+    assert.deepEqual(synced, [(await stat(folder.path)).ino, (await stat(join(folder.path, 'a'))).ino])
   })
 
   it('fails if the folder cannot be created, even under a parent that reports ENOENT', async () => {
