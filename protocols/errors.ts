@@ -150,7 +150,7 @@ export interface RemoteErrorShape {
   advice?: RetryAdvice | undefined
 }
 
-const ADVICE = Symbol('retry advice')
+const ADVICE = Symbol.for('phoenix-mesh.retry-advice')
 
 /** The advice that came with a worker's answer. */
 export function adviceOf(error: unknown): RetryAdvice | undefined {
@@ -179,6 +179,23 @@ export class RemoteError extends MeshError {
     if (shape.advice?.retryAfter !== undefined) this.retryAfter = shape.advice.retryAfter
     if (shape.advice !== undefined) Object.defineProperty(this, ADVICE, { value: shape.advice })
   }
+}
+
+shareAcrossCopies(MeshError, Symbol.for('phoenix-mesh.MeshError'))
+shareAcrossCopies(RemoteError, Symbol.for('phoenix-mesh.RemoteError'))
+
+/**
+ * Makes `instanceof` accept the errors of every copy of this module. Next.js bundles one copy for route handlers and
+ * another for pages, and they share one node. Subclasses keep the ordinary check.
+ */
+function shareAcrossCopies(type: { prototype: Error }, brand: symbol): void {
+  Object.defineProperty(type.prototype, brand, { value: true })
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (Function.prototype[Symbol.hasInstance].call(this, value)) return true
+      return this === type && value instanceof Error && propertyOf(value, brand) === true
+    }
+  })
 }
 
 /** Rebuilds an error from its code and message. Unknown codes produce a `RemoteError`. */
