@@ -7,7 +7,7 @@ import { build } from 'esbuild'
 import { licensesOf, packagesOf } from './bundled-packages.js'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-export const FOLDER = 'src/dashboard/web'
+const FOLDER = 'src/dashboard/web'
 
 /** @returns The contents of the page's files by name, and the paths of their sources. */
 export async function bundleDashboard() {

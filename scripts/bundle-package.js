@@ -4,35 +4,70 @@
 //
 // Each module is in exactly one chunk, so all entry points share its classes and state. Dynamic imports stay lazy. Names
 // are kept, and `node --enable-source-maps` shows the original files in stack traces.
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { isBuiltin } from 'node:module'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { createRequire, isBuiltin } from 'node:module'
 import { dirname, relative, resolve } from 'node:path'
 import { transform } from 'esbuild'
 import { build } from 'rolldown'
-import { bundleDashboard, FOLDER as DASHBOARD } from './bundle-dashboard.js'
+import { bundleDashboard } from './bundle-dashboard.js'
+import { NATIVE, writeLoaders } from './bundle-loaders.js'
 import { packageFolderOf, recordBundled } from './bundled-packages.js'
 import { startupChunkOf } from './startup-chunks.js'
 
 const PROTOCOLS = readdirSync('protocols').map((name) => `protocols/${name}/index`)
-const ENTRIES = ['src/index', 'src/testing/index', 'src/ai/index', 'src/cli/main', ...PROTOCOLS].filter((it) => existsSync(`${it}.ts`))
-const { dependencies, optionalDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+const ENTRIES = ['src/index', 'src/testing/index', 'src/ai/index', 'src/cli/main', ...PROTOCOLS].filter((it) =>
+  existsSync(`${it}.ts`)
+)
+const { dependencies, peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
 /** These are installed for their types or for the application, and have no state or classes to share with it. */
 const ALSO_BUNDLED = ['valibot', 'it-pipe']
-const EXTERNAL = Object.keys({ ...dependencies, ...optionalDependencies }).filter(
-  (name) => !ALSO_BUNDLED.includes(name)
-)
+const EXTERNAL = Object.keys({ ...dependencies, ...peerDependencies }).filter((name) => !ALSO_BUNDLED.includes(name))
+/** The ES module build of this library calls `createRequire()` for packages that are not installed. */
+const AS_COMMONJS = '@opentelemetry/exporter-trace-otlp-grpc'
 /** Stands in for `createRequire()`, whose calls an application's bundler cannot follow. */
 const LOADER = resolve('require.cjs')
 
 const pathOf = (id) => relative('.', id).replaceAll('\\', '/')
 const required = new Set()
 const inputs = new Set()
+const dashboard = await bundleDashboard()
+
+/** Puts the dashboard's files into a module. An application's bundler would leave separate files behind. */
+const embeddedPage = {
+  name: 'embedded-page',
+  load(id) {
+    if (pathOf(id) !== 'src/dashboard/page.ts') return null
+    // In Base64, the page's own code cannot be mistaken for code that the build must rewrite.
+    const files = [...dashboard.files].map(([name, bytes]) => [name, Buffer.from(bytes).toString('base64')])
+    return `export const pageFiles = async () =>
+      new Map(${JSON.stringify(files)}.map(([name, text]) => [name, Buffer.from(text, 'base64')]))`
+  }
+}
+
+/** gRPC loads this parser only for its debugging and load-reporting services, whose `.proto` files are not bundled. */
+const withoutProtoLoader = {
+  name: 'without-proto-loader',
+  resolveId: (id) => (id === '@grpc/proto-loader' ? '\0proto-loader' : null),
+  load: (id) => (id === '\0proto-loader' ? "throw new Error('phoenix-mesh does not bundle @grpc/proto-loader')" : null)
+}
+
+/** Sends a dynamic import of native code through the loader. */
+const nativeImports = {
+  name: 'native-imports',
+  transform(code) {
+    const result = code.replace(/\bimport\(['"]([^'"]+)['"]\)/g, (call, name) =>
+      Object.hasOwn(NATIVE, name) ? `Promise.resolve('${name}').then(__loadNative)` : call
+    )
+    return result === code ? null : { code: `${result}\nimport __loadNative from ${JSON.stringify(LOADER)}`, map: null }
+  }
+}
 
 /** Keeps the package's own dependencies external. A library that needs another version, or CommonJS, gets a bundled copy. */
 const externals = {
   name: 'externals',
   async resolveId(id, importer, options) {
     if (id === LOADER) return { id, external: 'relative' }
+    if (id === AS_COMMONJS) return createRequire(import.meta.url).resolve(id)
     const name = EXTERNAL.find((name) => id === name || id.startsWith(`${name}/`))
     if (name === undefined || options.kind === 'require-call') return null
     const found = await this.resolve(id, importer, options)
@@ -40,7 +75,9 @@ const externals = {
     return isNested ? found : { id, external: true }
   },
   generateBundle(_, files) {
-    for (const { modules = {} } of Object.values(files)) {
+    for (const { modules = {}, code = '' } of Object.values(files)) {
+      if (/createRequire\(\s*import\./.test(code))
+        this.error(`One of these loads a package at run time: ${Object.keys(modules)}`)
       for (const [id, { renderedLength }] of Object.entries(modules)) if (renderedLength > 0) inputs.add(id)
     }
   }
@@ -81,7 +118,7 @@ const options = {
   transform: { target: 'node22.15' },
   checks: { eval: false },
   preserveEntrySignatures: 'allow-extension',
-  plugins: [externals, withoutRequire, compact]
+  plugins: [externals, embeddedPage, withoutProtoLoader, nativeImports, withoutRequire, compact]
 }
 const output = {
   dir: 'dist',
@@ -103,25 +140,17 @@ await build({
     minifyInternalExports: false
   }
 })
-const loaders = await Promise.all([...required].sort().map(async (name) => `  '${name}': ${await loaderOf(name)}`))
-writeFileSync(
-  'dist/require.cjs',
-  `const loaders = {\n${loaders.join(',\n')}\n}\nmodule.exports = (name) => loaders[name]()\n`
-)
+const libraries = [...required].filter((name) => !Object.hasOwn(NATIVE, name)).sort()
+writeLoaders(await Promise.all(libraries.map(async (name) => [name, await loaderOf(name)])))
 
 // The package has no sources of libraries, so their maps would only add to its size.
 for (const file of readdirSync('dist/libraries')) if (file.endsWith('.map')) rmSync(`dist/libraries/${file}`)
 
-const dashboard = await bundleDashboard()
-mkdirSync(`dist/${DASHBOARD}`, { recursive: true })
-for (const [name, contents] of dashboard.files) writeFileSync(`dist/${DASHBOARD}/${name}`, contents)
 recordBundled([...inputs, ...dashboard.inputs])
 
 /** Returns the source of a function that loads a library synchronously. */
 async function loaderOf(name) {
   if (name === 'phoenix-mesh/package.json') return "() => require('../package.json')"
-  // The `try` tells an application's bundler that the package may be missing.
-  if (EXTERNAL.includes(name)) return `() => { try { return require('${name}') } catch (error) { throw error } }`
   const file = `libraries/${name.match(/\w+/g).join('-')}.cjs`
   await build({ ...options, input: name, output: { ...output, format: 'cjs', entryFileNames: file } })
   return `() => require('./${file}')`
@@ -132,12 +161,7 @@ function chunkPath({ name, moduleIds }) {
   const paths = moduleIds.filter((id) => id.endsWith('.ts')).map(pathOf)
   if (name.startsWith('startup')) return 'src/[name].js'
   if (paths.length === 0) return 'libraries/[name].js'
-  // A module that locates files relative to itself must stay in its folder.
-  const anchor =
-    paths.length === 1
-      ? paths[0]
-      : paths.find((path) => /new URL\(.*import\.meta\.url/.test(readFileSync(path, 'utf8')))
-  if (anchor !== undefined) return anchor.replace(/\.ts$/, '.js')
+  if (paths.length === 1) return paths[0].replace(/\.ts$/, '.js')
   let folder = dirname(paths[0])
   while (folder !== '.' && !paths.every((path) => path.startsWith(`${folder}/`))) folder = dirname(folder)
   return `${folder === '.' ? 'src' : folder}/bundle.js`

@@ -1,7 +1,6 @@
 /** Loads the files of the page. */
 
-import { readFile } from 'node:fs/promises'
-import { MeshError } from '../../protocols/errors.ts'
+import { pageFiles } from './page.ts'
 
 export interface Asset {
   readonly type: string
@@ -16,22 +15,8 @@ const TYPES = {
   'licenses.txt': 'text/plain; charset=utf-8'
 }
 
-/** Returns the assets by file name. The package has them prebuilt. Run from source, this bundles them in memory. */
+/** Returns the assets by file name. */
 export async function loadAssets(): Promise<Map<string, Asset>> {
-  const files = import.meta.url.endsWith('.ts') ? await bundleSource() : undefined
-  const assets = new Map<string, Asset>()
-  for (const [name, type] of Object.entries(TYPES)) {
-    assets.set(name, { type, body: files?.get(name) ?? (await readFile(new URL(`web/${name}`, import.meta.url))) })
-  }
-  return assets
-}
-
-async function bundleSource(): Promise<Map<string, Uint8Array>> {
-  try {
-    const { bundleDashboard } = await import(new URL('../../scripts/bundle-dashboard.js', import.meta.url).href)
-    return (await bundleDashboard()).files
-  } catch (cause) {
-    const message = `The dashboard cannot be bundled from source: ${(cause as Error).message}. Run npm ci in the clone.`
-    throw new MeshError('ERR_UNSUPPORTED', message, { cause })
-  }
+  const files = await pageFiles()
+  return new Map(Object.entries(TYPES).map(([name, type]) => [name, { type, body: files.get(name)! }]))
 }

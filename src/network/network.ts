@@ -192,14 +192,15 @@ async function loadProtector(key: string) {
 
 /** Imported on demand, because the package loads a native binary that some systems cannot run. */
 async function loadQuic(limits: HostLimits): Promise<TransportFactory> {
-  const { quicTransport } = await loadFeature('QUIC', import('./quic/transport.ts')).catch((cause: unknown) => {
+  const { quic } = await loadFeature('QUIC', import('@chainsafe/libp2p-quic')).catch((cause: unknown) => {
     if (cause instanceof MeshError) throw cause
     const message =
       `transports.quic needs the native binary of @chainsafe/libp2p-quic, which cannot be loaded on this ${process.platform}-${process.arch} system. ` +
       'Install with optional dependencies and keep phoenix-mesh out of your bundle, or use TCP.'
     throw new MeshError('ERR_CONFIG', message, { cause, details: { key: 'transports.quic' } })
   })
-  return quicTransport(limits)
+  const { quicTransport } = await import('./quic/transport.ts')
+  return quicTransport(quic, limits)
 }
 
 function directFirst(a: Address, b: Address): -1 | 0 | 1 {

@@ -13,7 +13,7 @@ export async function openTracer(
 ): Promise<ExportingTracer | undefined> {
   if (tracing === undefined || environment.disabled) return undefined
   const { OpenTelemetryTracer } = await loadFeature('OpenTelemetry', import('../telemetry/tracer.ts'))
-  const { openExporter } = await import('../telemetry/exporter.ts')
+  const { openExporter } = await loadFeature('OpenTelemetry', import('../telemetry/exporter.ts'))
   const { peer } = network.host
   const tracer = new OpenTelemetryTracer({
     ...(await openExporter(environment.endpoint ?? tracing.exporter, environment.protocol)),

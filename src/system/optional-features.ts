@@ -11,7 +11,6 @@ export const OPTIONAL_FEATURES = {
   OpenTelemetry: [
     '@opentelemetry/api',
     '@opentelemetry/core',
-    '@opentelemetry/exporter-trace-otlp-grpc',
     '@opentelemetry/exporter-trace-otlp-http',
     '@opentelemetry/exporter-trace-otlp-proto',
     '@opentelemetry/resources',

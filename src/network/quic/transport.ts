@@ -1,6 +1,6 @@
 /** The QUIC transport: `@chainsafe/libp2p-quic` with replacement streams and abortable dials. */
 
-import { type QuicComponents, quic } from '@chainsafe/libp2p-quic'
+import type { quic as packagedQuic, QuicComponents } from '@chainsafe/libp2p-quic'
 import type { Transport } from '@libp2p/interface'
 import { untilAborted } from '../errors.ts'
 import type { HostLimits } from '../limits.ts'
@@ -18,7 +18,10 @@ const STREAM_WINDOW_BYTES = 8 * 2 ** 20
 const WINDOWS = 8
 
 /** See `QuicStream` for why the package's streams are replaced. */
-export function quicTransport(limits: HostLimits): (components: QuicComponents) => Transport {
+export function quicTransport(
+  quic: typeof packagedQuic,
+  limits: HostLimits
+): (components: QuicComponents) => Transport {
   const slabs = new Slabs()
   const windowBytes = Math.min(STREAM_WINDOW_BYTES, limits.channelReadBytes)
   const create = quic({
