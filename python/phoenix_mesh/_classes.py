@@ -63,10 +63,8 @@ def describe_type(annotation: Any) -> Any:
     if origin is typing.Literal and all(type(one) is str for one in arguments):
         return ["literal", *arguments]
     if origin is not None:
-        return [
-            "union" if origin in (typing.Union, types.UnionType) else name_of(origin),
-            *map(describe_type, arguments),
-        ]
+        name = "|" if origin is types.UnionType else "Union" if origin is typing.Union else name_of(origin)
+        return [name, *map(describe_type, arguments)]
     if annotation is None or annotation is type(None):
         return None
     if annotation is ...:
@@ -86,5 +84,7 @@ def find_type(described: Any) -> Any:
     origin, *arguments = described
     if origin == "literal":
         return operator.getitem(typing.cast(Any, typing.Literal), tuple(arguments))
-    generic: Any = typing.Union if origin == "union" else find_type(origin)
+    if origin == "|":
+        return functools.reduce(operator.or_, map(find_type, arguments))
+    generic: Any = typing.Union if origin == "Union" else find_type(origin)
     return generic[tuple(map(find_type, arguments))]

@@ -6,6 +6,7 @@ import functools
 import inspect
 import json
 import math
+import operator
 import re
 import sys
 import types
@@ -244,7 +245,7 @@ def _build_key(key: str, annotation: Any, path: str) -> Any:
 def _build_record(data: Any, kind: Any, path: str) -> Any:
     """Builds a dataclass, a TypedDict or a NamedTuple. Members that it does not declare are ignored."""
     try:
-        hints = typing.get_type_hints(kind, localns={kind.__name__: kind})
+        hints = {name: _resolve(one, kind) for name, one in typing.get_type_hints(kind, None, _scope(kind)).items()}
     except NameError as error:
         raise MeshError("ERR_CONFIG", f"Cannot read the annotations of {kind.__name__}: {error}.") from error
     if hasattr(kind, "__required_keys__"):
@@ -262,6 +263,23 @@ def _build_record(data: Any, kind: Any, path: str) -> Any:
     hints = {name: one.type if isinstance(one, dataclasses.InitVar) else one for name, one in hints.items()}
     members = {key: from_plain(data[key], hints.get(key, Any), path_to(path, key)) for key in names if key in data}
     return _construct(lambda: kind(**members), kind, path)
+
+
+def _scope(kind: type) -> dict[str, Any]:
+    """A class in a function may refer to itself."""
+    return {name: one for name, one in vars(kind).items() if isinstance(one, type)} | {kind.__name__: kind}
+
+
+def _resolve(hint: Any, owner: type) -> Any:
+    """Python 3.10 leaves the name in `list["Order"]` as it is."""
+    if isinstance(hint, str):
+        holder = type("Hint", (), {"__module__": owner.__module__, "__annotations__": {"hint": hint}})
+        return typing.get_type_hints(holder, None, _scope(owner))["hint"]
+    arguments = typing.get_args(hint)
+    if isinstance(hint, types.UnionType):
+        return functools.reduce(operator.or_, (_resolve(one, owner) for one in arguments))
+    is_alias = isinstance(hint, types.GenericAlias) and arguments
+    return hint.__origin__[tuple(_resolve(one, owner) for one in arguments)] if is_alias else hint
 
 
 def _build_scalar(data: Any, kind: Any, path: str) -> Any:

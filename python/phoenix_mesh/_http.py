@@ -123,6 +123,14 @@ def query_of(options: Mapping[str, Any]) -> str:
     return urlencode(pairs, quote_via=quote, errors="surrogatepass")
 
 
+def check_options(method: str, options: Mapping[str, Any], known: type) -> None:
+    """`known` is a TypedDict."""
+    for name in options:
+        if name not in known.__annotations__:
+            names = ", ".join(sorted(known.__annotations__))
+            raise MeshError("ERR_CONFIG", f'`{method}()` has no option "{name}". Use one of {names}.')
+
+
 def segment(name: str, what: str = "A name") -> str:
     """One segment of a path. Clients and proxies would resolve "." and "..", so these get a prefix."""
     if not isinstance(name, str) or not name:

@@ -32,15 +32,17 @@ def text_at(owner: Any, *paths: str) -> str | None:
 
 def provider_fields(error: BaseException) -> dict[str, Any]:
     """What the error says about a failed request, under the names that the gateway reads. A missing one is None."""
-    paths = ("status_code", "status", "response.status_code", "response.status", f"{_AWS}.HTTPStatusCode", "code")
-    statuses = (at(error, path) for path in paths)
+    paths = ("status_code", "status", "response.status_code", "response.status", f"{_AWS}.HTTPStatusCode")
+    # Reading the `code` of aiohttp's errors gives a DeprecationWarning.
+    code = None if at(error, "request_info") else at(error, "code")
+    statuses = [*(at(error, path) for path in paths), code]
     headers = (_headers_in(at(error, path)) for path in ("headers", "response.headers", f"{_AWS}.HTTPHeaders"))
     body = at(error, "body")
     if not isinstance(body, dict):
         with contextlib.suppress(Exception):
             body = json.loads(_content_of(at(error, "response")))
     return {
-        "code": text_at(error, "code", "response.Error.Code"),
+        "code": code if isinstance(code, str) else text_at(error, "response.Error.Code"),
         "status": next((int(one) for one in statuses if isinstance(one, int) and 100 <= one < 600), None),
         "type": text_at(error, "type"),
         "requestId": text_at(error, "request_id", f"{_AWS}.RequestId"),

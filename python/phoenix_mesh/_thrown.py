@@ -59,7 +59,7 @@ _RESTORED = "__mesh_restored__"
 
 def describe(error: BaseException) -> dict[str, Any]:
     """The error as a JSON object of less than 32 KiB, without credentials. Never raises."""
-    for chars in (4096, 2048, 1024, 512, 256, 128, 64):
+    for chars in (4096, 2048, 1024, 512, 256, 128, 64, 32, 16):
         with contextlib.suppress(Exception):
             described = _describe(error, chars, ())
             if len(json.dumps(described, allow_nan=False)) <= _MAX_BYTES:
@@ -78,7 +78,7 @@ def _describe(error: BaseException, chars: int, outer: tuple[BaseException, ...]
 
     def nested(other: Any) -> dict[str, Any] | None:
         is_new = isinstance(other, BaseException) and not any(other is one for one in outer)
-        return _describe(other, max(64, chars // 2), outer) if is_new and len(outer) <= _MAX_CAUSES else None
+        return _describe(other, max(16, chars // 2), outer) if is_new and len(outer) <= _MAX_CAUSES else None
 
     members = _members_of(error, chars // 64 + 3)
     facts = _mesh_fields(error) if isinstance(error, MeshError) else provider_fields(error)
@@ -123,13 +123,16 @@ def _is_retryable(error: BaseException) -> bool | None:
         return own
     if isinstance(error, TransientError):
         return True
-    if not _is_one_of(error, _NETWORK_CLASSES):
-        return None
+    return not has_permanent_cause(error) if _is_one_of(error, _NETWORK_CLASSES) else None
+
+
+def has_permanent_cause(error: BaseException) -> bool:
+    """Whether a network error comes from a mistake that waiting cannot fix, such as an untrusted certificate."""
     errors = [error]
     for one in errors:
-        inner = (one.__cause__, one.__context__, at(one, "reason"), *one.args)
+        inner = (one.__cause__, at(one, "reason"), at(one, "kwargs.error"), *one.args)
         errors += [other for other in inner if isinstance(other, BaseException) and len(errors) < 256]
-    return not any(_is_one_of(one, _MISTAKES) for one in errors)
+    return any(_is_one_of(one, _MISTAKES) for one in errors)
 
 
 def _is_one_of(error: BaseException, names: frozenset[str]) -> bool:
@@ -211,8 +214,7 @@ def _describe_value(value: Any, name: str, chars: int) -> list[Any] | None:
     """A form and its content, or None for a value that is too large or cannot be stored."""
     with contextlib.suppress(Exception):
         if isinstance(value, BaseException):
-            is_small = chars > 64
-            return ["error", _python_of(value, chars // 4)] if is_small else None
+            return ["error", _python_of(value, chars // 4)] if chars > 64 else None
         if part := describe_part(value, chars):
             return ["part", _redact(part)]
         if isinstance(value, str):

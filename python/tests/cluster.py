@@ -41,15 +41,20 @@ class Node:
     def __init__(self, options: dict[str, Any], agents: Path | None = None) -> None:
         command = [NODE, str(Path(__file__).with_name("node.ts")), json.dumps(options)]
         command += [agents.as_uri()] if agents else []
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        env = {"NODE_COMPILE_CACHE": str(ROOT / "node_modules/.cache/compiled"), **os.environ}
+        self.process = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
-    def ready(self) -> "Node":
-        """Waits until the node listens and, if it is a gateway, has found the control plane."""
+    def listening(self) -> "Node":
         assert self.process.stdout is not None
         line = self.process.stdout.readline()
         assert line, "The node has exited."
         started = json.loads(line)
         self.url, self.addresses = started.get("url", ""), started["addresses"]
+        return self
+
+    def ready(self) -> "Node":
+        """Waits until the node listens and, if it is a gateway, has found the control plane."""
+        self.listening()
         with httpx.Client(trust_env=False, timeout=PATIENCE_SECONDS) as client:
             for path in ("/replicated/counts", "/healthz") if self.url else ():
                 until(path, lambda: client.get(self.url + path).is_success)  # noqa: B023

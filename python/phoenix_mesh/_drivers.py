@@ -1,0 +1,150 @@
+"""Runs a client's operations, with blocking calls or on an event loop.
+
+An operation is a generator that does no I/O. It yields effects, and gets their results or their network errors, so that
+both clients share all their logic. It has at most one open response, which the driver closes.
+"""
+
+import asyncio
+import os
+import time
+from collections.abc import AsyncGenerator, Generator
+from dataclasses import dataclass
+from typing import Any, TypeAlias, TypeVar
+
+import httpx
+
+from ._http import Gateway
+
+T = TypeVar("T")
+
+
+@dataclass
+class Open:
+    """Sends a request. The result is the response, without its body."""
+
+    method: str
+    url: str
+    headers: dict[str, str]
+    content: bytes
+    timeout: httpx.Timeout
+
+
+class Read:
+    """The result is the next bytes of the response's body, or None at its end."""
+
+
+@dataclass
+class Pause:
+    """Closes the response, and waits."""
+
+    seconds: float
+
+
+@dataclass
+class Emit:
+    """Gives the caller's loop a value."""
+
+    value: Any
+
+
+Operation: TypeAlias = Generator[Open | Read | Pause | Emit, Any, T]
+
+
+def _advance(operation: Operation[Any], outcome: Any) -> Open | Read | Pause | Emit | StopIteration:
+    try:
+        return operation.throw(outcome) if isinstance(outcome, httpx.RequestError) else operation.send(outcome)
+    except StopIteration as end:
+        return end
+
+
+def _only(operation: Operation[Any]) -> Operation[None]:
+    yield Emit((yield from operation))
+
+
+class Driver:
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        # A forked process must not use its parent's connections.
+        self._clients = {os.getpid(): gateway.client()}
+
+    def run(self, operation: Operation[T]) -> T:
+        results: list[T] = list(self.iterate(_only(operation)))
+        return results[0]
+
+    def iterate(self, operation: Operation[None]) -> Generator[Any, None, None]:
+        client = self._clients.get(os.getpid()) or self._clients.setdefault(os.getpid(), self._gateway.client())
+        response = httpx.Response(204)
+        outcome: Any = None
+        try:
+            while not isinstance(effect := _advance(operation, outcome), StopIteration):
+                outcome = None
+                if isinstance(effect, Emit):
+                    yield effect.value
+                    continue
+                try:
+                    if isinstance(effect, Open):
+                        response.close()
+                        response = outcome = client.send(client.build_request(**vars(effect)), stream=True)
+                        chunks = response.iter_bytes()
+                    elif isinstance(effect, Pause):
+                        response.close()
+                        time.sleep(effect.seconds)
+                    else:
+                        outcome = next(chunks, None)
+                except httpx.RequestError as error:
+                    outcome = error
+        finally:
+            response.close()
+
+    def close(self) -> None:
+        if client := self._clients.pop(os.getpid(), None):
+            client.close()
+
+
+class AsyncDriver:
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        # A connection belongs to one event loop, and a program may call asyncio.run() many times.
+        self._clients: dict[asyncio.AbstractEventLoop, httpx.AsyncClient] = {}
+
+    async def run(self, operation: Operation[T]) -> T:
+        results: list[T] = [result async for result in self.iterate(_only(operation))]
+        return results[0]
+
+    async def iterate(self, operation: Operation[None]) -> AsyncGenerator[Any, None]:
+        client = self._client()
+        response = httpx.Response(204)
+        outcome: Any = None
+        try:
+            while not isinstance(effect := _advance(operation, outcome), StopIteration):
+                outcome = None
+                if isinstance(effect, Emit):
+                    yield effect.value
+                    continue
+                try:
+                    if isinstance(effect, Open):
+                        await response.aclose()
+                        response = outcome = await client.send(client.build_request(**vars(effect)), stream=True)
+                        chunks = response.aiter_bytes()
+                    elif isinstance(effect, Pause):
+                        await response.aclose()
+                        await asyncio.sleep(effect.seconds)
+                    else:
+                        outcome = await anext(chunks, None)
+                except httpx.RequestError as error:
+                    outcome = error
+        finally:
+            await response.aclose()
+
+    async def close(self) -> None:
+        if client := self._clients.pop(asyncio.get_running_loop(), None):
+            await client.aclose()
+
+    def _client(self) -> httpx.AsyncClient:
+        loop = asyncio.get_running_loop()
+        if loop not in self._clients:
+            for other in list(self._clients):
+                if other.is_closed():
+                    self._clients.pop(other, None)
+            self._clients[loop] = self._gateway.async_client()
+        return self._clients[loop]

@@ -1,0 +1,249 @@
+"""The values of steps keep their content and their types."""
+
+import collections
+import dataclasses
+import enum
+import io
+import ipaddress
+import json
+import os
+import subprocess
+import sys
+import threading
+import types
+import uuid
+from collections.abc import Callable
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from fractions import Fraction
+from pathlib import Path, PureWindowsPath
+from typing import Any, Generic, Literal, NamedTuple, Optional, TypeVar
+from zoneinfo import ZoneInfo
+
+import pydantic
+import pytest
+from javascript import in_javascript
+
+from phoenix_mesh import MeshError
+from phoenix_mesh._stored import decode, encode
+
+T = TypeVar("T")
+
+
+class Color(enum.Enum):
+    RED = "r"
+    OPAQUE = object()
+
+
+class Access(enum.IntFlag):
+    READ = 1
+    WRITE = 2
+
+
+class Point(NamedTuple):
+    x: float
+    y: float = 0
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Frozen:
+    at: Point
+
+
+@dataclasses.dataclass
+class Doubling:
+    number: int
+
+    def __post_init__(self) -> None:
+        self.number *= 2
+        self.half = self.number // 2
+
+
+class Person(pydantic.BaseModel, extra="allow"):
+    name: str = pydantic.Field(alias="fullName")
+    links: list[pydantic.AnyUrl] = []
+    born: datetime | None = None
+    _note: str = "none"
+
+    @pydantic.field_validator("name")
+    @classmethod
+    def shout(cls, name: str) -> str:
+        return f"{name}!"
+
+
+class Box(pydantic.BaseModel, Generic[T], frozen=True):
+    item: T
+
+
+class Numbers(pydantic.RootModel[list[float]]):
+    pass
+
+
+@pydantic.dataclasses.dataclass
+class Link:
+    url: pydantic.HttpUrl
+
+
+class Login(pydantic.BaseModel):
+    password: pydantic.SecretStr
+
+
+def person() -> Person:
+    made = Person.model_validate({"fullName": "Ada", "links": ["https://example.com/a"], "7": (1.0,)})
+    made._note = "private"
+    return made
+
+
+VALUES: dict[str, Any] = {
+    "floats": [1.0, -0.0, 0.1, 1e300, 5e-324, float("inf"), float("nan"), 1j],
+    "integers": [0, True, 2**53 - 1, 2**53, -(2**64), 10**700],
+    "texts": ["", "é😀\0", "\ud800", "\ud83d\ude00", b"\xff", bytearray(b"a")],
+    "keys": [{"b": 1, "2": 2, "1": 3}, {1: 1, (2, 3): 2, None: 3}, {"__proto__": {}}, {"\udc00": 1}],
+    "tags": [{"$py": "int", "value": "1"}, {"$date": 1}, {"toJSON": 1, "constructor": 2}],
+    "collections": [(), (1, [2]), {1}, frozenset({(1,)}), collections.deque([1], 3), collections.deque(maxlen=0)],
+    "mappings": [collections.OrderedDict(a=1), collections.Counter("aab"), collections.defaultdict(list, a=[1])],
+    "times": [date(2030, 1, 2), time(1, 2, 3, 4), timedelta(-1, 2, 3), timedelta.max, datetime(2030, 1, 2, 3)],
+    "offsets": [datetime(2030, 1, 2, tzinfo=timezone.utc), time(1, tzinfo=timezone(timedelta(hours=5.5)))],
+    "zones": [datetime(2030, 10, 27, 2, 30, fold=fold, tzinfo=ZoneInfo("Europe/Berlin")) for fold in (0, 1)],
+    "standard": [uuid.UUID(int=5), Decimal("1.10"), Fraction(1, 3), ipaddress.ip_network("192.0.2.0/24")],
+    "paths": [Path("a/b"), Path("\udcff"), PureWindowsPath("c:/a")],
+    "enums": [Color.RED, Color.OPAQUE, Access.READ | Access.WRITE, Access(0), {Color.RED: 1}],
+    "records": [Point(1.0), Frozen(Point(1)), Doubling(2), types.SimpleNamespace(a=(1,))],
+    "models": [person(), Numbers([1.0]), Link(pydantic.HttpUrl("https://example.com"))],
+    "generics": [
+        Box[Person](item=person()),
+        Box[list[int] | None](item=None),
+        Box[Literal["a"]](item="a"),
+        Box(item=1),
+        Box[Optional[int]](item=1),  # noqa: UP045
+    ],
+}
+
+
+def copy_of(value: T) -> T:
+    copy: T = decode(json.loads(json.dumps(encode(value))))
+    return copy
+
+
+@pytest.fixture(scope="module")
+def stored() -> dict[str, Any]:
+    return in_javascript("storeValue(value)", {name: encode(value) for name, value in VALUES.items()})
+
+
+@pytest.mark.parametrize("name", VALUES)
+def test_a_value_survives_javascript_and_messagepack(name: str, stored: dict[str, Any]) -> None:
+    values, copies = VALUES[name], decode(stored[name])
+    assert repr(copies) == repr(values)
+    assert list(map(type, copies)) == list(map(type, values))
+    assert [copy == value for copy, value in zip(copies, values, strict=True)] == [one == one for one in values]
+
+
+def test_ordinary_json_has_no_tags() -> None:
+    value: dict[str, Any] = {"text": "é", "list": [1, 0.5, None, True, {"a1": {}}]}
+    assert encode(value) == value
+
+
+def test_instances_keep_their_state_without_running_their_code() -> None:
+    copy = copy_of(copy_of(person()))
+    assert (copy.name, copy._note, copy.model_fields_set) == ("Ada!", "private", {"name", "links", "7"})
+    assert copy.model_dump_json(by_alias=True) == person().model_dump_json(by_alias=True)
+    assert vars(copy_of(Doubling(2))) == {"number": 4, "half": 2}
+
+
+def test_a_class_in_a_function_is_that_of_the_running_call() -> None:
+    def handler(depth: int) -> None:
+        @dataclasses.dataclass
+        class Local:
+            depth: int
+
+        if depth > 0:
+            handler(depth - 1)
+        assert copy_of(Local(depth)) == Local(depth)
+
+    def factory() -> object:
+        class Made(pydantic.BaseModel):
+            number: int = 1
+
+        return Made()
+
+    handler(2)
+    made = factory()
+    assert copy_of(made) == made
+
+
+def test_another_process_finds_classes_in_main_and_in_modules_that_it_has_not_imported(tmp_path: Path) -> None:
+    (tmp_path / "lazy.py").write_text("import enum\nKind = enum.Enum('Kind', 'A')")
+    program = """
+import dataclasses, json, sys
+from phoenix_mesh._stored import decode, encode
+@dataclasses.dataclass
+class Main:
+    kind: object
+if sys.argv[1:]:
+    print(decode(json.loads(sys.argv[1])), "pydantic" in sys.modules)
+else:
+    import lazy
+    print(json.dumps(encode(Main(lazy.Kind.A))))
+"""
+
+    def run(*args: str) -> str:
+        env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])}
+        return subprocess.check_output([sys.executable, "-c", program, *args], cwd=tmp_path, env=env, text=True)
+
+    assert run(run()) == "Main(kind=<Kind.A: 1>) False\n"
+
+
+@pytest.mark.parametrize(
+    "head",
+    ["class Plan(pydantic.BaseModel):", "@dataclasses.dataclass\nclass Plan:", "class Plan(typing.NamedTuple):"],
+)
+def test_a_deployment_may_change_or_remove_a_class(
+    head: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    def deploy(fields: str) -> Any:
+        module = types.ModuleType("deployed")
+        monkeypatch.setitem(sys.modules, "deployed", module)
+        exec(f"import dataclasses, pydantic, typing\n{head} {fields}", vars(module))
+        return module.Plan
+
+    stored = encode(deploy("kept: int; removed: int")(kept=1, removed=2))
+    plan = deploy("kept: int; added: str = 'new'")
+    assert (decode(stored), caplog.messages) == (plan(kept=1), [])
+    stored["class"] = "deployed:Removed"
+    assert vars(copy_of(decode(stored))) == {"kept": 1, "removed": 2}
+    assert ["deployed:Removed" in message for message in caplog.messages] == [True]
+
+
+@pytest.mark.parametrize("form", ["model", "dataclass", "namedtuple", "enum"])
+@pytest.mark.parametrize("name", ["builtins:print", "threading:Thread", "missing_module:Thing"])
+def test_no_other_kind_of_class_is_rebuilt(form: str, name: str) -> None:
+    assert decode({"$py": form, "class": name, "value": {"a": 1}}) == types.SimpleNamespace(a=1)
+
+
+@pytest.mark.parametrize("data", [{"$py": "later", "value": 1}, {"$py": "date", "value": "x"}, {"$py": 1}])
+def test_an_unknown_form_is_an_error(data: object) -> None:
+    with pytest.raises(MeshError, match="ERR_MALFORMED"):
+        decode(data)
+
+
+def cycle() -> object:
+    items: list[object] = []
+    items.append({"self": items})
+    return items
+
+
+@pytest.mark.parametrize(
+    ("make", "problem"),
+    [
+        (lambda: {"a": [io.StringIO()]}, r"value.a\[0\] is of the type _io.StringIO"),
+        (lambda: Box[Any](item=threading.Lock()), "value.item is of the type"),
+        (lambda: Login(password=pydantic.SecretStr("x")), "value.password is of the type pydantic.types.SecretStr"),
+        (lambda: type("Text", (str,), {})("a"), "value is of the type .*Text"),
+        (lambda: Doubling, "value is of the type type"),
+        (cycle, r"value\[0\].self contains itself"),
+        (lambda: json.loads("[" * 130 + "]" * 130), "value is nested too deeply"),
+    ],
+)
+def test_any_other_value_is_refused_with_its_path(make: Callable[[], object], problem: str) -> None:
+    with pytest.raises(MeshError, match=f"ERR_UNREPRESENTABLE: .*{problem}"):
+        encode(make())
