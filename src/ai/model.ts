@@ -94,7 +94,7 @@ class ModelCall {
     stream: ReadableStream<StreamPart>,
     recording: Recording,
     pass: (part: StreamPart) => void,
-    context: StepContext
+    context: Required<StepContext>
   ): Promise<StreamPart[]> {
     const { ctx, options } = this.#host
     const { progress: convert = textOf } = options
@@ -125,14 +125,14 @@ class ModelCall {
 
   async #step<T extends object>(
     kind: 'generate' | 'stream',
-    call: (params: ModelParams, context: StepContext) => Promise<T>
+    call: (params: ModelParams, context: Required<StepContext>) => Promise<T>
   ): Promise<T> {
     const { ctx, options } = this.#host
     const { provider, modelId } = this.#request
     const { abortSignal: given, headers: _, ...request } = this.#params
     const name = `${kind} ${options.name ?? `${modelId} ${digest(provider, modelId, request)}`}`
     const uses = typeof options.uses === 'function' ? options.uses(this.#request) : options.uses
-    const work = async (context: StepContext) => {
+    const work = async (context: Required<StepContext>) => {
       const abortSignal = given === undefined ? context.signal : AbortSignal.any([context.signal, given])
       try {
         abortSignal.throwIfAborted()
@@ -152,7 +152,7 @@ class ModelCall {
     parts: readonly (StreamPart | Answer['content'][number])[],
     text: string,
     response: { id: string; timestamp: Date; modelId: string },
-    context: StepContext
+    context: Required<StepContext>
   ): Promise<void> {
     const usage = usageOf(counts)
     const { used } = this.#host.options

@@ -30,13 +30,13 @@ type Outcome = { readonly output: unknown } | { readonly error: string; readonly
 
 const SHOWN_ERROR_CHARS = 1_000
 
-const steps = new WeakMap<object, StepContext>()
+const steps = new WeakMap<object, Required<StepContext>>()
 
 /**
  * Returns the `idempotencyKey`, `signal` and `used()` of a tool's step. Pass the second argument of `execute`. Throws
  * `ERR_CONFIG` if the tool was not called through `durable()`.
  */
-export function stepOf(options: { readonly toolCallId: string }): StepContext {
+export function stepOf(options: { readonly toolCallId: string }): Required<StepContext> {
   const context = steps.get(options)
   if (context !== undefined) return context
   throw invalidOption('options', 'the second argument of the execute function of a tool that durable() runs')
@@ -62,7 +62,7 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
 
   const call = async (input: unknown, given: ToolOptions, emit?: (output: unknown) => void): Promise<unknown> => {
     host.throwIfFailed()
-    const work = (context: StepContext): Promise<Outcome> => {
+    const work = (context: Required<StepContext>): Promise<Outcome> => {
       const { signal } = context
       const options = {
         ...given,

@@ -5,7 +5,11 @@ import type { StepContext, StepOptions } from '../messaging/step.ts'
 export interface DurableContext {
   readonly signal: AbortSignal
   progress(value: never): void
-  step<T>(name: string, fn: (context: StepContext) => T, options?: Pick<StepOptions, 'uses'>): Promise<unknown>
+  step<T>(
+    name: string,
+    fn: (context: Required<StepContext>) => T,
+    options?: Pick<StepOptions, 'uses'>
+  ): Promise<unknown>
 }
 
 /** Options of `durable()`. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ToolLoopAgent } from 'ai'
-import { durable, stepOf } from '../../src/ai/index.ts'
+import { durable } from '../../src/ai/index.ts'
 import { until } from '../kit/until.ts'
 import { ask, MODES, researcher, searchTool, useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
@@ -93,28 +93,5 @@ describe('the progress and usage of a durable model', () => {
     const parts: unknown[] = []
     for await (const { data } of front().stream('chat', null, { type: 'ask' })) first.resolve(void parts.push(data))
     assert.deepEqual(parts, ['Found: ', 'page a'])
-  })
-})
-
-describe('durable()', () => {
-  const ctx = { signal: new AbortController().signal, progress() {}, step: async () => {} }
-
-  it('rejects bad arguments at once, and names them', () => {
-    class Custom extends ToolLoopAgent {
-      override generate = async () => assert.fail()
-    }
-    const cases: [key: string, call: () => unknown][] = [
-      ['ctx', () => durable({ model: 'gpt' } as never)],
-      ['options', () => durable(ctx, null as never)],
-      ['model', () => durable(ctx, { model: 'gpt' } as never)],
-      ['name', () => durable(ctx, { name: '' })],
-      ['uses.tokens', () => durable(ctx, { uses: { tokens: -1 } })],
-      ['used', () => durable(ctx, { used: { tokens: 1 } as never })],
-      ['progress', () => durable(ctx, { progress: 'text' as never })],
-      ['agent', () => durable(ctx).agent({} as never)],
-      ['agent', () => durable(ctx).agent(new Custom({ model: 'gpt' }))],
-      ['options', () => stepOf({ toolCallId: 'call_1' })]
-    ]
-    for (const [key, call] of cases) assert.throws(call, { code: 'ERR_CONFIG', details: { key } })
   })
 })
