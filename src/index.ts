@@ -50,8 +50,7 @@ export type {
   ContractHandlers,
   NotificationOf,
   OperationContext,
-  OperationHandler,
-  TypedWaits
+  OperationHandler
 } from './agent/handlers/contract-handlers.ts'
 export type { AgentKey, AgentKeys, RevokedKey } from './agent/host/keys.ts'
 export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
@@ -120,6 +119,7 @@ export type {
   JobTracker,
   JobValueEvent,
   JsonSchema,
+  NotificationName,
   NotificationsOf,
   OperationContract,
   OperationDescription,

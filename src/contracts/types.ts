@@ -84,6 +84,9 @@ export type NotificationsOf<Operation> = Operation extends { notifications: infe
   ? Schemas
   : Record<string, unknown>
 
+/** The names of an operation's notifications. */
+export type NotificationName<Operation> = keyof NotificationsOf<Operation> & string
+
 /** The schemas of a contract's jobs, by message type. A stream's `output` describes the progress, and not the result. */
 export type JobsOf<C> = (C extends { requests: infer Requests } ? Requests : unknown) &
   (C extends { messages: infer Messages } ? Messages : unknown) &
@@ -154,7 +157,7 @@ export interface JobTracker<Operation> {
    * Like `jobs.notify()`. If the operation declares `notifications`, it rejects with `ERR_VALIDATION` for invalid data
    * and with `ERR_CONFIG` for another name, and then stores nothing.
    */
-  notify<Name extends keyof NotificationsOf<Operation> & string>(
+  notify<Name extends NotificationName<Operation>>(
     id: string,
     name: Name,
     ...call: CallParameters<{ input: NotificationsOf<Operation>[Name] }, NotifyOptions>

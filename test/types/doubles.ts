@@ -9,6 +9,7 @@ import {
   defineAgent,
   type JobClient,
   type Message,
+  type OperationHandler,
   type Payload,
   type Receipt,
   type StepContext
@@ -89,4 +90,10 @@ export const client: AgentClient<typeof greeter> & JobClient<typeof greeter> = {
 
 export function callsAHandler({ handle: { greet } }: ContractHandlers<typeof greeter>): unknown {
   return typeof greet === 'function' && greet(message, ctx)
+}
+
+export function genericHandler<Operation>(
+  inner: OperationHandler<Operation, string>
+): OperationHandler<Operation, string> {
+  return (message, ctx: Context) => (typeof inner === 'function' ? inner(message, ctx) : 'nothing')
 }

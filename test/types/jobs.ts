@@ -82,7 +82,11 @@ export async function handlers(): Promise<void> {
         await ctx.waitFor(['approve', 'bounced'])
         return answer?.name === 'approve' ? answer.data.by : ctx.step('ask', model)
       },
-      plain: (_, ctx) => exactly<Context>()(ctx),
+      async plain(_, ctx) {
+        ctx.progress(new Date())
+        exactly<Date>()((await ctx.waitFor<Date>('anything')).data)
+        exactly<'a' | 'b'>()((await ctx.waitFor(['a', 'b'])).name)
+      },
       async *count(_, ctx) {
         yield (await ctx.waitFor('more')).data
       }

@@ -1,7 +1,7 @@
 /** Derives handler types from a contract. */
 
-import type { Message } from '../../../protocols/envelope/message/message.ts'
-import type { AgentContract, DataOf, InputOf, NotificationsOf } from '../../contracts/types.ts'
+import type { Message, Payload } from '../../../protocols/envelope/message/message.ts'
+import type { AgentContract, DataOf, InputOf, NotificationName, NotificationsOf } from '../../contracts/types.ts'
 import type { JobNotification, WaitForOptions } from '../../messaging/wait-options.ts'
 import type { Stored } from '../stored.ts'
 import type { AgentHandlers, Context, Settled, WithOptions } from '../types.ts'
@@ -13,26 +13,20 @@ import type { AgentHandlers, Context, Settled, WithOptions } from '../types.ts'
  * @example
  * async function write({ data }: Message<string>, ctx: OperationContext<typeof writer.requests.write>) { … }
  */
-export type OperationContext<Operation> = Operation extends { progress: object } | { notifications: object }
-  ? Omit<Context, 'progress' | 'waitFor'> & {
-      progress(value: InputOf<Operation, 'progress'>): void
-    } & (Operation extends { notifications: object }
-        ? TypedWaits<NotificationsOf<Operation>>
-        : Pick<Context, 'waitFor'>)
-  : Context
-
-/** `ctx.waitFor()` for the notifications with these schemas. */
-export interface TypedWaits<Schemas> {
-  waitFor<Name extends keyof Schemas & string>(
+export interface OperationContext<Operation> extends Omit<Context, 'progress' | 'waitFor'> {
+  progress(value: InputOf<Operation, 'progress'>): void
+  waitFor<Data = Payload, const Name extends NotificationName<Operation> = NotificationName<Operation>>(
     names: Name | readonly Name[],
     options: WaitForOptions
-  ): Promise<NotificationOf<Schemas, Name> | undefined>
-  waitFor<Name extends keyof Schemas & string>(names: Name | readonly Name[]): Promise<NotificationOf<Schemas, Name>>
+  ): Promise<NotificationOf<NotificationsOf<Operation>, Name, NoInfer<Data>> | undefined>
+  waitFor<Data = Payload, const Name extends NotificationName<Operation> = NotificationName<Operation>>(
+    names: Name | readonly Name[]
+  ): Promise<NotificationOf<NotificationsOf<Operation>, Name, NoInfer<Data>>>
 }
 
 /** A valid notification, whose `name` narrows its `data`. The validator's output is stored like the value of a step. */
-export type NotificationOf<Schemas, Name extends string> = Name extends unknown
-  ? JobNotification<Name, Stored<DataOf<Schemas, Name>>>
+export type NotificationOf<Schemas, Name extends string, Untyped> = Name extends unknown
+  ? JobNotification<Name, string extends keyof Schemas ? Untyped : Stored<DataOf<Schemas, Name>>>
   : never
 
 /** The handler of one operation, optionally with its options. */
