@@ -1,11 +1,13 @@
 """Calls the agent that worker.py hosts."""
 
-import mesh
+import in_place  # noqa: F401
+from phoenix_mesh import Mesh, MeshError
 
-print(mesh.request("writer", {"name": "Zoë"}, type="greet", timeout=30_000))
-print(list(mesh.stream("writer", "one word per part", type="split")))
-print(mesh.send("writer", {"seconds": 1}, type="work")["status"])
-try:
-    mesh.request("writer", {}, type="greet", timeout=30_000)
-except mesh.MeshError as error:
-    print(error)
+with Mesh() as mesh:
+    print(mesh.request("writer", {"name": "Zoë"}, type="greet", timeout=30))
+    print(list(mesh.stream("writer", "one word per part", type="split")))
+    print(mesh.send("writer", {"seconds": 1}, type="work")["status"])
+    try:
+        mesh.request("writer", {}, type="greet", timeout=30)
+    except MeshError as error:
+        print(error)

@@ -1,7 +1,9 @@
 """Submits replicated jobs to the agent that worker.py hosts, and waits for their results."""
 
-import mesh
+import in_place  # noqa: F401
+from phoenix_mesh import Mesh
 
-jobs = [mesh.submit("writer", {"name": name}, type="greet", id=f"greeting/{name}") for name in ("Ada", "Zoë")]
-for job in jobs:
-    print(mesh.result(job))
+with Mesh() as mesh:
+    jobs = [mesh.submit("writer", {"name": name}, type="greet", id=f"greeting/{name}") for name in ("Ada", "Zoë")]
+    for job in jobs:
+        print(job.result(str))

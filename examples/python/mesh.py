@@ -101,11 +101,19 @@ def stream(agent, data, **options):
     raise ConnectionError("The connection closed before the stream ended.")
 
 
+def encode(data):
+    """Raises ERR_UNREPRESENTABLE for data that is not JSON, such as a class instance, NaN or a cycle."""
+    try:
+        return json.dumps(data, allow_nan=False).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise MeshError(422, "ERR_UNREPRESENTABLE", f"{error}. Use only JSON data.") from error
+
+
 def _open(path, data, headers, method="POST", timeout=None):
     headers = {"content-type": "application/json", **headers}
     if TOKEN:
         headers["authorization"] = f"Bearer {TOKEN}"
-    body = b"" if data is None else json.dumps(data).encode()
+    body = b"" if data is None else encode(data)
     try:
         return _opener.open(urllib.request.Request(URL + path, body, headers, method=method), timeout=timeout)
     except urllib.error.HTTPError as error:
