@@ -82,8 +82,9 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   pipeline: ['pipeline', 'integration/processes'],
   jobs: ['job', 'interruptions', 'replicated-tasks', 'agent-backend'],
   monitoring: ['monitoring'],
-  gateways: ['gateway', 'http', 'mcp', 'erlang', 'examples/python'],
+  gateways: ['gateway', 'http', 'mcp', 'erlang', 'python'],
   node: ['node', 'configuration', 'stop', 'cluster'],
+  ai: [],
   dashboard: [],
   cli: [],
   testing: ['test-kit', 'conformance/', 'simulation/campaign']

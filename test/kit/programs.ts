@@ -3,8 +3,8 @@
 import type PACKAGES from './programs.json'
 import { findProgram } from './search-path.ts'
 
-/** `programs.json` maps each program to the Debian package that `.ci/run` installs for it. Debian has no `mcp-python`. */
-export type Program = keyof typeof PACKAGES | 'mcp-python'
+/** `programs.json` maps each program to the Debian package that `.ci/run` installs for it. It lacks the two Pythons. */
+export type Program = keyof typeof PACKAGES | 'mcp-python' | 'package-python'
 
 /** Matches the full title of a test that is skipped because a program is missing. */
 export const MISSING_PROGRAM = /\[not installed: [^\]]+\]/
@@ -37,6 +37,11 @@ export function needs(...programs: Program[]): Declaration {
     describe: (title, body) => void declared.set(describe(title, body), programs),
     it: (title, body) => void declared.set(it(title, body), programs)
   }
+}
+
+/** The interpreter for a test that needs `package-python`. It has httpx, Pydantic and the package's tools. */
+export function packagePython(): string {
+  return findProgram('package-python')!
 }
 
 /** The programs that a test or hook may run: its own and those of the enclosing suites. */

@@ -22,8 +22,15 @@ const FOLDERS = FULL_PATH.split(delimiter).filter((folder) => folder !== '')
 /** Besides Node.js, every machine that can run `npm test` has these. */
 const ALWAYS_PRESENT = ['npm', 'npx', 'sh']
 
-/** The variables that override the path of a program. `mcp-python` is a Python that has the package `mcp`. */
-export const PATH_VARIABLES: Readonly<Record<string, string>> = { chromium: 'CHROMIUM', 'mcp-python': 'MCP_PYTHON' }
+/**
+ * The variables that override the path of a program. `mcp-python` is a Python that has the package `mcp`, and
+ * `package-python` one that has those in python/environment.txt.
+ */
+export const PATH_VARIABLES: Readonly<Record<string, string>> = {
+  chromium: 'CHROMIUM',
+  'mcp-python': 'MCP_PYTHON',
+  'package-python': 'PACKAGE_PYTHON'
+}
 
 /** Returns the path of an installed program. */
 export function findProgram(name: string): string | undefined {
