@@ -110,7 +110,7 @@ class Call:
             raise error if error.code == "ERR_TIMEOUT" else self.timed_out(f"Its last error was {error}") from error
         now = time.monotonic()
         self._outage_start = self._outage_start or now
-        is_unknown = error.code == "ERR_PEER_UNREACHABLE" and error.status is None and not self._session.has_succeeded
+        is_unknown = error.status is None and error.code != "ERR_TIMEOUT" and not self._session.has_succeeded
         if self.left == math.inf and now - self._outage_start > (
             FIRST_CONTACT_SECONDS if is_unknown else OUTAGE_SECONDS
         ):

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 from cluster import Cluster, Fault, Node, Proxy, until
+from provider import Provider
 
 from phoenix_mesh import (
     AsyncJobHandle,
@@ -358,6 +359,17 @@ def test_a_wrong_or_silent_address_is_an_error(connect: Connect, monkeypatch: py
         assert error.code == "ERR_PEER_UNREACHABLE" and url in error.message
         server.listen()
         assert isinstance(error_from(lambda: connect(url).job(AGENT, "1").result(timeout=0.1)), MeshTimeout)
+
+
+def test_a_server_that_never_answers_in_http_is_soon_an_error(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_call, "FIRST_CONTACT_SECONDS", 0.1)
+    with Provider() as server:
+        start = time.monotonic()
+        assert error_from(lambda: connect(server.url).submit(AGENT)).code == "ERR_LINK_CLOSED"
+        assert time.monotonic() - start < _call.OUTAGE_SECONDS / 2
+        server.shutdown()
 
 
 def test_bad_input_is_refused_without_a_request(mesh: Mesh, proxy: Proxy) -> None:
