@@ -36,6 +36,8 @@ const COMMAND = f.variant('op', {
   progress: f.map({ ...PLACE, ...DATA }),
   used: f.map({ ...PLACE, amounts: AMOUNTS }),
   working: f.map(PLACE),
+  /** The step's `timeout` has passed. Only the worker knows when the function began. */
+  expire: f.map(PLACE),
   return: f.map({ ...PLACE, ...DATA }),
   /** Without an `error`, the frame rethrows that of its only cause, or else was interrupted. */
   throw: f.map({ ...PLACE, error: f.optional(ERROR), causes: f.optional(f.list(CALL)), final: FLAG }),
@@ -53,16 +55,18 @@ export interface Cursor {
   readonly events: number
   /** The job's parts of progress that came from the commands before `stored`. */
   readonly parts: number
+  /** The job's steps that earlier attempts have stored. */
+  readonly steps: number
 }
 
-export function formatCursor({ channel, events, parts }: Cursor): string {
-  return `${channel}.${events}.${parts}`
+export function formatCursor({ channel, events, parts, steps }: Cursor): string {
+  return `${channel}.${events}.${parts}.${steps}`
 }
 
-const CURSOR = f.convert(f.matching(/^[\w-]{1,64}\.\d{1,15}\.\d{1,15}$/), {
+const CURSOR = f.convert(f.matching(/^[\w-]{1,64}(\.\d{1,15}){3}$/), {
   decode(text): Cursor {
-    const [channel, events, parts] = text.split('.')
-    return { channel: channel!, events: Number(events), parts: Number(parts) }
+    const [channel, events, parts, steps] = text.split('.')
+    return { channel: channel!, events: Number(events), parts: Number(parts), steps: Number(steps) }
   },
   encode: formatCursor
 })

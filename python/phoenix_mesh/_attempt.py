@@ -43,6 +43,7 @@ class Frame:
     after: int | None = None
     """The call whose outcome it has had last."""
     is_reacting: bool = True
+    timer: asyncio.TimerHandle | None = None
     has_ended: bool = False
     names: dict[str, bool] = field(default_factory=dict)
     """The names of its calls, each with whether another thread has used it."""
@@ -186,6 +187,8 @@ class Attempt:
 
     def end_frame(self, frame: Frame, data: bytes | None, error: BaseException | None) -> None:
         frame.has_ended = True
+        if frame.timer is not None:
+            frame.timer.cancel()
         if self.is_over and frame.is_undo and isinstance(error, Exception):
             log.error("An undo has failed after the end of job %r.", self.pulled["event"]["id"], exc_info=error)
         if data is not None:
@@ -305,6 +308,8 @@ class Attempt:
         self._started.add(frame.id)
         self._frames[frame.id] = frame
         self._note_reaction(frame)
+        if frame.call is not None and "timeout" in frame.call.members and not frame.is_undo:
+            frame.timer = self.loop.call_later(frame.call.members["timeout"] / 1000, self.send, frame, {"op": "expire"})
         self._start_frame(frame, event)
         self._reacting_threads += frame.task is None
 

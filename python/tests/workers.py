@@ -20,7 +20,7 @@ class Pool:
 
     def start(self, run: Callable[..., Any], **given: Any) -> Worker:
         """`run` handles the type "run". Further functions handle the type of their key, and the rest are options."""
-        options = {"agent": self.agent} | {key: one for key, one in given.items() if not callable(one)}
+        options: dict[str, Any] = {"agent": self.agent} | {key: one for key, one in given.items() if not callable(one)}
         worker = Worker(url=str(self.http.base_url), **options)
         for type, function in {"run": run, **given}.items():
             if callable(function):

@@ -108,8 +108,8 @@ export function messageOf(event: NodeEvent): string {
       )
     case 'job-steps-unreached':
       return (
-        `job-steps-unreached: job ${event.id} of agent "${event.agent}" succeeded without reaching its stored steps ` +
-        `${event.steps.map((step) => `"${step}"`).join(', ')}. Its code has changed, or it took another path.`
+        `job-steps-unreached: job ${event.id} of agent "${event.agent}" has not reached its stored steps ` +
+        `${event.steps.map((step) => `"${step}"`).join(', ')}. Its code has changed, it took another path, or their names differ in each attempt.`
       )
     case 'job-notifications-unread':
       return (

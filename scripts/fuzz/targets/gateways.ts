@@ -12,6 +12,7 @@ import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { parseCommands } from '../../../protocols/http2/commands.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
 import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
@@ -261,6 +262,16 @@ export const gateways: readonly Target[] = [
     // The gateway stores every error that it accepts, and reads it back for a later attempt.
     read: (input) => decodeStepError(encodeStepError(parseStepError(input))),
     inputs: [Buffer.from('{"name":"Busy","message":"a","status":429,"cause":{"message":"b"},"args":[1,null]}')]
+  }),
+  target({
+    name: 'HTTP job commands',
+    read: parseCommands,
+    inputs: [
+      { op: 'step', call: 1, name: 'ask', retries: 2, uses: { tokens: 5 }, undo: true },
+      { op: 'child', call: 2, after: 1, name: 'read', agent: 'reader', query: 'type=a', data_base64: 'AA==' },
+      { op: 'wait', call: 3, names: ['approve'], ms: 5, timed: true },
+      { op: 'throw', error: { message: 'a' }, causes: [1], final: true }
+    ].map((one) => Buffer.from(JSON.stringify({ cursor: 'a.1.2.3', first: 0, commands: [{ frame: '0', ...one }] })))
   }),
   target({ name: 'HTTP job postponement', read: parsePostponement, inputs: [Buffer.from('{"delay":5}')] }),
   target({

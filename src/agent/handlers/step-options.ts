@@ -30,7 +30,7 @@ export async function callWithin(
   work: (context: StepContext) => unknown,
   { signal, ...rest }: StepContext,
   ms: number,
-  clock: Clock
+  clock: Pick<Clock, 'after'>
 ): Promise<unknown> {
   const expiry = new AbortController()
   const late = Promise.withResolvers<never>()

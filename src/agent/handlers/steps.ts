@@ -58,10 +58,13 @@ export class Steps {
   readonly #host: StepHost
   readonly #runner: StepRunner
   readonly #root = new Step()
+  /** Measures the timeouts of steps. A handler outside this node measures its own. */
+  timeouts: Pick<Clock, 'after'>
 
   constructor(item: WorkItem, { signal }: Pick<Context, 'signal'>, host: StepHost) {
     this.#item = item
     this.#host = host
+    this.timeouts = host.clock
     this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal, host.clock)
   }
 
@@ -84,7 +87,7 @@ export class Steps {
     // Every runner passes `used`.
     const fn = work as (context: StepContext) => T
     const call = (context: StepContext): unknown =>
-      timeout === undefined ? step.run(() => fn(context)) : callWithin(step, fn, context, timeout, this.#host.clock)
+      timeout === undefined ? step.run(() => fn(context)) : callWithin(step, fn, context, timeout, this.timeouts)
     return (await step.follow(this.#runner.step(step, call))) as Awaited<T>
   }
 

@@ -413,7 +413,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** Whether the handler is repeating code whose progress is stored. */
   get #isReplaying(): boolean {
     if (this.isUndo) return this.isOnlyReplayed
-    return this.#continues && !this.#isResumed && this.steps?.hasAdvanced !== true
+    return this.#continues && (!this.#isResumed || this.remote !== undefined) && this.steps?.hasAdvanced !== true
   }
 
   repeatPart(part: Part): void {

@@ -336,12 +336,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     }
     const scope = this.#scopeOf(step, outer)
     const isReplayOnly = this.store.isUndo && !step.isUndoing
-    const timing = this.#run.remote?.timing
-    const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic(), timing)
+    const { remote } = this.#run
+    const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic(), remote)
     const { signal } = call.controller
     const { isTimed } = call
     const mayRace = isTimed && !isReplayOnly && !this.#isFrozen(call)
-    const rivalAt = !mayRace ? undefined : timing === 'crossed' ? scope.lastBeganAt : scope.rival?.beganAt
+    const rivalAt = !mayRace ? undefined : remote?.timing === 'crossed' ? scope.lastBeganAt : scope.rival?.beganAt
     const racedMs = rivalAt === undefined ? undefined : call.beganAt - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
     if (isTimed && step.overlaps && !step.isWait)
       this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
@@ -668,7 +668,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         fail(error)
       }
     }
-    const end = { awaitTurn: () => call.scope.order.whenEmpty(), take, fail }
+    const end = { awaitTurn: () => call.scope.order.whenEmpty(), isFrozen: () => this.#isFrozen(call), take, fail }
     replay.store.whenSaved(position)?.catch(fail)
     const known = await this.#waitAs(call, { ...wait, name: call.step.name, dueAt: details.dueAt, end }, promise)
     await this.#awaitTurn(call, known, true, replay.store.whenSaved(known.position))
@@ -696,7 +696,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   mayEndWait(at: number): boolean {
     const mayBeFirst = ({ isChild, outcome, finishedAt }: OpenCall): boolean =>
       isChild && outcome === undefined && finishedAt !== 0 && (finishedAt ?? at) <= at
-    return this.#end === undefined && !this.#isMoving && !this.#open.values().some(mayBeFirst)
+    return this.#end === undefined && !this.#open.values().some(mayBeFirst)
   }
 
   /** A step whose nested waits are not awaited is doing work of its own. */
@@ -845,6 +845,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Ends the attempt at no charge. With a `delay`, the job is due again after it. */
   #interrupt(reason: MeshError, delay?: number): void {
+    if (this.parked && !this.#run.isLeaving && !this.#isCalledByName) this.#replay.warnOfUnreached()
     this.abort(reason)
     if (delay !== undefined) this.#run.refuse(reason, delay)
     this.#run.slot?.interrupt(reason)

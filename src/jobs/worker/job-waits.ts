@@ -9,6 +9,8 @@ import { WaitInterest } from '../../messaging/wait-interest.ts'
 
 /** A longer read has been repeated, so its duration says nothing about the age of its reply. */
 const MAX_REPLY_AGE_MS = 2_000
+/** Later waits would end late by the duration of a slow read, such as one during an election, so it is repeated once. */
+const MAX_DOUBT_MS = 250
 
 export interface Waiter {
   readonly name: string
@@ -27,6 +29,8 @@ export interface Waiter {
 export interface WaitEnd {
   /** Resolves once the caller has had all earlier outcomes, and the run has its slot. */
   awaitTurn(): Promise<void>
+  /** The job is moving, and the caller gets the outcome only on the next worker. */
+  isFrozen(): boolean
   /** Stores the outcome. `checked` replaces the notification's data. */
   take(notification: StoredNotification | undefined, checked: Checked): void
   fail(error: unknown): void
@@ -186,8 +190,9 @@ export class JobWaits {
     for (this.#reviews++; this.#state === 'busy'; ) {
       const wanted = this.#wanted().filter(({ end }) => end !== undefined)
       const listeners = wanted.filter(({ names }) => names.length > 0)
-      const event = this.#nextEvent(wanted)
-      const isDue = event !== undefined && (event.notification !== undefined || event.at <= this.now)
+      const event = this.#nextEvent(wanted.filter(({ end }) => !end!.isFrozen()))
+      const frozen = this.#nextEvent(wanted.filter(({ end }) => end!.isFrozen()))
+      const isDue = event !== undefined && this.#dueAt(event) < Number.POSITIVE_INFINITY
       const isInDoubt = isDue && event.notification === undefined && event.at > this.#readAt
       if (listeners.length > 0 && (this.#through < this.#count || isInDoubt)) {
         turnOf = undefined
@@ -199,8 +204,8 @@ export class JobWaits {
         await this.#check(event.notification, event.waiter.check)
         continue
       }
-      for (const [resolve, time] of this.#children)
-        if ((!isDue || time <= event.at) && this.#children.delete(resolve)) resolve()
+      const dueAt = Math.min(this.#dueAt(event), this.#dueAt(frozen))
+      for (const [resolve, time] of this.#children) if (time <= dueAt && this.#children.delete(resolve)) resolve()
       if (!isDue || !this.#host.mayEndWait(event.at)) return this.#rest(isDue ? undefined : event?.at)
       if (turnOf !== event.waiter) await (turnOf = event.waiter).end!.awaitTurn()
       else {
@@ -212,10 +217,17 @@ export class JobWaits {
     }
   }
 
+  /** Infinity unless the event has happened. */
+  #dueAt(event: WaitEvent | undefined): number {
+    return event && (event.notification !== undefined || event.at <= this.now) ? event.at : Number.POSITIVE_INFINITY
+  }
+
   async #readInbox(listeners: readonly Waiter[]): Promise<void> {
-    const askedAt = this.#host.clock.monotonic()
-    try {
+    const read = async (askedAt = this.#host.clock.monotonic()): Promise<void> =>
       this.read(await this.#host.readInbox(this.#through), askedAt)
+    try {
+      await read()
+      if (this.#doubt > MAX_DOUBT_MS) await read()
     } catch (error) {
       for (const waiter of listeners) if (this.#waiters.delete(waiter)) waiter.end!.fail(error)
     }

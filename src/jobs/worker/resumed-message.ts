@@ -24,7 +24,7 @@ export function resumedMessage(
     time: isoTime(time),
     source: job!.source,
     qos,
-    extra: { wakes, redoneAt }
+    ...((wakes ?? redoneAt) !== undefined && { extra: { wakes, redoneAt } })
   } as Message
   const answers = { detach: ignore, release: ignore, done: ignore, again: ignore, refuse: ignore, pause: ignore }
   const delivery = { instance: undefined, position: undefined, peer: '', bytes: 0, bounded: true, orphaned: false }

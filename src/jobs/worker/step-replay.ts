@@ -35,10 +35,12 @@ import { decodeStepValue, encodeStepValue } from './step-value.ts'
 const KEPT_COPY_BYTES = MAX_STEP_BYTES / 2
 /** The estimated size of a part in its step, without its value and name. */
 const PART_BYTES = 8
+const MAX_NAMED_STEPS = 20
 
 export type StepWarning =
   | { readonly kind: 'job-step-ambiguous' | 'job-child-mismatch'; readonly step: string }
   | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }
+  | { readonly kind: 'job-steps-unreached'; readonly steps: string[] }
 
 export interface ReplayComponents {
   readonly clock: Clock
@@ -407,6 +409,13 @@ export class StepReplay {
   /** The positions of the stored values whose calls were not made. A stored outer step stands for its nested calls. */
   unreached(): number[] {
     return this.#valuesOutside(({ isReached }) => isReached).slice(0, MAX_UNREACHED)
+  }
+
+  /** The run has left to wait. If the names of its steps change in each attempt, it pays again at every resume. */
+  warnOfUnreached(): void {
+    const positions = new Set(this.unreached().slice(-MAX_NAMED_STEPS))
+    const steps = [...this.store.outcomes().flatMap(({ name, position }) => (positions.has(position) ? [name] : []))]
+    if (steps.length > 0) this.#components.warn({ kind: 'job-steps-unreached', steps })
   }
 
   /** How far the attempt has got: the stored values that it has reached, or whose outer step it has replayed. */

@@ -2,7 +2,8 @@
 
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { StepDetails } from '../../../protocols/replicated-jobs/messages.ts'
-import type { CallTiming, Step } from '../../messaging/step.ts'
+import type { RemoteRun } from '../../messaging/point-to-point/inbound.ts'
+import type { Step } from '../../messaging/step.ts'
 import type { WaitInterest } from '../../messaging/wait-interest.ts'
 import { planRetry, type RetryPlan, type RetryRequest, type SeenCall, seriesOf } from '../core/retry-plan.ts'
 import type { StepMeter } from './step-meter.ts'
@@ -11,6 +12,8 @@ import type { KnownStep, StepStore } from './step-store.ts'
 
 /** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
 const OWN_WORK_MS = 100
+/** A handler outside the node may take this long for each of its calls without doing any work. */
+const ROUND_TRIP_MS = 50
 /** Bounds the search through the causes of an error. */
 const MAX_CAUSES = 4_096
 
@@ -92,6 +95,7 @@ export class OpenCall {
   /** The handler has succeeded without it. */
   isDropped = false
   #blocksOuter = false
+  readonly #roundTripMs: number
 
   constructor(
     step: Step,
@@ -99,8 +103,10 @@ export class OpenCall {
     scope: StepScope,
     outer: OpenCall | undefined,
     now: number,
-    timing: CallTiming | undefined
+    remote: RemoteRun | undefined
   ) {
+    const timing = remote?.timing
+    this.#roundTripMs = remote === undefined ? 0 : ROUND_TRIP_MS
     this.step = step
     this.isChild = isChild
     this.scope = scope
@@ -126,7 +132,7 @@ export class OpenCall {
     const outer = this.outer!
     if (blocks === this.#blocksOuter) return
     this.#blocksOuter = blocks
-    if (blocks && outer.nested++ === 0) outer.ownMs += now - outer.ownSince
+    if (blocks && outer.nested++ === 0) outer.ownMs += Math.max(0, now - outer.ownSince - this.#roundTripMs)
     if (!blocks && --outer.nested === 0) outer.ownSince = now
   }
 

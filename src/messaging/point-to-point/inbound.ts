@@ -54,6 +54,8 @@ export interface RemoteRun {
 
 interface RunSteps {
   readonly willWait: boolean
+  /** `loaded` counts the steps of earlier attempts. After a move, only the outside worker knows that number. */
+  readonly store: { loaded: number }
   /** The handler of an undo has ended. */
   replayEnded(error?: unknown): void
   /** A retry would meet this error again. */

@@ -270,6 +270,17 @@ describe('changed code', () => {
     assert.partialDeepStrictEqual(kit.eventsOf('job-steps-unreached'), [{ id: 'job', steps: ['plan'] }])
   })
 
+  it('is reported while it waits if the names of its steps differ in each attempt', async () => {
+    await using kit = await replayMesh()
+    let runs = 0
+    await kit.start(async (ctx) => {
+      const answer = await ctx.step(`model ${++runs}`, () => runs)
+      await ctx.sleep(`tool ${answer}`, 60_000)
+    })
+    await kit.until(() => kit.eventsOf('job-steps-unreached').length > 0)
+    assert.partialDeepStrictEqual(kit.eventsOf('job-steps-unreached'), [{ id: 'job', steps: ['model 1'] }])
+  })
+
   it('is reported if it passes other data to a finished or a running child', async () => {
     await using kit = await replayMesh()
     const version =

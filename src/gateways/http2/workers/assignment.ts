@@ -128,7 +128,7 @@ export class Assignment {
 
   /** Whether another gateway could continue the assignment without losing an outcome. */
   get mayMove(): boolean {
-    return !this.#over && this.run?.mayMove() === true
+    return !this.#over && this.run?.mayMove() === true && !this.channel?.handler.hasOrphans
   }
 
   /** The assignment as JSON. Throws `ERR_UNREPRESENTABLE`. */
@@ -316,7 +316,7 @@ export class Assignment {
     this.#over = true
     this.#timer?.cancel()
     this.steps.close()
-    this.channel?.handler.close()
+    this.channel?.close()
     this.#host.ended(this)
     this.#interrupted.abort(ENDED)
     return true

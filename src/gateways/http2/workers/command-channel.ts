@@ -37,6 +37,7 @@ export class CommandChannel implements RemoteRun {
   isLeaving = false
   readonly #components: CommandChannelComponents
   readonly #id = randomUUID()
+  #formerChannel: string | undefined
   /** The events that the worker has not acknowledged, as JSON, and the number of the first. */
   readonly #events: string[] = []
   #firstEvent = 0
@@ -54,9 +55,11 @@ export class CommandChannel implements RemoteRun {
   #pendingParts = 0
   #stored = { commands: 0, parts: 0 }
   #isStoring = false
+  #hasNewParts = false
   /** The steps among the first commands, which are all earlier ones if the job has moved here. */
   #firstSteps: number[] | undefined
   #wantsToLeave = false
+  #isClosed = false
 
   constructor(components: CommandChannelComponents) {
     this.#components = components
@@ -74,12 +77,26 @@ export class CommandChannel implements RemoteRun {
   }
 
   whenCaughtUp(callback: () => void): void {
-    if (this.#firstEvent < this.#awaitedEvents) this.#deferred.push(callback)
+    if (this.#firstEvent < this.#awaitedEvents && !this.#isClosed) this.#deferred.push(callback)
     else callback()
   }
 
   idle(): void {
     this.#emit({ kind: 'idle' })
+  }
+
+  /** The worker will send nothing more, so the run no longer waits for it. */
+  close(): void {
+    this.#isClosed = true
+    this.handler.close()
+    this.#runDeferred()
+  }
+
+  /** Whether the worker has turned to another gateway since this one has asked for its commands, or has taken some. */
+  isSuperseded({ cursor, push }: CommandRequest): boolean {
+    if (push || cursor === undefined || cursor.channel === this.#id) return false
+    const hasBegun = this.#firstSteps !== undefined || this.#batch.length > 0
+    return hasBegun || cursor.channel !== (this.#formerChannel ??= cursor.channel)
   }
 
   /** Returns false if the commands were meant for another gateway. Throws `ERR_USAGE` or `ERR_LIMIT`. */
@@ -110,10 +127,12 @@ export class CommandChannel implements RemoteRun {
   answer({ cursor, more, push }: CommandRequest): string {
     const isOwn = (cursor?.channel ?? this.#id) === this.#id
     const events = isOwn && !more && !push ? this.#events : []
-    // The parts in a cursor go with `stored`, which means nothing before the first commands have been taken.
-    const parts = isOwn && this.#firstSteps !== undefined ? this.#stored.parts : (cursor?.parts ?? 0)
+    // Until this gateway has taken commands, the counts of the former one stand.
+    const hasBegun = isOwn && this.#firstSteps !== undefined
+    const parts = hasBegun ? this.#stored.parts : (cursor?.parts ?? 0)
+    const steps = hasBegun ? (this.#components.job?.steps?.store.loaded ?? 0) : (cursor?.steps ?? 0)
     const answer: Omit<CommandAnswer, 'events'> = {
-      cursor: formatCursor({ channel: this.#id, events: this.#firstEvent + events.length, parts }),
+      cursor: formatCursor({ channel: this.#id, events: this.#firstEvent + events.length, parts, steps }),
       received: isOwn ? this.#taken + this.#batch.length : 0,
       stored: isOwn ? this.#stored.commands : 0,
       ...(!isOwn && { resend: true })
@@ -122,7 +141,7 @@ export class CommandChannel implements RemoteRun {
   }
 
   #take({ cursor, first, commands: { length }, busy = false, leave }: CommandRequest): void {
-    const { clock, run } = this.#components
+    const { clock, run, job } = this.#components
     // A request that a later one has overtaken has no news but its cursor.
     if (first + length >= this.#taken) {
       const commands = this.#batch.splice(0, first + length - this.#taken)
@@ -131,18 +150,24 @@ export class CommandChannel implements RemoteRun {
         this.#firstSteps = commands.flatMap((command) => (command.op === 'step' ? command.call : []))
         this.#stored.parts = cursor?.parts ?? 0
         this.#repeatedParts = (run?.nextPart() ?? 0) - this.#stored.parts
+        if (cursor !== undefined && job?.steps !== undefined) job.steps.store.loaded = cursor.steps
         this.#start()
       }
       const isRepeated = (command: Command): boolean => command.op === 'progress' && this.#repeatedParts-- > 0
       const fresh = commands.filter((command) => !(isRepeated(command) && this.#forget(command)))
       this.handler.take(fresh, busy)
-      if (commands.some(({ op }) => op === 'progress')) this.#noteStored()
+      this.#hasNewParts ||= commands.some(({ op }) => op === 'progress')
+      this.#noteStored()
     }
     this.#firstEvent += this.#events.splice(0, (cursor?.events ?? 0) - this.#firstEvent).length
-    if (this.#firstEvent >= this.#awaitedEvents)
-      for (const callback of this.#deferred.splice(0)) clock.endOfIteration(() => this.whenCaughtUp(callback))
+    if (this.#firstEvent >= this.#awaitedEvents) this.#runDeferred()
     this.#wantsToLeave ||= leave !== undefined
     if (this.#wantsToLeave) clock.endOfIteration(() => this.#leaveIfDue())
+  }
+
+  #runDeferred(): void {
+    for (const callback of this.#deferred.splice(0))
+      this.#components.clock.endOfIteration(() => this.whenCaughtUp(callback))
   }
 
   #start(): void {
@@ -165,12 +190,14 @@ export class CommandChannel implements RemoteRun {
 
   #noteStored(): void {
     const { run } = this.#components
-    if (this.#isStoring || this.#pendingParts > 0) return
+    if (!this.#hasNewParts || this.#isStoring || this.#pendingParts > 0) return
     const mark = { commands: this.#taken, parts: run?.nextPart() ?? 0 }
     this.#isStoring = true
+    this.#hasNewParts = false
     void Promise.resolve(run?.stored()).then(() => {
       this.#isStoring = false
       this.#stored = mark
+      this.#noteStored()
     })
   }
 

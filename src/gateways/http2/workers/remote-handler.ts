@@ -42,6 +42,7 @@ interface Frame {
     readonly call: Call | undefined
     readonly context: StepContext | undefined
     readonly end: PromiseWithResolvers<unknown>
+    readonly expire: (() => void) | undefined
     /** Runs code as a part of the function. */
     readonly within: ReturnType<typeof AsyncLocalStorage.snapshot>
   }
@@ -52,6 +53,7 @@ interface Frame {
 interface Call {
   readonly id: number
   readonly hasUndo: boolean
+  readonly outer?: Call | undefined
   state: 'new' | 'entered' | 'ended'
   /** The error that it has ended with, and the last one that its own function has thrown. */
   error?: unknown
@@ -73,11 +75,21 @@ export class RemoteHandler {
   /** The open waits, each with the function that gives up the handler's interest in it. */
   readonly #waits = new Map<number, { readonly interest: WaitInterest; release(): void }>()
   readonly #dropped = new Set<number>()
+  /** Ends the step that is about to be entered with a timeout. */
+  #expire: (() => void) | undefined
   #isBusy = false
   #hasVerdict = false
+  #isClosed = false
 
   constructor(components: RemoteHandlerComponents) {
     this.#components = components
+    components.steps.timeouts = {
+      after: (_, expire) => {
+        let isCancelled = false
+        this.#expire = () => isCancelled || expire()
+        return { cancel: () => (isCancelled = true) }
+      }
+    }
   }
 
   /** Settles as the worker's handler does. */
@@ -87,18 +99,16 @@ export class RemoteHandler {
 
   /** `isBusy` says that the handler also awaits something that is not stored. */
   take(commands: readonly Command[], isBusy: boolean): void {
-    const frames = new Set<Frame>()
-    for (const command of commands) {
-      if (command.op === 'drop') this.#dropped.add(command.call)
-      const frame = this.#frameOf(command.frame)
-      frame.commands.add(command)
-      frames.add(frame)
-    }
+    for (const command of commands) if (command.op === 'drop') this.#dropped.add(command.call)
     if (isBusy !== this.#isBusy) {
       this.#isBusy = isBusy
       for (const [call, { interest }] of this.#waits) this.#await(call, interest)
     }
-    for (const frame of frames) this.#advance(frame)
+    for (const command of commands) {
+      const frame = this.#frameOf(command.frame)
+      frame.commands.add(command)
+      this.#advance(frame)
+    }
   }
 
   /** Whether the worker may be running a function that this gateway is still to call. `steps` are the candidates. */
@@ -107,12 +117,19 @@ export class RemoteHandler {
     return hasQueued || steps.some((id) => this.#calls.get(id)?.state === 'new')
   }
 
+  /** Whether a call has outlived its outer step. Another gateway would find that step stored, and miss the call. */
+  get hasOrphans(): boolean {
+    const isOrphan = ({ outer }: Call): boolean => outer !== undefined && (outer.state === 'ended' || isOrphan(outer))
+    return this.#calls.values().some((call) => call.state === 'entered' && isOrphan(call))
+  }
+
   get hasUndo(): boolean {
     return this.#calls.values().some(({ hasUndo }) => hasUndo)
   }
 
   /** The worker will report nothing more. An aborted step with an undo counts as returned, because it still may. */
   close(): void {
+    this.#isClosed = true
     for (const { entry } of this.#frames.values()) {
       if (entry?.call?.hasUndo && entry.context!.signal.aborted) entry.end.resolve(undefined)
       else entry?.end.reject(ATTEMPT_OVER)
@@ -125,10 +142,12 @@ export class RemoteHandler {
 
   #enter(event: WorkerEvent & { frame: string }, call?: Call, context?: StepContext): Promise<unknown> {
     const { emit, advanced } = this.#components
+    if (this.#isClosed) return Promise.reject(ATTEMPT_OVER)
     const frame = this.#frameOf(event.frame)
     const end = Promise.withResolvers<unknown>()
     const abort = (): void => emit({ kind: 'abort', frame: event.frame })
-    frame.entry = { call, context, end, within: AsyncLocalStorage.snapshot() }
+    frame.entry = { call, context, end, expire: this.#expire, within: AsyncLocalStorage.snapshot() }
+    this.#expire = undefined
     if (call?.state === 'new') call.state = 'entered'
     // A frame that has commands already began before the job moved here.
     if (frame.commands.size === 0) emit(event)
@@ -155,12 +174,13 @@ export class RemoteHandler {
 
   #apply(command: Command, frame: Frame): void {
     const { context } = this.#components
-    const { end, context: step } = frame.entry!
+    const { end, expire, context: step } = frame.entry!
     const { op } = command
     if (op === 'drop') this.#waits.get(command.call)?.release()
     else if (op === 'progress') context.progress(dataIn(command))
     else if (op === 'used') step?.used?.(command.amounts)
     else if (op === 'working') context.working()
+    else if (op === 'expire') expire?.()
     else if (op === 'return') end.resolve(dataIn(command))
     else if (op === 'throw') this.#throw(command, frame)
     else if (op === 'term') context.term(command.reason)
@@ -188,7 +208,8 @@ export class RemoteHandler {
   async #call(command: CallCommand, frame: Frame): Promise<void> {
     const id = command.call
     if (this.#calls.has(id)) return frame.entry!.end.reject(new MeshError('ERR_USAGE', `The call ${id} is repeated.`))
-    const call: Call = { id, hasUndo: command.op === 'step' && command.undo === true, state: 'new' }
+    const hasUndo = command.op === 'step' && command.undo === true
+    const call: Call = { id, hasUndo, outer: frame.entry!.call, state: 'new' }
     let event: WorkerEvent
     this.#calls.set(id, call)
     try {

@@ -33,7 +33,8 @@ export function membersOf(error: unknown, outer: readonly unknown[] = []): objec
 
 /** The error that a worker has described. `causes` are the errors of calls that it wraps. */
 export function describedError(members: Record<string, unknown>, causes: readonly unknown[]): Error {
-  const wrapped = causes.length > 1 ? { cause: undefined, errors: causes } : causes.length > 0 && { cause: causes[0] }
+  const isGroup = causes.length > 1 || Array.isArray(members['errors'])
+  const wrapped = causes.length > 0 && (isGroup ? { cause: undefined, errors: causes } : { cause: causes[0] })
   const { name = 'Error', message } = members
   const fields = { stack: `${name}: ${message}`, ...(withLowerCaseHeaders(members) as object), ...wrapped }
   return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields))
