@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { runSeed } from '../../scripts/simulate/campaign.ts'
 import { failureText } from '../../scripts/simulate/report.ts'
 import {
+  commandInterruptions,
   httpInterruptions,
   interruptions,
   waitInterruptions
@@ -10,7 +11,7 @@ import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 /** The notes that show that the seeds have reached each way to interrupt or repeat a job. */
 const REACHED = [/with postpone$/, /with nak$/, /with term$/, /# retry /, /# deploy /, /# kill /, /# change the leader/]
-/** The same for the retries and timeouts of steps, which HTTP workers do not have. */
+/** The same for the retries and timeouts of steps, which only nodes and the route `commands` have. */
 const REACHED_BY_NODES = [/ fails try 2 of /, / fails the outer step /, / took longer than its timeout /]
 /** The same for waits and undo. */
 const REACHED_BY_WAITS = [
@@ -24,7 +25,11 @@ const REACHED_BY_WAITS = [
 const SCENARIOS = new Map([
   [interruptions, [...REACHED, ...REACHED_BY_NODES]],
   [waitInterruptions, [...REACHED, ...REACHED_BY_WAITS]],
-  [httpInterruptions, REACHED]
+  [httpInterruptions, REACHED],
+  [
+    commandInterruptions,
+    [...REACHED_BY_NODES, / parks /, / undoes job-/, /# drain /, /# kill the gateway/, / resends /]
+  ]
 ])
 const MIN_COMPARED_SHARE = 0.6
 

@@ -22,7 +22,12 @@ import { groupKeys } from './group-keys/group-keys.ts'
 import { httpWorkers } from './http-workers/http-workers.ts'
 import { hyparview } from './hyparview/hyparview.ts'
 import { hyparview1000, hyparview10000 } from './hyparview/papers.ts'
-import { httpInterruptions, interruptions, waitInterruptions } from './interruptions/interruptions.ts'
+import {
+  commandInterruptions,
+  httpInterruptions,
+  interruptions,
+  waitInterruptions
+} from './interruptions/interruptions.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
 import { jobLimits } from './job-limits/job-limits.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
@@ -101,6 +106,7 @@ const claims: readonly Scenario[] = [
   outages,
   httpWorkers,
   httpInterruptions,
+  commandInterruptions,
   replicatedTopics
 ]
 

@@ -40,7 +40,9 @@ export interface StepCallOptions extends StepOptions {
 export interface Runtime {
   step(call: Call, work: (idempotencyKey: string) => Promise<unknown>, options: StepCallOptions): Promise<unknown>
   /** Returns the very promise of `ctx`, which watches how it is used. It resolves with a notification or nothing. */
-  wait?(name: string, names: readonly string[], ms: number | undefined): Promise<Notification | void>
+  wait?(name: string, names: readonly string[], ms: number | undefined, path: string): Promise<Notification | void>
+  /** A race between the calls at these paths is over. A worker outside a node has to give up the losing waits. */
+  decided?(rivals: readonly string[]): void
   child(call: Call, data: JobData): Promise<unknown>
   progress(call: Call, token: string): void
   end(verdict: Verdict): void
@@ -212,7 +214,7 @@ export class Interpreter {
   #wait(wait: Wait, call: Call, rivals: readonly string[]): Promise<unknown> {
     this.#observer.waits?.(wait, call, rivals)
     if (wait.isAnnounced) this.#runtime.progress(call, announcementOf(call.path))
-    return this.#runtime.wait!(wait.name, namesOf(wait, call), wait.ms).then((taken) => taken ?? null)
+    return this.#runtime.wait!(wait.name, namesOf(wait, call), wait.ms, call.path).then((taken) => taken ?? null)
   }
 
   #undoOf({ ms }: Undo, { path }: Call): StepCallOptions['undo'] {
@@ -289,6 +291,7 @@ export class Interpreter {
     const { winner, outcome, wait } = await Promise.race(
       items.map((item, index) => this.#contend(item, place, index, paths))
     )
+    this.#runtime.decided?.(paths)
     if (wait !== undefined) await this.#settle(wait, outcome)
     this.#observer.decided?.(place.path, winner, outcome.status === 'fulfilled' && items[winner]!.kind !== 'timer')
     if (outcome.status === 'rejected') throw outcome.reason

@@ -5,6 +5,7 @@ import { Violation } from '../../violation.ts'
 import { VoterNemesis } from '../paged-groups/voter-nemesis.ts'
 import type { Scenario } from '../types.ts'
 import { CLIENT, type Cluster, PATIENT, WORKERS } from './cluster.ts'
+import { CommandCluster } from './command-cluster.ts'
 import { generate } from './generator.ts'
 import { HttpCluster } from './http-cluster.ts'
 import { NodeCluster } from './node-cluster.ts'
@@ -184,4 +185,5 @@ function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster
 
 export const interruptions = scenarioOf('interruptions', (sim) => new NodeCluster(sim, 'node'))
 export const waitInterruptions = scenarioOf('wait-interruptions', (sim) => new NodeCluster(sim, 'waits'))
+export const commandInterruptions = scenarioOf('command-interruptions', (sim) => new CommandCluster(sim))
 export const httpInterruptions = scenarioOf('http-interruptions', (sim) => new HttpCluster(sim))
