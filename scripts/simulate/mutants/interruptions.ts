@@ -5,6 +5,7 @@ import type { Mutant } from './types.ts'
 const NODE = { guarantee: 'an interruption changes nothing', scenario: 'interruptions' } as const
 const WAITS = { ...NODE, scenario: 'wait-interruptions' } as const
 const HTTP = { ...NODE, scenario: 'http-interruptions' } as const
+const COMMANDS = { ...NODE, scenario: 'command-interruptions' } as const
 
 export const interruptions: readonly Mutant[] = [
   {
@@ -175,5 +176,19 @@ export const interruptions: readonly Mutant[] = [
     file: 'src/gateways/http2/workers/assignment-router.ts',
     find: 'accepted = answer',
     replace: 'return answer'
+  },
+  {
+    ...COMMANDS,
+    name: 'a gateway goes on before its worker has reacted',
+    file: 'src/jobs/worker/job-steps.ts',
+    find: 'remote.whenCaughtUp(callback)',
+    replace: 'callback()'
+  },
+  {
+    ...COMMANDS,
+    name: 'a gateway that takes over a job stores its progress again',
+    file: 'src/gateways/http2/workers/command-channel.ts',
+    find: 'this.#repeatedParts-- > 0',
+    replace: 'false'
   }
 ]
