@@ -7,6 +7,16 @@ import { writeFileSync } from 'node:fs'
 
 const NATIVE_IMPORT = '#phoenix-mesh/native'
 
+/**
+ * pnpm fails on the install script of msgpackr-extract, so the package depends on its binaries directly. A file tracer
+ * needs the literal path of each.
+ */
+const EXTRACT_CASES = [
+  ...['darwin-arm64', 'darwin-x64', 'linux-arm', 'linux-arm64', 'linux-x64'].map((it) => [it, `${it}/node.napi.glibc`]),
+  ...['linux-arm', 'linux-arm64', 'linux-x64'].map((it) => [`${it}-musl`, `${it}/node.napi.musl`]),
+  ['win32-x64', 'win32-x64/node.napi']
+].map(([platform, file]) => `case '${platform}': return require('@msgpackr-extract/msgpackr-extract-${file}.node')`)
+
 /** The source of a function that loads each package with native code. */
 export const NATIVE = {
   '@chainsafe/libp2p-quic': "() => import('@chainsafe/libp2p-quic')",
@@ -17,12 +27,13 @@ export const NATIVE = {
     )
     return require('sodium-native')
   }`,
-  // pnpm fails on the install script of msgpackr-extract, so the package depends on its binaries directly.
   'msgpackr-extract': `() => {
-    if (process.platform === 'win32') return require('@msgpackr-extract/msgpackr-extract-win32-x64/node.napi.node')
-    return require('node:fs').existsSync('/etc/alpine-release')
-      ? require(\`@msgpackr-extract/msgpackr-extract-linux-\${process.arch}/node.napi.musl.node\`)
-      : require(\`@msgpackr-extract/msgpackr-extract-\${process.platform}-\${process.arch}/node.napi.glibc.node\`)
+    const libc = require('node:fs').existsSync('/etc/alpine-release') ? '-musl' : ''
+    try {
+      switch (\`\${process.platform}-\${process.arch}\${libc}\`) {
+        ${EXTRACT_CASES.join('\n        ')}
+      }
+    } catch {}
   }`
 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { execFile, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, globSync, readdirSync, statSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -8,19 +8,40 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { promisify } from 'node:util'
 import { gunzipSync } from 'node:zlib'
+import { Ajv } from 'ajv'
 import { build } from 'esbuild'
 import { temporaryFolder } from '../kit/folder.ts'
+import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { needs } from '../kit/programs.ts'
 import { until } from '../kit/until.ts'
-import { application, mixedMesh, optionalFeatures, ownModules, ownTracing, readme } from './programs.ts'
+import { checkCoreRoute, checkRecipeInDev, checkRecipeStandalone, NEXT_PACKAGES } from './next.ts'
+import {
+  application,
+  commonJs,
+  grpcExport,
+  jestTest,
+  mixedMesh,
+  nativeCode,
+  optionalFeatures,
+  ownModules,
+  ownTracing,
+  readme,
+  withAi
+} from './programs.ts'
+import { env, install, run, runIn, writeFiles } from './run.ts'
 import { followTutorial } from './tutorial.ts'
 
-const run = promisify(execFile)
 const root = join(import.meta.dirname, '..', '..')
-/** Put the running Node.js first in PATH. */
-const env = { ...process.env, PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH}` }
+/** The tools of an application. They are installed beside the project, so that its size stays that of the package. */
+const TOOLS = [
+  'pnpm@12',
+  '@yarnpkg/cli-dist@4',
+  'bun@1',
+  'jest@30',
+  'typescript@5.9',
+  '@cyclonedx/cyclonedx-library@10'
+]
 
 const fiveLines = `
 import { createNode } from 'phoenix-mesh'
@@ -47,7 +68,7 @@ const { createNode } = await import('phoenix-mesh')
 const first = await createNode({ dataDir: './features' })
 const optional = /^(@hpke|@peculiar|@opentelemetry|prom-client|tar|yaml|pino|hdr-|@libp2p.pnet|@libp2p.yamux|sodium-native|@a2a|@modelcontext|node:http)/
 // The source maps name the packages in each chunk. Only lazily loaded libraries have chunks without a map.
-const chunks = [...files].filter((url) => /phoenix-mesh.dist.*js$/.test(url) && !/require.cjs|runtime|index.js/.test(url))
+const chunks = [...files].filter((url) => /phoenix-mesh.dist.*js$/.test(url) && !/(require|native).cjs|runtime|index.js/.test(url))
 for (const { sources } of chunks.map((url) => JSON.parse(readFileSync(new URL(url + '.map'))))) {
   loaded.push(...sources.map((path) => path.split('node_modules/').at(-1)))
 }
@@ -139,6 +160,7 @@ async function commitCopy(repository: string): Promise<void> {
     'docs',
     'examples',
     'LICENSE',
+    ...globSync('python/{README.md,pyproject.toml,phoenix_mesh}', { cwd: root }),
     ...globSync('*.md', { cwd: root }),
     ...globSync('scripts/*.js', { cwd: root }),
     'scripts/bundled',
@@ -152,7 +174,7 @@ async function commitCopy(repository: string): Promise<void> {
   }
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
   const { dependencies } = JSON.parse(await readFile(join(root, 'scripts/bundled/package.json'), 'utf8'))
-  const tools = ['typescript', '@types/node', 'rolldown', 'esbuild', 'preact', 'uplot', 'd3-hierarchy']
+  const tools = ['typescript', '@types/node', 'rolldown', 'esbuild', 'preact', 'uplot', 'd3-hierarchy', 'ai']
   const used = [...tools, ...Object.keys(dependencies)]
   manifest.devDependencies = Object.fromEntries(used.map((name) => [name, manifest.devDependencies[name]]))
   await writeFile(join(repository, 'package.json'), JSON.stringify(manifest))
@@ -161,15 +183,6 @@ async function commitCopy(repository: string): Promise<void> {
   await git('add', '.')
   await git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'test', '--no-gpg-sign')
 }
-
-/** Runs a program in a folder, and returns its output. */
-async function runIn(cwd: string, file: string, ...args: string[]): Promise<string> {
-  const { stdout } = await run(file, args, { cwd, env, timeout: 300_000 })
-  return stdout.trim()
-}
-
-const install = (cwd: string, ...args: string[]) =>
-  runIn(cwd, 'npm', 'install', '--prefer-offline', '--no-audit', ...args)
 
 /** The size of a project's packages as `du -sm` gives it on a file system with blocks of 4 KiB. */
 function installedMiB(project: string): number {
@@ -205,12 +218,31 @@ async function checkBundles(project: string): Promise<void> {
 needs('git').describe('the packed package in an empty project [slow]', function () {
   this.timeout(600_000)
   let project: string
+  let tarball: string
 
   const inProject = (file: string, ...args: string[]) => runIn(project, file, ...args)
   const oldestNode = () => join(project, 'oldest', 'node_modules', '.bin', 'node')
   const installed = (path = '') => join(project, 'node_modules', 'phoenix-mesh', path)
   const shipped = (pattern: string) => globSync(pattern, { cwd: installed(), exclude: ['node_modules'] })
   const node = (script: string) => inProject(process.execPath, script)
+
+  const tool = (name: string) => join(project, 'tools', 'node_modules', '.bin', name)
+  const readJson = async (path: string) => JSON.parse(await readFile(path, 'utf8'))
+
+  /** Adds the package and Next.js to an empty folder with pnpm's defaults, and fails unless pnpm exits with 0. */
+  async function addWithPnpm(folder: string, file: string): Promise<void> {
+    await writeFiles(folder, { 'package.json': '{ "private": true }', 'native.mjs': nativeCode })
+    await runIn(folder, tool('pnpm'), 'add', `phoenix-mesh@file:${file}`, ...NEXT_PACKAGES)
+  }
+
+  /** Compiles a file of a CommonJS project with TypeScript 5, whose default libraries and resolutions are older. */
+  async function compileOlder(text: string, flags: string): Promise<string> {
+    await writeFiles(project, { 'commonjs/package.json': '{}', 'commonjs/main.ts': text })
+    const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types')]
+    const compiling = inProject(tool('tsc'), '--strict', ...types, ...flags.split(' '), 'commonjs/main.ts')
+    assert.equal(await compiling.catch((error) => error.stdout), '', flags)
+    return node('commonjs/main.js')
+  }
 
   async function checkDashboard(phoenix: string): Promise<void> {
     const server = spawn(oldestNode(), [phoenix, 'dashboard'], {
@@ -239,7 +271,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     // npm installs a git URL by packing it, so one tarball covers both ways to install.
     await commitCopy(join(project, 'repository'))
     await inProject('npm', 'pack', '--prefer-offline', '--loglevel=error', `git+file://${project}/repository`)
-    const tarball = (await readdir(project)).find((name) => name.endsWith('.tgz'))
+    tarball = join(project, (await readdir(project)).find((name) => name.endsWith('.tgz'))!)
     const files = { 'package.json': '{ "private": true, "type": "module" }', 'five-lines.js': fiveLines }
     const more = {
       'import.js': "import 'phoenix-mesh'",
@@ -253,10 +285,12 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       'application.js': application,
       'own-modules.ts': ownModules,
       'own-tracing.js': ownTracing,
-      'mixed-mesh.js': mixedMesh
+      'mixed-mesh.js': mixedMesh,
+      'grpc.js': grpcExport
     }
     for (const [name, text] of Object.entries({ ...files, ...more })) await writeFile(join(project, name), text)
-    await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', `./${tarball}`)
+    await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', tarball)
+    await install(project, '--prefix', 'tools', ...TOOLS)
     await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--prefix', 'oldest', `node@${OLDEST_NODE}`)
     assert.equal(await inProject(oldestNode(), '--version'), `v${OLDEST_NODE}`)
   })
@@ -279,7 +313,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     assert.equal(await node('own-tracing.js'), 'true')
   })
 
-  it('shows the version of each bundled package to npm audit, and ships its license', async () => {
+  it('shows the version of each bundled package to npm audit and in its SBOM, and ships its license', async () => {
     let audited: Record<string, string[]> = {}
     await using registry = createServer(async (request, response) => {
       if (request.method === 'POST') audited = JSON.parse(String(gunzipSync(await buffer(request))))
@@ -295,16 +329,69 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       .join()
       .match(/(node_modules\/(@[^/]+\/)?[^/]+\/)+/g)!
       .map((path) => path.slice(0, -1))
-    const unmapped = ['preact', 'uplot', 'd3-hierarchy', 'pino', 'undici'].map((name) => `node_modules/${name}`)
+    const unmapped = ['preact', 'uplot', 'd3-hierarchy', 'pino', 'undici', '@grpc/grpc-js', 'tldts-core'].map(
+      (name) => `node_modules/${name}`
+    )
     const notices = await readFile(installed('dist/THIRD-PARTY-LICENSES.txt'), 'utf8')
+    const { components } = await readJson(installed('dist/sbom.cdx.json'))
+    const listed = components.map(({ purl }: { purl: string }) => decodeURIComponent(purl))
     assert.ok(mapped.includes('node_modules/libp2p'))
     for (const folder of new Set([...mapped, ...unmapped])) {
       const { name, version } = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8'))
       assert.ok(audited[name]?.includes(version), `${folder} is not audited`)
+      assert.ok(listed.includes(`pkg:npm/${name}@${version}`), `${folder} is not in the SBOM`)
       assert.ok(notices.includes(`\n${name} ${version}\n`), `${folder} has no notice`)
     }
     for (const text of ['Permission is hereby granted', 'TERMS AND CONDITIONS FOR USE'])
       assert.ok(notices.includes(text))
+  })
+
+  it('ships an SBOM that is valid CycloneDX, and agrees with npm sbom', async () => {
+    const sbom = await readJson(installed('dist/sbom.cdx.json'))
+    const schema = (name: string) =>
+      readJson(tool(`../@cyclonedx/cyclonedx-library/res/schema/${name}.SNAPSHOT.schema.json`))
+    const ajv = new Ajv({ strict: false, validateFormats: false })
+    for (const name of ['spdx', 'jsf-0.82'])
+      ajv.addSchema(await schema(name), `http://cyclonedx.org/schema/${name}.SNAPSHOT.schema.json`)
+    ajv.validate(await schema(`bom-${sbom.specVersion}`), sbom)
+    assert.equal(ajv.errors, null)
+
+    const command = ['sbom', '--sbom-format', 'cyclonedx']
+    await inProject('npm', 'pkg', 'set', 'name=application', 'version=1.0.0')
+    const { components, dependencies } = JSON.parse(await inProject('npm', ...command))
+    const names = new Map<string, string>(components.map(({ purl, name }: Record<string, string>) => [purl, name]))
+    for (const { purl, name } of sbom.components) assert.equal(names.get(purl), name)
+    const usedBy = (name: string) =>
+      dependencies.find(({ ref }: { ref: string }) => ref.startsWith(`${name}@`)).dependsOn
+    assert.deepEqual(usedBy('@chainsafe/is-ip'), [])
+    assert.match(usedBy('phoenix-mesh').join(), /phoenix-mesh-bundled@/)
+    assert.match(usedBy('phoenix-mesh-bundled').join(), /,libp2p@/)
+  })
+
+  it('exports spans over gRPC', async () => {
+    assert.equal(await node('grpc.js'), '/opentelemetry.proto.collector.trace.v1.TraceService/Export')
+  })
+
+  it('compiles and runs in CommonJS projects with older settings, without skipLibCheck', async () => {
+    for (const flags of ['--module commonjs --target es2021', '--module node16 --target es2023 --lib es2023']) {
+      assert.equal(await compileOlder(commonJs, flags), 'true function')
+    }
+  })
+
+  it("runs in Jest with the manual's command", async () => {
+    const command = fences(readRepositoryFile('docs/testing.md')).find(({ text }) => text.includes('jest'))!.text
+    await writeFiles(join(project, 'jest'), {
+      'package.json': '{}',
+      'import.test.mjs': `import { createMesh } from 'phoenix-mesh/testing'${jestTest}`,
+      'require.test.js': `const { createMesh } = require('phoenix-mesh/testing')${jestTest}`
+    })
+    const script = command.replace('npx jest', `${tool('jest')} --runInBand --json`)
+    assert.equal(JSON.parse(await runIn(join(project, 'jest'), 'sh', '-c', script)).numPassedTests, 2)
+  })
+
+  it('tells Bun why it cannot run a node', async () => {
+    const stderr = /Bun [\d.]+ cannot run a node, which needs the ChaCha20-Poly1305 cipher/
+    await assert.rejects(inProject(tool('bun'), 'five-lines.js'), { stderr })
   })
 
   it('runs a program of five lines', async () => {
@@ -415,8 +502,34 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     assert.equal(await node('own-modules.ts'), 'ws\ntrue true true\n1,2\ntrue\nNoValidAddressesError\ntrue')
   })
 
+  it('provides phoenix-mesh/ai once the optional peer is installed', async () => {
+    assert.ok(!existsSync(join(project, 'node_modules', 'ai')))
+    await install(project, 'ai@7')
+    assert.equal(await compileOlder(withAi, '--module commonjs --target es2022 --skipLibCheck'), 'function')
+  })
+
+  describe('and in a Next.js application that pnpm installs', () => {
+    let app: Awaited<ReturnType<typeof temporaryFolder>>
+
+    before(async () => {
+      app = await temporaryFolder()
+      await addWithPnpm(app.path, tarball)
+    })
+
+    after(() => app[Symbol.asyncDispose]())
+
+    it('has its native code', async () => {
+      assert.equal(await runIn(app.path, process.execPath, 'native.mjs'), 'msgpackr-extract,sodium-native')
+    })
+
+    it("keeps the manual's node across a reload in next dev, and streams a job", () => checkRecipeInDev(app.path))
+
+    it('streams a job from standalone output in another folder', () => checkRecipeStandalone(app.path))
+  })
+
   describe('and the core package in another', () => {
     let core: string
+    let coreTarball: string
     const inCore = (...args: string[]) => runIn(core, process.execPath, ...args)
     const PHOENIX = join('node_modules', '.bin', 'phoenix')
     const phoenix = (...args: string[]) => inCore(PHOENIX, ...args)
@@ -427,7 +540,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       const clone = join(project, 'repository')
       await install(clone, '--ignore-scripts')
       await runIn(clone, 'npm', 'run', 'pack:core', '--', '--pack-destination', core)
-      const [tarball] = await readdir(core)
+      coreTarball = join(core, (await readdir(core))[0]!)
       const programs = {
         'readme.js': readme,
         'application.js': application,
@@ -438,7 +551,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
         await writeFile(join(core, name), text.replaceAll("'phoenix-mesh", "'phoenix-mesh-core"))
       }
       await writeFile(join(core, 'package.json'), '{ "private": true, "type": "module" }')
-      await install(core, `./${tarball}`)
+      await install(core, coreTarball)
     })
 
     after(() => rm(core, { recursive: true, force: true }))
@@ -456,6 +569,37 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     it("runs in an application's esbuild bundle", () => checkBundles(core))
 
     it('provides types that compile in strict mode', () => checkTypes(core, 'typed.ts'))
+
+    it('keeps the optional peer of phoenix-mesh/ai, and names itself in its SBOM', async () => {
+      const own = (path: string) => readJson(join(core, 'node_modules', 'phoenix-mesh-core', path))
+      const { peerDependencies, peerDependenciesMeta, version } = await own('package.json')
+      assert.ok(peerDependencies.ai && peerDependenciesMeta.ai.optional)
+      assert.equal((await own('dist/sbom.cdx.json')).metadata.component.purl, `pkg:npm/phoenix-mesh-core@${version}`)
+    })
+
+    it('installs again from its lock file', async () => {
+      await runIn(core, 'npm', 'ci', '--prefer-offline', '--no-audit')
+      assert.match(await runIn(core, 'npm', 'ls', '--all'), / libp2p@/)
+    })
+
+    it('runs a job in next dev, and in the standalone output of webpack', async () => {
+      await using app = await temporaryFolder()
+      await addWithPnpm(app.path, coreTarball)
+      await checkCoreRoute(app.path, 'dev')
+      await checkCoreRoute(app.path, 'webpack')
+    })
+
+    it("runs the README's program, which has a data folder, under Yarn PnP", async () => {
+      await using app = await temporaryFolder()
+      const registry = await runIn(app.path, 'npm', 'config', 'get', 'registry')
+      const settings = `npmRegistryServer: "${registry}"\nenableImmutableInstalls: false\n`
+      await writeFiles(app.path, { 'package.json': '{}', 'yarn.lock': '', '.yarnrc.yml': settings, 'main.mjs': readme })
+      await runIn(app.path, tool('yarn'), 'add', `phoenix-mesh@file:${coreTarball}`)
+      assert.ok(existsSync(join(app.path, '.pnp.cjs')))
+      assert.equal(await runIn(app.path, tool('yarn'), 'node', 'main.mjs'), 'v1 planned the report, and v2 wrote it')
+      const format = "require('phoenix-mesh/sbom.cdx.json').bomFormat"
+      assert.equal(await runIn(app.path, tool('yarn'), 'node', '-p', format), 'CycloneDX')
+    })
 
     it('reports the missing packages of a configuration in phoenix doctor', async () => {
       await writeFile(

@@ -116,3 +116,58 @@ for (const options of [{}, { transports: { quic: true, tcp: false }, listen: ['/
   console.log(await call(0, 'core'), await call(1, 'full'))
 }
 `
+
+/** Prints the native libraries that a node has loaded. */
+export const nativeCode = `
+import { createNode } from 'phoenix-mesh'
+const node = await createNode({ privateNetwork: '/key/swarm/psk/1.0.0/\\n/base16/\\n' + '0'.repeat(64) })
+await node.stop()
+const loaded = process.report.getReport().sharedObjects.filter((path) => path.endsWith('.node'))
+console.log(loaded.map((path) => /msgpackr-extract|sodium-native/.exec(path)).sort().join())
+`
+
+/** Prints the path of the first export that a gRPC collector receives. */
+export const grpcExport = `
+import { once } from 'node:events'
+import { createServer } from 'node:http2'
+import { createNode } from 'phoenix-mesh'
+const collector = createServer((request, response) => response.end()).listen(0, '127.0.0.1')
+await once(collector, 'listening')
+const exported = once(collector, 'request')
+process.env.OTEL_EXPORTER_OTLP_ENDPOINT = 'http://127.0.0.1:' + collector.address().port
+process.env.OTEL_EXPORTER_OTLP_PROTOCOL = 'grpc'
+const node = await createNode({ observability: { tracing: { sample: 1 } } })
+await (await node.agent('echo', { handle: { echo: () => 1 } })).request('echo', 1, { type: 'echo' })
+await node.stop()
+console.log((await exported)[0].url)
+process.exit()
+`
+
+/** Valid in a CommonJS project. Compiled and run, it prints "true function". */
+export const commonJs = `
+import { createNode, MeshError } from 'phoenix-mesh'
+import { decode } from 'phoenix-mesh/protocols/envelope'
+import { createMesh } from 'phoenix-mesh/testing'
+// @ts-expect-error a configuration key that does not exist
+createNode({ nonsense: 1 }).catch((error) => console.log(error instanceof MeshError, typeof decode))
+// @ts-expect-error not a number of nodes
+export const mesh = () => createMesh({ nodes: 'two' })
+`
+
+export const withAi = `
+import { durable } from 'phoenix-mesh/ai'
+// @ts-expect-error not a context
+export const misuse = () => durable(1)
+console.log(typeof durable)
+`
+
+/** The body of a Jest test file. It needs `createMesh`. */
+export const jestTest = `
+test('a job', async () => {
+  const mesh = await createMesh({ nodes: [{ controlPlane: { expect: 1 } }, {}], disks: true })
+  await mesh.nodes[1].agent('worker', { receive: ({ data }, ctx) => ctx.step('add', () => ({ n: data.n + 1 })) })
+  const { id } = await (await mesh.nodes[0].agent('web')).send('worker', { n: 1 }, { durable: 'replicated' })
+  expect(await mesh.nodes[0].jobs.result('worker', id)).toEqual({ n: 2 })
+  await mesh[Symbol.asyncDispose]()
+}, 60_000)
+`
