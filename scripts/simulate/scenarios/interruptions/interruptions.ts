@@ -43,7 +43,7 @@ class Nemesis extends VoterNemesis {
       program: generate(chance, cluster.dialect)
     }))
     for (const host of [...this.voters, ...WORKERS, CLIENT]) await cluster.start(host)
-    const notifier = new Notifier(cluster)
+    const notifier = new Notifier(cluster, cluster.world.time.clock())
     ledger.onActivity = (job, isStart) => {
       if (isStart) notifier.started(job)
       this.#countDown(job.data.path)

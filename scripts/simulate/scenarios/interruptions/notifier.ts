@@ -12,14 +12,15 @@ interface Outbox {
   sending: Promise<void> | undefined
 }
 
+type NotifiedCluster = Pick<Cluster, 'ledger' | 'client' | 'chance'>
+
 export class Notifier {
-  readonly #cluster: Cluster
+  readonly #cluster: NotifiedCluster
   readonly #outboxes = new Map<Job, Outbox>()
   #ids = 0
   #isStopped = false
 
-  constructor(cluster: Cluster) {
-    const clock = cluster.world.time.clock()
+  constructor(cluster: NotifiedCluster, clock: { after(ms: number, callback: () => void): unknown }) {
     this.#cluster = cluster
     cluster.ledger.waits.onBegun = ({ data }, name, ms) =>
       void clock.after(ms, () => this.#send(cluster.ledger.jobs.get(data.path)!, name))
