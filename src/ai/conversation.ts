@@ -74,12 +74,10 @@ export class Conversation implements ModelHost, ToolHost {
     return { ...given, ...own }
   }
 
-  async generate<Given extends object, Result>(given: Given, call: (given: Given) => Promise<Result>): Promise<Result> {
-    try {
-      return await call(this.#withoutOwnSignal(given))
-    } finally {
-      this.throwIfFailed()
-    }
+  /** Like a step, it causes no unhandled rejection, which would end the worker if a handler forgot an `await`. */
+  generate<Given extends object, Result>(given: Given, call: (given: Given) => Promise<Result>): Promise<Result> {
+    const run = async (): Promise<Result> => call(this.#withoutOwnSignal(given))
+    return handled(run().finally(() => this.throwIfFailed()))
   }
 
   /** Adds the transform that makes a stream throw. It comes first, so that no other one can drop an error. */
@@ -103,7 +101,7 @@ export class Conversation implements ModelHost, ToolHost {
   }
 }
 
-/** Makes `consumeStream()` reject with the stream's error, unless it is given an `onError`. */
+/** Makes `consumeStream()` reject with the stream's error, unless it is given an `onError`. No promise is unhandled. */
 export function withThrowingConsumer<Result extends Pick<StreamTextResult<ToolSet, never, never>, 'consumeStream'>>(
   result: Result
 ): Result {
@@ -111,5 +109,9 @@ export function withThrowingConsumer<Result extends Pick<StreamTextResult<ToolSe
   // The result's getters call it too, and do not await it.
   result.consumeStream = (options) =>
     handled(new Promise((resolve, reject) => consume({ onError: options?.onError ?? reject }).then(resolve, reject)))
+  for (const [key, { get }] of Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(result)))) {
+    const quietly = (value: unknown): unknown => (value instanceof Promise ? handled(value) : value)
+    if (get !== undefined) Object.defineProperty(result, key, { get: () => quietly(get.call(result)) })
+  }
   return result
 }

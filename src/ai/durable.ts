@@ -19,9 +19,9 @@ export function durable(ctx: DurableContext, options: DurableOptions = {}): Dura
   if (typeof ctx?.step !== 'function') throw invalidOption('ctx', 'the second argument of a handler')
   checkOptions(options)
   const begin = (): Conversation => new Conversation(ctx, options)
-  const generate = async (given: Parameters<typeof generateText>[0]) => {
+  const generate = (given: Parameters<typeof generateText>[0]) => {
     const conversation = begin()
-    return await conversation.generate(conversation.settings(given), generateText)
+    return conversation.generate(given, (call) => generateText(conversation.settings(call)))
   }
   const stream = (given: Settings) => {
     const conversation = begin()

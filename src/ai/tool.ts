@@ -49,10 +49,10 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
     try {
       options.abortSignal?.throwIfAborted()
       const result: unknown = tool.execute!(input, options)
-      if (!isAsyncIterable(result)) return { output: await result }
+      if (!isAsyncIterable(result)) return { output: ownFieldsOf(await result) }
       let output: unknown
       for await (output of result) emit?.(output)
-      return { output }
+      return { output: ownFieldsOf(output) }
     } catch (error) {
       options.abortSignal?.throwIfAborted()
       if (transientOf(error, Date.now()) !== undefined) throw error
@@ -73,7 +73,8 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
     }
     let outcome: Outcome
     try {
-      const id = digest(host.origin ?? given.messages, given.toolCallId, input)
+      // The schema may have computed parts of the input, such as a default, so the input is no part of the name.
+      const id = digest(host.origin ?? given.messages, given.toolCallId)
       outcome = (await host.ctx.step(`tool ${name} ${id}`, work)) as Outcome
     } catch (error) {
       host.fail(error)
@@ -91,6 +92,16 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
   // The SDK marks some tools with properties that are not enumerable.
   const properties = { ...Object.getOwnPropertyDescriptors(tool), ...Object.getOwnPropertyDescriptors({ execute }) }
   return Object.create(tool, properties)
+}
+
+/** Leaves out what the SDK's JSON would not show to the model. A step would store getters, and refuse functions. */
+function ownFieldsOf(value: unknown, outer: readonly unknown[] = []): unknown {
+  if (outer.includes(value)) return value
+  const inner = (field: unknown): unknown => ownFieldsOf(field, [...outer, value])
+  if (Array.isArray(value)) return value.map(inner)
+  if (Object.prototype.toString.call(value) !== '[object Object]' || 'toJSON' in (value as object)) return value
+  const fields = Object.entries(value as object).filter(([, field]) => typeof field !== 'function')
+  return Object.fromEntries(fields.map(([key, field]) => [key, inner(field)]))
 }
 
 function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

@@ -11,6 +11,37 @@ describe('durable tools', () => {
   const { run, twice, node } = useJobs()
 
   for (const mode of MODES) {
+    it(`run once although their schema computes a value, and show no getter: ${mode}`, async () => {
+      await using provider = await mockProvider(researcher(['a']))
+      let [parses, calls] = [0, 0]
+      class User {
+        name = `page ${++calls}`
+        greet = () => 'hello'
+        get hash() {
+          return 'secret'
+        }
+      }
+      const inputSchema = QUERY.transform((input) => ({ ...input, at: ++parses }))
+      const tools = { search: tool({ inputSchema, execute: () => new User() }) }
+      await twice((ctx) => ask(durable(ctx, { name: 'chat' }), mode, { model: provider.models.chat, tools }))
+      assert.equal(calls, 1)
+      assert.match(JSON.stringify(provider.requests), /page 1/)
+      assert.doesNotMatch(JSON.stringify(provider.requests), /secret/)
+    })
+
+    it(`cause no unhandled rejection if their conversation is not awaited: ${mode}`, async () => {
+      await using provider = await mockProvider(researcher(['a']))
+      let forgotten: Promise<unknown> | undefined
+      const job = await run((_, ctx) => {
+        const settings = { model: provider.models.chat, prompt: 'tea' }
+        const { generateText, streamText } = durable(ctx)
+        forgotten = mode === MODES[0] ? generateText(settings) : (streamText(settings).text as Promise<string>)
+        return 'early'
+      })
+      assert.equal(await job.result(), 'early')
+      await assert.rejects(forgotten!, { code: 'ERR_SETTLED' })
+    })
+
     it(`show an ordinary error to the model, and keep it through a retry: ${mode}`, async () => {
       await using provider = await mockProvider(researcher(['a', 'b']))
       let calls = 0
