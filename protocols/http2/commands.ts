@@ -28,7 +28,15 @@ const ERROR = f.refine(
 )
 
 const COMMAND = f.variant('op', {
-  step: f.map({ ...NEW_CALL, name: f.string, retries: MS, timeout: MS, uses: f.optional(AMOUNTS), undo: FLAG }),
+  step: f.map({
+    ...NEW_CALL,
+    name: f.string,
+    retries: MS,
+    timeout: MS,
+    uses: f.optional(AMOUNTS),
+    undo: FLAG,
+    inputs: f.optional(f.name(256))
+  }),
   child: f.map({ ...NEW_CALL, name: f.string, agent: f.string, query: f.optional(f.string), timeout: MS, ...DATA }),
   sleep: f.map({ ...NEW_CALL, name: f.string, ...TIME }),
   wait: f.map({ ...NEW_CALL, names: f.list(f.string), ...TIME }),

@@ -14,6 +14,7 @@ from typing import Any
 import httpx
 
 from . import _thrown
+from ._awaited import MustAwait
 from ._channel import Channel, Command, log
 from ._loop import Quiet, is_gathering, timer_contexts
 from ._slots import Slots
@@ -46,7 +47,10 @@ class Frame:
     timer: asyncio.TimerHandle | None = None
     has_ended: bool = False
     names: dict[str, bool] = field(default_factory=dict)
-    """The names of its calls, each with whether another thread has used it."""
+    """The names of its calls, each with whether a branch without a fixed order has used it."""
+    inner: "Frame | None" = None
+    """The latest step for which its own thread has waited."""
+    older_threads: frozenset[threading.Thread] = frozenset()
 
     @property
     def is_undo(self) -> bool:
@@ -76,6 +80,13 @@ class Call:
 FRAME: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoenix_mesh.frame", default=None)
 
 
+class Misuse(MeshError):
+    """A wrong use of `job`, for which a retry would only pay again."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("ERR_CONFIG", message)
+
+
 class Unstorable(Exception):
     """Wraps an error that a retry would meet again."""
 
@@ -100,6 +111,7 @@ class Attempt:
         self.channel = Channel(client, f"/jobs/{pulled['id']}", pulled["lease"] / 1000, self)
         self.is_over = False
         self.has_failed = False
+        self.unstarted: set[MustAwait] = set()
         self._start_frame = start_frame
         self._slots = slots
         self._has_slot = False
@@ -148,6 +160,16 @@ class Attempt:
         with contextlib.suppress(RuntimeError):
             self.loop.call_soon_threadsafe(function, *args, context=contextvars.Context())
 
+    def current_frame(self) -> Frame:
+        """Any thread may call this. One without a context belongs to the handler's step during which it has started."""
+        frame = FRAME.get()
+        if frame is not None and frame.attempt is self:
+            return frame
+        frame, thread = self.root, threading.current_thread()
+        while (inner := frame.inner) is not None and not inner.has_ended and thread not in inner.older_threads:
+            frame = inner
+        return frame
+
     # ---- commands ----------------------------------------------------------------------------------------------------
 
     def send(self, frame: Frame, members: Event, data: bytes = b"") -> None:
@@ -159,7 +181,7 @@ class Attempt:
 
     def begin(self, call: Call) -> None:
         frame = call.frame
-        self._thread_reacted(call.inbox is not None)
+        self.thread_reacted(call.inbox is not None)
         if self.is_over:
             # A loop that catches everything must not keep the processor busy.
             self.loop.call_later(0.1, self._deliver, call, {"kind": "error"})
@@ -199,24 +221,28 @@ class Attempt:
         self._frames.pop(frame.id, None)
         self._changed.set()
         # The thread of a step goes on to wait for the step's outcome.
-        self._thread_reacted(frame.thread != self.thread)
+        self.thread_reacted(frame.thread != self.thread)
 
     def _describe(self, frame: Frame, error: BaseException) -> Event:
         is_cancellation = isinstance(error, asyncio.CancelledError)
         if self.is_over or (is_cancellation and (self._is_ending or frame.cancelled.is_set())):
             return {}
-        is_final = isinstance(error, Unstorable)
+        is_final = isinstance(error, Unstorable | Misuse)
         if isinstance(error, Unstorable) and error.__cause__ is not None:
             error = error.__cause__
         if frame.call is not None:
             frame.call.thrown = error
-        elif not self._is_ending:
+        elif not self._is_ending and not self._ends_replay(error):
             self.has_failed = True
             event = self.pulled["event"]
             log.error("The handler for %r has failed on %r.", event["type"], event["id"], exc_info=error)
         if id(error) in self._errors:
             return {"causes": [self._errors[id(error)][1]]}
         return {"error": _thrown.describe(error), "causes": self._causes_of(error), "final": is_final}
+
+    def _ends_replay(self, error: BaseException) -> bool:
+        """The replay for an undo ends with this error at the first call that is not stored."""
+        return id(error) in self._errors and type(error) is MeshError and error.code == "ERR_ABORTED"
 
     def _causes_of(self, error: BaseException) -> list[int]:
         """The calls whose errors this one wraps."""
@@ -280,6 +306,7 @@ class Attempt:
         if self._reacting_threads > 0:
             with contextlib.suppress(asyncio.TimeoutError):
                 await asyncio.wait_for(self._until(lambda: self._reacting_threads <= 0), _THREAD_REACTION_SECONDS)
+            await self._quiet.wait()
         if events[-1]["kind"] == "idle" and self._has_slot:
             self._has_slot = False
             self._slots.release()
@@ -310,6 +337,9 @@ class Attempt:
         self._note_reaction(frame)
         if frame.call is not None and "timeout" in frame.call.members and not frame.is_undo:
             frame.timer = self.loop.call_later(frame.call.members["timeout"] / 1000, self.send, frame, {"op": "expire"})
+        if frame.call is not None and frame.call.inbox is not None and not frame.call.is_branch:
+            frame.older_threads = frozenset(threading.enumerate())
+            frame.call.frame.inner = frame
         self._start_frame(frame, event)
         self._reacting_threads += frame.task is None
 
@@ -346,7 +376,10 @@ class Attempt:
         frame.is_reacting = True
         self._reacting.append(frame)
 
-    def _thread_reacted(self, is_thread: bool) -> None:
+    def thread_began(self) -> None:
+        self._reacting_threads += 1
+
+    def thread_reacted(self, is_thread: bool = True) -> None:
         self._reacting_threads -= is_thread
         self._changed.set()
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import functools
 import inspect
 import itertools
 import threading
@@ -20,6 +21,7 @@ from .errors import MeshError
 
 # A generator waits while this many of its parts have not reached a gateway.
 _MAX_UNSENT_PARTS = 256
+_LOOP_NAMES = frozenset({"asyncio", "gather", "create_task", "ensure_future", "shield", "run_in_executor"})
 
 
 def plain_member(value: Any, path: str) -> bytes:
@@ -41,10 +43,11 @@ class Handler:
         self.is_async = any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(one) for one in kinds)
         self.is_stream = any(inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one) for one in kinds)
         try:
-            signature = inspect.signature(function)
-            self._annotation = signature.parameters[next(iter(signature.bind(None, None).arguments))].annotation
+            inspect.signature(function, follow_wrapped=False).bind(None, None)
         except TypeError as error:
             raise MeshError("ERR_CONFIG", f"A handler takes (data, job), but {function!r} does not: {error}") from None
+        first = next(iter(inspect.signature(function).parameters.values()), None)
+        self._annotation = Any if first is None else first.annotation
         self._globals = getattr(getattr(kinds[1], "func", kinds[1]), "__globals__", {})
 
     def data_of(self, event: Event) -> Any:
@@ -68,12 +71,45 @@ def start_frame(frame: Frame, event: Event, handler: Handler, job: Any) -> None:
     else:
         work = step_work(call) if event["kind"] == "run" else _undo_work(call, event)
     if handler.is_async if call is None else call.future is not None:
+        if call is not None and _may_block(call.function if event["kind"] == "run" else call.undo):
+            work = (functools.partial(_call_in_thread, frame.attempt, work[0]), work[1])
         context.run(FRAME.set, frame)
         frame.thread = frame.attempt.thread
         frame.task = context.run(asyncio.create_task, _run_in_task(frame, *work))
         frame.task.add_done_callback(lambda _: _end_unstarted(frame))
     else:
         threading.Thread(target=context.run, args=(run_in_thread, frame, *work), daemon=True).start()
+
+
+def _may_block(function: Any) -> bool:
+    """A plain function that uses asyncio, such as `lambda: asyncio.gather(…)`, needs the event loop's thread."""
+    names = getattr(getattr(function, "__code__", None), "co_names", ())
+    return not inspect.iscoroutinefunction(function) and not _LOOP_NAMES.intersection(names)
+
+
+async def _call_in_thread(attempt: Attempt, function: Callable[[], Any]) -> Any:
+    """Unlike asyncio.to_thread(), it has no limit, and its thread does not keep the process from exiting."""
+    ended: asyncio.Future[tuple[Any, BaseException | None]] = attempt.loop.create_future()
+
+    def end(value: Any, error: BaseException | None) -> None:
+        attempt.thread_reacted()
+        if not ended.done():
+            ended.set_result((value, error))
+        elif inspect.iscoroutine(value):
+            value.close()
+
+    def run() -> None:
+        try:
+            attempt.soon(end, function(), None)
+        except BaseException as error:
+            attempt.soon(end, None, error)
+
+    attempt.thread_began()
+    threading.Thread(target=contextvars.copy_context().run, args=(run,), daemon=True).start()
+    value, error = await ended
+    if error is not None:
+        raise error
+    return value
 
 
 def _end_unstarted(frame: Frame) -> None:
@@ -121,6 +157,11 @@ async def _run_in_task(frame: Frame, function: Callable[[], Any], encode: Callab
         result = function()
         while inspect.isawaitable(result):
             result = await result
+        if frame.call is None and frame.attempt.unstarted:
+            # A task that the handler has just created starts in the next iteration.
+            await asyncio.sleep(0)
+            for forgotten in list(frame.attempt.unstarted):
+                forgotten.fail()
         data = _encoded(result, encode)
     except BaseException as error:
         frame.attempt.end_frame(frame, None, error)

@@ -81,14 +81,15 @@ class JobCalls:
                 raise call.timed_out(f"The job is {value['state']}, and continues.")
             if value["state"] == "waiting" and not has_checked:
                 has_checked = True
-                yield from self._warn_if_unhosted(call)
+                yield from self._warn_of_waiting(call)
 
-    def _warn_if_unhosted(self, call: Call) -> Operation[None]:
-        """A job for a misspelt agent would wait for days without a sign."""
+    def _warn_of_waiting(self, call: Call) -> Operation[None]:
+        """A job for a misspelt agent or type would wait for days without a sign."""
         with contextlib.suppress(MeshError):
             _, listing = yield from call.fetch(Request("GET", "/agents"))
-            if self.agent not in listing["agents"]:
-                _log.warning('Job "%s" is waiting, and no worker hosts its agent "%s".', self.id, self.agent)
+            is_hosted = self.agent in listing["agents"]
+            why = "its workers are busy, or none handles its type" if is_hosted else "no worker hosts that agent"
+            _log.warning('Job "%s" of agent "%s" is waiting, because %s.', self.id, self.agent, why)
 
     def watch(self, after: int, timeout: Duration | None) -> Operation[None]:
         if type(after) is not int or after < 0:

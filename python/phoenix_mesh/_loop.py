@@ -40,6 +40,12 @@ def timer_contexts(loop: asyncio.AbstractEventLoop) -> Iterator[contextvars.Cont
     return None if timers is None else (timer._context for timer in timers if not timer.cancelled())
 
 
+def has_random_start(task: asyncio.Task[Any] | None) -> bool:
+    """Whether the task belongs to as_completed(), which starts its coroutines in the order of their addresses."""
+    names = (getattr(callback, "__qualname__", "") for callback, _ in getattr(task, "_callbacks", None) or ())
+    return any(name.startswith(("as_completed.", "_AsCompletedIterator.")) for name in names)
+
+
 def is_gathering(task: asyncio.Task[Any] | None) -> bool:
     """Whether the task waits in gather(), and so for all of its branches."""
     return type(getattr(task, "_fut_waiter", None)).__name__ == "_GatheringFuture"

@@ -219,7 +219,7 @@ def _describe_value(value: Any, name: str, chars: int) -> list[Any] | None:
             return ["part", _redact(part)]
         if isinstance(value, str):
             return ["value", _redact(_clean(value, chars), name)]
-        encoded = encode(value)
+        encoded = encode(value[: chars // 2] if isinstance(value, bytes) else value)
         if len(json.dumps(encoded)) <= max(chars, 256):
             return ["value", _redact(encoded, name)]
     return None

@@ -78,7 +78,11 @@ def error_of(status: int, problem: Mapping[str, Any]) -> MeshError:
     """The exception for a gateway's problem details. A response without them comes from a proxy, and is ERR_HTTP."""
     code, detail = problem.get("code"), problem.get("detail")
     if not isinstance(code, str) or not isinstance(detail, str):
-        error = MeshError("ERR_HTTP", f"The server answered {status} without a gateway's error.", status=status)
+        error = MeshError(
+            "ERR_HTTP",
+            f"The server answered {status} and is no gateway, or is a proxy that reaches none.",
+            status=status,
+        )
         error.retryable = status in (408, 429) or (status >= 500 and status != 501)
         return error
     # A refused cancellation or retry also has a `state`, but is retryable.

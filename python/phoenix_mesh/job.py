@@ -1,20 +1,24 @@
 """The second argument of a handler: `Job` for a plain one, and `AsyncJob` for an async one."""
 
 import asyncio
+import contextvars
+import functools
 import inspect
 import queue
 import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
 
-from ._attempt import FRAME, Attempt, Call, Event, Frame, Interrupted
-from ._channel import data_in
+from ._attempt import Attempt, Call, Event, Frame, Interrupted, Misuse
+from ._awaited import Done, MustAwait
+from ._channel import data_in, log
 from ._data import from_plain
 from ._frames import plain_member, run_in_thread, step_value, step_work
 from ._http import ChildOptions, Duration, milliseconds, query_of
-from .errors import MeshError
+from ._inputs import digest_of_inputs
+from ._loop import has_random_start
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -22,7 +26,11 @@ if TYPE_CHECKING:
 __all__ = ["AsyncJob", "Interrupted", "Job", "Notification"]
 
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 Amounts = Mapping[str, float]
+
+# The frame within which this task, and each task that it starts, has no fixed order.
+_UNORDERED: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoenix_mesh.unordered", default=None)
 
 
 @dataclass(frozen=True)
@@ -48,7 +56,7 @@ class _JobBase:
         """Within a step or an undo, a UUID that is the same in every attempt."""
         key = self._frame.idempotency_key
         if key is None:
-            raise MeshError("ERR_CONFIG", "job.idempotency_key exists only within the function of a step.")
+            raise Misuse("job.idempotency_key exists only within the function of a step.")
         return key
 
     @property
@@ -56,15 +64,19 @@ class _JobBase:
         """Set once the result of the current step or handler is no longer wanted. Only a thread needs to check it."""
         return self._frame.cancelled
 
-    def progress(self, value: Any) -> None:
+    def progress(self, value: Any) -> Done:
         """Stores a value that the job's followers get. It does not wait."""
         self._send({"op": "progress"}, plain_member(value, "progress"))
+        return Done()
 
-    def used(self, amounts: Mapping[str, float | None]) -> None:
+    def used(self, amounts: Mapping[str, float | None]) -> Done:
         """Reports what the current step has really used, such as {"tokens": 1234}. Repeated reports add up."""
         if self._frame is self._attempt.root:
-            raise MeshError("ERR_CONFIG", "job.used() works only within the function of a step.")
+            raise Misuse(
+                "job.used() works only within a step. To use a thread there, start it with asyncio.to_thread()."
+            )
         self._send({"op": "used", "amounts": _amounts("used()", amounts)})
+        return Done()
 
     def working(self) -> None:
         """Restarts the worker's `max_duration`."""
@@ -84,8 +96,7 @@ class _JobBase:
 
     @property
     def _frame(self) -> Frame:
-        frame = FRAME.get()
-        return frame if frame is not None and frame.attempt is self._attempt else self._attempt.root
+        return self._attempt.current_frame()
 
     def _send(self, members: Event, data: bytes = b"") -> None:
         self._attempt.soon(self._attempt.send, self._frame, members, data)
@@ -94,17 +105,25 @@ class _JobBase:
         self._send(verdict)
         raise Interrupted
 
+    def _fail(self, problem: str) -> NoReturn:
+        """Fails the job for a mistake in its handler, in a way that no `except` block prevents."""
+        if self._attempt.pulled["kind"] != "message":
+            raise Misuse(problem)
+        log.error("Job %r has failed. %s", self.id, problem)
+        self.term(problem)
+
     def _step(self, name: str, function: Any, retries: int, timeout: Any, uses: Any, undo: Any) -> Call:
         if not callable(function):
             if inspect.iscoroutine(function):
                 function.close()
-            raise MeshError("ERR_CONFIG", 'step() needs a function, as in job.step("ask", lambda: model(prompt)).')
+            raise Misuse('step() needs a function, as in job.step("ask", lambda: model(prompt)).')
         if undo is not None and not callable(undo):
-            raise MeshError("ERR_CONFIG", "`undo` must be a function that takes the step's value.")
+            raise Misuse("`undo` must be a function that takes the step's value.")
         if isinstance(retries, bool) or not isinstance(retries, int) or retries < 0:
-            raise MeshError("ERR_CONFIG", f"`retries` must be an integer from 0 up, but is {retries!r}.")
+            raise Misuse(f"`retries` must be an integer from 0 up, but is {retries!r}.")
         members: Event = {"op": "step", "name": name, "retries": retries or None, "undo": True if undo else None}
         members |= {"uses": None if uses is None else _amounts("`uses`", uses), **_timeout(timeout)}
+        members["inputs"] = digest_of_inputs(function)
         return self._call(name, members, function=function, undo=undo)
 
     def _child(self, name: str, agent: str, data: Any, timeout: Duration | None, options: Event) -> Call:
@@ -121,15 +140,19 @@ class _JobBase:
 
     def _call(self, name: str, members: Event, **parts: Any) -> Call:
         if not isinstance(name, str) or not name:
-            raise MeshError("ERR_CONFIG", f"A name must be a string that is not empty, but is {name!r}.")
+            raise Misuse(f"A name must be a string that is not empty, but is {name!r}.")
         frame = self._frame
         is_other_thread = threading.get_ident() != frame.thread
+        if not is_other_thread and frame.task is not None and has_random_start(asyncio.current_task()):
+            _UNORDERED.set(frame)
+        is_unordered = is_other_thread or _UNORDERED.get() is frame
         with self._names:
-            # Timing would decide which of the calls gets which stored value.
-            if name in frame.names and (is_other_thread or frame.names[name]):
-                advice = f'Add the item\'s id, as in f"{name}-{{item.id}}".'
-                raise MeshError("ERR_CONFIG", f"A call in a thread of your own needs a name of its own. {advice}")
-            frame.names[name] = is_other_thread
+            is_ambiguous = name in frame.names and (is_unordered or frame.names[name])
+            frame.names[name] = is_unordered
+        # Timing would decide which call gets which stored value, so neither a retry nor an `except` block may go on.
+        if is_ambiguous and self._attempt.pulled["kind"] == "message":
+            problem = f"A call in a thread or in as_completed() needs a name of its own, but {name!r} is repeated."
+            self._fail(f"{problem} Add the item's id to it.")
         return Call(frame, members, is_branch=is_other_thread, **parts)
 
     def _checked(self, call: Call, event: Event) -> Event:
@@ -212,12 +235,22 @@ class Job(_JobBase):
 
     def _run(self, call: Call) -> Event:
         if threading.get_ident() == self._attempt.thread:
-            raise MeshError("ERR_CONFIG", "A plain handler's job cannot be used in async code. Use `async def`.")
+            advice = "Register an `async def`, and give its decorators @functools.wraps."
+            raise Misuse(f"This handler is a plain function, so async code cannot use its job. {advice}")
         call.inbox = queue.SimpleQueue()
         self._attempt.soon(self._attempt.begin, call)
         while isinstance(received := call.inbox.get(), Frame):
             run_in_thread(received, *step_work(call))
         return self._checked(call, received)
+
+
+def _must_await(method: F) -> F:
+    @functools.wraps(method)
+    def call(job: _JobBase, /, *args: Any, **options: Any) -> MustAwait:
+        name = f"job.{method.__name__}({repr(args[0])[:100] if args else ''})"
+        return MustAwait(name, method(job, *args, **options), job._attempt.unstarted, job._fail)
+
+    return cast(F, call)
 
 
 class AsyncJob(_JobBase):
@@ -247,6 +280,7 @@ class AsyncJob(_JobBase):
         undo: Callable[[T], object] | None = None,
     ) -> T: ...
 
+    @_must_await
     async def step(
         self, name: str, function: Any, *, retries: int = 0, timeout: Any = None, uses: Any = None, undo: Any = None
     ) -> Any:
@@ -276,16 +310,19 @@ class AsyncJob(_JobBase):
         **options: "Unpack[ChildOptions]",
     ) -> Any: ...
 
+    @_must_await
     async def child(
         self, name: str, agent: str, data: Any = None, *, returns: Any = Any, timeout: Any = None, **options: Any
     ) -> Any:
         """Runs another job once, and returns its result. The worker takes other jobs meanwhile."""
         return _result(await self._run(self._child(name, agent, data, timeout, options)), returns)
 
+    @_must_await
     async def sleep(self, name: str, time: Duration | datetime) -> None:
         """Sleeps for a time, or until one, without occupying the worker."""
         await self._run(self._sleep(name, time))
 
+    @_must_await
     async def wait_for(
         self, names: str | Sequence[str], timeout: Duration | datetime | None = None
     ) -> Notification[Any] | None:
@@ -294,7 +331,7 @@ class AsyncJob(_JobBase):
 
     async def _run(self, call: Call) -> Event:
         if asyncio.get_running_loop() is not self._attempt.loop:
-            raise MeshError("ERR_CONFIG", "An async handler's job works only on the worker's event loop.")
+            raise Misuse("An async handler's job works only on the worker's event loop.")
         call.future = self._attempt.loop.create_future()
         call.is_branch = asyncio.current_task() is not call.frame.task
         self._attempt.begin(call)
@@ -312,7 +349,7 @@ def _amounts(subject: str, amounts: Any) -> dict[str, float]:
 
     given = {name: one for name, one in amounts.items() if one is not None} if isinstance(amounts, Mapping) else None
     if given is None or not all(is_valid(*entry) for entry in given.items()):
-        raise MeshError("ERR_CONFIG", f'{subject} needs amounts such as {{"tokens": 4000}}, but has {amounts!r}.')
+        raise Misuse(f'{subject} needs amounts such as {{"tokens": 4000}}, but has {amounts!r}.')
     return given
 
 
@@ -324,7 +361,7 @@ def _time(time: Duration | datetime) -> Event:
     if not isinstance(time, datetime):
         return {"ms": milliseconds(time)}
     if time.utcoffset() is None:
-        raise MeshError("ERR_CONFIG", "A deadline needs a time zone, as in datetime.now(timezone.utc).")
+        raise Misuse("A deadline needs a time zone, as in datetime.now(timezone.utc).")
     return {"until": max(0, round(time.timestamp() * 1000))}
 
 

@@ -2,10 +2,9 @@
 
 import asyncio
 import contextlib
-import signal
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any, TypeVar, overload
 
 import httpx
@@ -15,6 +14,7 @@ from ._channel import is_outage, log
 from ._frames import Handler, start_frame
 from ._http import Duration, Gateway, Verify, error_in, milliseconds, query_of, segment
 from ._loop import Quiet
+from ._signals import calling_on_signals
 from ._slots import Slots
 from .errors import MeshError
 from .job import AsyncJob, Job
@@ -83,7 +83,9 @@ class Worker:
 
     def run(self) -> None:
         """Serves until SIGTERM or SIGINT, and then drains. A second signal ends the drain."""
-        with self._stopping_on_signals():
+        if asyncio._get_running_loop() is not None:
+            raise MeshError("ERR_CONFIG", "worker.run() starts an event loop. Within one, await worker.serve().")
+        with calling_on_signals(self.stop):
             loop = asyncio.new_event_loop()
             asyncio.set_event_loop(loop)
             try:
@@ -118,16 +120,6 @@ class Worker:
         self._stops += 1
         if (serving := self._serving) is not None:
             serving.loop.call_soon_threadsafe(serving.stop, self._stops)
-
-    @contextlib.contextmanager
-    def _stopping_on_signals(self) -> Iterator[None]:
-        numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
-        earlier = {number: signal.signal(number, lambda *_: self.stop()) for number in numbers}
-        try:
-            yield
-        finally:
-            for number, handler in earlier.items():
-                signal.signal(number, handler)
 
 
 class _Serving:
@@ -167,7 +159,7 @@ class _Serving:
                 self.stop(1)
                 await self._drain(pulls, "drain", drain_seconds, self._hurrying)
                 if self._attempts:
-                    log.warning("%d handlers have outlasted the drain. Raise `drain_timeout`.", len(self._attempts))
+                    log.warning("%d jobs have outlasted `drain_timeout`, or reach no gateway.", len(self._attempts))
                     await self._drain([], "now", _LAST_SECONDS, self.loop.create_future())
             finally:
                 ended.set()
@@ -210,8 +202,9 @@ class _Serving:
         try:
             response = await self._client.post(self._path, headers=_PULL, timeout=httpx.Timeout(15, connect=2))
             if response.status_code in (200, 204):
+                pulled: Event | None = response.json() if response.status_code == 200 else None
                 self._has_pulled, self._problem = True, None
-                return response.json() if response.status_code == 200 else None
+                return pulled
             error = error_in(response)
             if '"commands" is unknown' in error.message:
                 problem = "The gateway is older than 0.4.0. Upgrade it."

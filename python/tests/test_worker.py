@@ -189,7 +189,86 @@ def test_threads_may_not_share_a_name(pool: Pool) -> None:
             return list(threads.map(lambda name: job.step("ask", lambda: name), "ab"))
 
     pool.start(handler)
-    assert "a name of its own" in pool.finished(pool.submit(maxRetries=0))["error"]["message"]
+    assert "a name of its own" in pool.finished(pool.submit())["error"]["message"]
+
+
+def test_as_completed_may_not_share_a_name(pool: Pool) -> None:
+    async def handler(unique: bool, job: AsyncJob) -> list[str]:
+        async def draft(name: str) -> str:
+            return await job.step(name if unique else "draft", lambda: name)
+
+        return sorted([await one for one in asyncio.as_completed([draft(name) for name in "abc"])])
+
+    pool.start(handler)
+    assert pool.result(pool.submit(True)) == ["a", "b", "c"]
+    record = pool.finished(pool.submit(False))
+    assert (record["attempts"], "a name of its own" in record["error"]["message"]) == (1, True)
+
+
+@pytest.mark.parametrize("stored", ["ab", "a"])
+def test_steps_that_change_places_fail_their_job(pool: Pool, stored: str) -> None:
+    def handler(swaps: bool, job: Job) -> list[str]:
+        now = time.time()
+
+        def draft(name: str) -> str:
+            return job.step("draft", lambda: name) + job.step("stamp", lambda: f"{now}"[:0])
+
+        drafts = [draft(name) for name in (stored if job.attempt == 1 else "ba" if swaps else "ab")]
+        return job.postpone(0) if job.attempt == 1 else drafts
+
+    pool.start(handler)
+    assert pool.result(pool.submit(False)) == ["a", "b"]
+    record = pool.finished(pool.submit(True))
+    assert (record["attempts"], record["error"]["code"]) == (2, "ERR_CONFIG")
+    assert "another order" in record["error"]["message"]
+
+
+@pytest.mark.parametrize("use", ["condition", "text", "none"])
+def test_a_forgotten_await_fails_its_job(pool: Pool, use: str) -> None:
+    published: list[Any] = []
+
+    async def handler(_: None, job: AsyncJob) -> None:
+        await job.progress("harmless")
+        approval: Any = job.wait_for("approve")
+        if use != "none" and (approval if use == "condition" else f"{approval}"):
+            await job.step("publish", lambda: published.append(1))
+
+    pool.start(handler)
+    record = pool.finished(pool.submit())
+    assert (record["attempts"], published) == (1, [])
+    assert "job.wait_for('approve') was not awaited" in record["error"]["message"]
+
+
+def test_a_wrong_use_of_the_job_is_paid_for_once(pool: Pool) -> None:
+    pool.start(lambda _, job: job.step("ask", lambda: job.used(100)))
+    record = pool.finished(pool.submit())
+    assert (record["attempts"], record["error"]["code"]) == (1, "ERR_CONFIG")
+
+
+def test_a_thread_pool_within_a_step_gets_its_own_values_in_a_retry(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> list[list[str]]:
+        def document(name: str) -> list[str]:
+            if name == "b" and job.attempt == 1:
+                job.postpone(0)
+            with ThreadPoolExecutor(2) as threads:
+                return list(threads.map(lambda page: job.step(f"page-{page}", lambda: f"{name}{page}"), range(2)))
+
+        return [job.step(name, lambda: document(name)) for name in "ab"]  # noqa: B023
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == [["a0", "a1"], ["b0", "b1"]]
+
+
+def test_plain_steps_of_an_async_handler_run_in_parallel(pool: Pool) -> None:
+    barrier = threading.Barrier(3, timeout=30)
+
+    async def handler(_: None, job: AsyncJob) -> list[int]:
+        with pytest.raises(MeshTimeout):
+            await job.step("slow", lambda: job.cancelled.wait(30), timeout=0.05)
+        return sorted(await job.step("all", lambda: asyncio.gather(*(job.step("one", barrier.wait) for _ in "abc"))))
+
+    pool.start(handler)
+    assert pool.result(pool.submit()) == [0, 1, 2]
 
 
 def test_a_wait_in_a_race_with_plain_code_stays_and_takes_nothing(pool: Pool) -> None:
@@ -271,7 +350,8 @@ def test_steps_count_towards_a_budget(pool: Pool) -> None:
 
     def handler(_: None, job: Job) -> None:
         def ask() -> None:
-            calls.append(job.used({"tokens": 60}))  # type: ignore[func-returns-value]
+            job.used({"tokens": 60})
+            calls.append(None)
 
         assert job.tenant == "acme"
         while True:
@@ -300,7 +380,10 @@ def test_requests_and_streams(pool: Pool) -> None:
 
 def test_a_handler_that_blocks_the_event_loop_keeps_its_lease(pool: Pool) -> None:
     async def handler(_: None, job: AsyncJob) -> int:
-        await job.step("ask", lambda: time.sleep(4))
+        async def ask() -> None:
+            time.sleep(4)
+
+        await job.step("ask", ask)
         return job.attempt
 
     pool.start(handler, lease=3)

@@ -96,3 +96,30 @@ def test_sigterm_hands_a_job_over_at_no_charge(pool: Pool, proxy: Proxy, drain: 
             old.kill()
     pool.start(handler)
     assert pool.result(id) == expected
+
+
+FORKING = """
+import multiprocessing, sys, time
+from phoenix_mesh import Worker
+
+worker = Worker(sys.argv[1])
+
+@worker.handler
+def run(data, job):
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(30,))
+    child.start()
+    child.terminate()
+    child.join()
+    return child.exitcode
+
+worker.run()
+"""
+
+
+def test_a_forked_child_does_not_inherit_the_drain(pool: Pool, proxy: Proxy) -> None:
+    env = {**os.environ, "MESH_URL": proxy.url, "PYTHONPATH": str(Path(__file__).parents[1])}
+    with subprocess.Popen([sys.executable, "-c", FORKING, pool.agent], env=env) as process:
+        try:
+            assert pool.result(pool.submit()) == -signal.SIGTERM
+        finally:
+            process.kill()

@@ -89,6 +89,8 @@ export class Step {
    * It is the step of an HTTP worker that neither reports nor reads errors, so it may stay open after it has failed.
    */
   forgetsErrors = false
+  /** A digest of its name and of what its function works on, from a worker whose language shows that. */
+  inputs: Uint8Array | undefined
   retries = 0
   /** How often its function has failed before the current call, also in earlier attempts. */
   failedCalls = 0

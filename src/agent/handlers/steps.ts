@@ -72,7 +72,7 @@ export class Steps {
     name: string,
     work: (context: Required<StepContext>) => T,
     options?: StepOptions,
-    forgetsErrors = false
+    outside?: Partial<Pick<Step, 'forgetsErrors' | 'inputs'>>
   ): Promise<Awaited<T>> {
     checkName(name)
     if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
@@ -83,7 +83,7 @@ export class Steps {
     step.retries = options?.retries ?? 0
     step.uses = uses?.length ? uses : undefined
     step.undo = options?.undo as Step['undo']
-    step.forgetsErrors = forgetsErrors
+    if (outside !== undefined) Object.assign(step, outside)
     // Every runner passes `used`.
     const fn = work as (context: StepContext) => T
     const call = (context: StepContext): unknown =>

@@ -117,7 +117,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #active = new Set<OpenCall | StepOrder>()
   readonly #waits = new JobWaits(this)
   #quota: StepQuota | undefined
-  /** Set once the leader has refused a step. The job fails, whatever its handler would catch. */
+  /** Set once a step is refused. The job fails, whatever its handler would catch. */
   #refusal: MeshError | undefined
   #undo: StepUndo | undefined
   readonly #lateUndos: Promise<void>[] = []
@@ -351,11 +351,13 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     try {
       await this.load()
       if ((step.isWait || step.undo || step.uses) && !this.store.keepsDetails) throw needsWaits(step)
-      const digest = child && this.#replay.digestOf(child)
+      const digest = child ? this.#replay.digestOf(child) : step.inputs
       let { key, idempotencyKey, known } = this.#replay.begin(call, racedMs)
       const wait = typeof work === 'function' ? undefined : work
       const used = (amounts: UsedAmounts): void => (call.meter ??= new StepMeter([], 0)).add(amounts)
       const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey, used })
+      if (step.inputs && !this.store.isUndo && scope.isSwapped(step.inputs, known))
+        return await this.#refuse(call, swapped(step))
       if (isReplayOnly) known = this.#undo!.outcomeOf(known)
       if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined
       if (known === undefined)
@@ -972,6 +974,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 }
 
 type Work = (call: OpenCall, context: StepContext) => Promise<unknown>
+
+function swapped({ name }: Step): MeshError {
+  const problem = `Step "${name}" comes in another order than in an earlier attempt, so calls with its name got each other's values.`
+  return new MeshError('ERR_CONFIG', `${problem} Add the item's id to the name.`)
+}
 
 function needsWaits({ isWait, uses }: Step): MeshError {
   const what = isWait ? 'A job that calls ctx.sleep() or ctx.waitFor()' : `A step with "${uses ? 'uses' : 'undo'}"`

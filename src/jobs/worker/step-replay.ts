@@ -243,7 +243,7 @@ export class StepReplay {
       const { undo, undoes: retried = NO_DETAILS.retried } = step
       const usage = call.meter?.returned()
       const isPlain =
-        !isChild && !undo && !usage && byteTypes === '' && seen + parts.length + retried.length + notification === 0
+        !digest && !undo && !usage && byteTypes === '' && seen + parts.length + retried.length + notification === 0
       const details: StepDetails | undefined = isPlain
         ? undefined
         : {
@@ -349,7 +349,12 @@ export class StepReplay {
     const { repeatPart, warn } = this.#components
     const { details, isReached } = known
     known.isReached = true
-    if (digest !== undefined && details.digest.length > 0 && Buffer.compare(digest, details.digest) !== 0)
+    if (
+      call.isChild &&
+      digest !== undefined &&
+      details.digest.length > 0 &&
+      Buffer.compare(digest, details.digest) !== 0
+    )
       warn({ kind: 'job-child-mismatch', step: call.step.name })
     for (const { step, value } of details.parts) {
       this.keepPart(call.outer, { ...value, step })

@@ -188,6 +188,8 @@ export class StepScope {
   racedUpTo = -1
   /** The outcomes from the first error on. */
   readonly #settled = new Map<KnownStep, Settled>()
+  /** The inputs of the steps whose outcomes went to other calls, and the inputs of those calls. */
+  #mismatches: { readonly stored: Set<string>; readonly given: Set<string> } | undefined
   #hasNewValue = false
   #stage: Stage = { depth: 0, after: '' }
   #maxDepth = 0
@@ -227,6 +229,21 @@ export class StepScope {
     this.hasError ||= known.details.kind === 'error'
     if (this.hasError) this.#settled.set(known, { known, seen, groupSeen, stage, conflict, error, source })
     else this.#hasNewValue ||= isNew
+  }
+
+  /**
+   * Whether two calls have changed places since an earlier attempt, so that one has got the other's outcome. Inputs that
+   * merely differ prove nothing, because they may include the time.
+   */
+  isSwapped(inputs: Uint8Array, known: KnownStep | undefined): boolean {
+    const [given, stored] = [inputs, known?.details.digest ?? []].map((bytes) => Buffer.from(bytes).toString('hex'))
+    if (given === stored) return false
+    if (this.#mismatches?.stored.has(given!) || this.#mismatches?.given.has(stored!)) return true
+    if (stored === '') return false
+    this.#mismatches ??= { stored: new Set(), given: new Set() }
+    this.#mismatches.stored.add(stored!)
+    this.#mismatches.given.add(given!)
+    return false
   }
 
   hasSettled(known: KnownStep): boolean {

@@ -132,7 +132,7 @@ export class LeasedSteps {
           return outcome.value
         },
         uses && { uses },
-        !errors
+        { forgetsErrors: !errors }
       )
     )
   }

@@ -13,6 +13,7 @@ import { PARAMETERS, parseQuery } from '../../../../protocols/http2/query.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
+import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
 import { type CallTiming, Step, type StepContext } from '../../../messaging/step.ts'
 import type { OpenWait, WaitInterest } from '../../../messaging/wait-interest.ts'
@@ -248,7 +249,8 @@ export class RemoteHandler {
         const frame = `${call.id}.${Step.current!.failedCalls}`
         return this.#enter({ kind: 'run', frame, call: call.id, idempotencyKey: context.idempotencyKey }, call, context)
       }
-      return steps.step(name, work, { retries, timeout, uses, undo })
+      const inputs = command.inputs === undefined ? undefined : digestOf(JSON.stringify([name, command.inputs]))
+      return steps.step(name, work, { retries, timeout, uses, undo }, { inputs })
     }
     if (command.op === 'child') {
       const { name, agent, query = '', timeout } = command

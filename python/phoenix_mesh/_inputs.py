@@ -1,0 +1,54 @@
+"""Digests what a step's function works on, so that the gateway can tell when two calls have changed places."""
+
+import contextlib
+import dataclasses
+import functools
+import hashlib
+import itertools
+from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
+from enum import Enum
+from pathlib import PurePath
+from typing import Any
+from uuid import UUID
+
+from ._data import is_model
+
+_MAX_VALUES = 256
+_MAX_ITEMS = 16
+_MAX_DEPTH = 3
+_END_CHARS = 512
+
+
+def digest_of_inputs(function: Any) -> str | None:
+    """It covers the data in the function's closure, defaults and bound arguments, and is equal in every process."""
+    with contextlib.suppress(Exception):
+        texts = (text for value in _inputs_of(function) for text in _texts_of(value, _MAX_DEPTH))
+        if joined := "\0".join(itertools.islice(texts, _MAX_VALUES)):
+            return hashlib.sha256(joined.encode(errors="replace")).hexdigest()[:32]
+    return None
+
+
+def _inputs_of(function: Any) -> Iterator[Any]:
+    if isinstance(function, functools.partial):
+        yield from (*function.args, *function.keywords.values())
+    yield getattr(function, "__self__", None)
+    yield from getattr(function, "__defaults__", None) or ()
+    for cell in getattr(function, "__closure__", None) or ():
+        # A variable may have no value yet.
+        with contextlib.suppress(ValueError):
+            yield cell.cell_contents
+
+
+def _texts_of(value: Any, depth: int) -> Iterator[str]:
+    if isinstance(value, str | bytes):
+        yield f"{len(value)} {value[:_END_CHARS]!r} {value[-_END_CHARS:]!r}"
+    elif isinstance(value, int | float | date | Decimal | UUID | PurePath | Enum):
+        yield str(value)
+    elif depth > 0:
+        is_record = is_model(type(value)) or (dataclasses.is_dataclass(value) and hasattr(value, "__dict__"))
+        members = vars(value) if is_record else value
+        items = members.values() if isinstance(members, dict) else members if isinstance(members, list | tuple) else ()
+        for item in itertools.islice(items, _MAX_ITEMS):
+            yield from _texts_of(item, depth - 1)
