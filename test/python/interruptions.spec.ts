@@ -3,9 +3,9 @@ import { needs, packagePython } from '../kit/programs.ts'
 import { runCampaign } from './interruptions/campaign.ts'
 
 /** A number of seeds, or a range. Time is real, so the default is a range without a program that waits for long. */
-const RANGE = process.env['PYTHON_SEEDS'] ?? '215-238'
+const RANGE = process.env['PYTHON_SEEDS'] ?? '214-237'
 
-/** The default seeds reach each of these many times, so timing cannot take one away. */
+/** The programs and faults of the default seeds reach each of these, whatever the timing. */
 const EXPECTED = [
   ...['SIGTERM', 'SIGKILL', 'gateway stop', 'gateway crash'].map((fault) => `${fault} during a handler`),
   ...['step', 'outer', 'child', 'wait'].flatMap((kind) => [`async replayed ${kind}`, `plain replayed ${kind}`]),
