@@ -149,12 +149,14 @@ export class PageStore<Command> {
   async bytes(page: number): Promise<Uint8Array | undefined> {
     const { store, isNeeded, onMissing } = this.#components
     if (this.missing.has(page)) return undefined
-    const copy = await Promise.resolve(this.#unsaved.get(page) ?? store.get(this.#keyOf(page))).catch(
+    const found = await Promise.resolve(this.#unsaved.get(page) ?? store.get(this.#keyOf(page))).catch(
       (error: MeshError) => {
         if (error.code !== 'ERR_CORRUPT') throw error
         return undefined
       }
     )
+    // A listener of the state may ask for the page that is being applied, which is added right after that.
+    const copy = found ?? this.#unsaved.get(page)
     const bytes = copy !== undefined && this.matches(page, copy) ? copy : undefined
     if (bytes === undefined && isNeeded(page)) {
       this.missing.add(page)

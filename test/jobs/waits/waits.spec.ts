@@ -184,6 +184,23 @@ describe('ctx.waitFor()', () => {
     assert.equal(await count('*'), 0)
   })
 
+  it('loses no progress of its page if it succeeds with an unread notification', async () => {
+    await using kit = await waitsMesh()
+    await kit.start(async (ctx) => {
+      await ctx.waitFor('go')
+      ctx.progress('last')
+    })
+    await kit.notify('other')
+    await kit.notify('go')
+    await kit.result()
+    await kit.mesh.advance(30_000)
+    const updates = await collect(kit.jobs.watch('worker', 'job'))
+    assert.deepEqual(
+      updates.flatMap(({ progress }) => progress ?? []),
+      ['last']
+    )
+  })
+
   it('takes early notifications once and in order, across interruptions', async () => {
     await using kit = await waitsMesh()
     const handler = async (ctx, { step }) => {
