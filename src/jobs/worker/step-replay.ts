@@ -209,10 +209,11 @@ export class StepReplay {
 
   /** Keeps a part of progress for the outcomes of its step and of that step's outer steps. */
   keepPart(call: OpenCall | undefined, { step = '', code, data }: Part): void {
+    const part = { step, value: { code, data } }
     for (let at = call; at !== undefined; at = at.outer) {
       at.partBytes += data.length + step.length + PART_BYTES
       if (at.partBytes > this.#components.messageBytes) at.parts = undefined
-      at.parts?.push({ step, value: { code, data } })
+      at.parts?.push(part)
     }
   }
 

@@ -149,6 +149,9 @@ export class OpenCall {
   restart(mayMove: boolean): void {
     this.wantsNewAttempt = mayMove && this.partBytes > 0
     this.inner = this.meter = this.conflict = this.onNestedClosed = undefined
+    const discarded = new Set(this.parts)
+    for (let at = this.outer; at !== undefined && discarded.size > 0; at = at.outer)
+      at.parts = at.parts?.filter((part) => !discarded.has(part))
     this.parts = []
     this.partBytes = this.ownMs = 0
   }

@@ -257,6 +257,29 @@ describe('an interruption', () => {
   })
 })
 
+describe('the progress of an outer step', () => {
+  it('leaves out the failed calls of a nested step with retries when it is replayed', async () => {
+    await using kit = await replayMesh({ flaky: 1 })
+    await kit.start(async (ctx) => {
+      const inner = async () => {
+        await ctx.step('stream', () => ctx.progress('token'))
+        await kit.pay('flaky')
+      }
+      await ctx.step('outer', async () => {
+        await kit.pay('own', 200)
+        await ctx.step('inner', inner, { retries: 1 })
+      })
+      if (ctx.attempt === 1) ctx.postpone(0)
+    })
+    await kit.result()
+    const updates = await Array.fromAsync(kit.jobs.watch('worker', 'job'))
+    assert.deepEqual(
+      updates.flatMap(({ attempt, progress }) => (attempt === 2 && progress) || []),
+      ['token']
+    )
+  })
+})
+
 describe('changed code', () => {
   it('has the stored steps that it does not reach in the record and in an event', async () => {
     await using kit = await replayMesh()
