@@ -1,9 +1,13 @@
-import { generateText, streamText, ToolLoopAgent } from 'ai'
+import * as sdk from 'ai'
+import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption, unknownOption } from '../base/core/option-errors.ts'
 import { amountsOf } from '../messaging/options/terms.ts'
 import { Conversation, withThrowingConsumer } from './conversation.ts'
 import type { Settings } from './sdk-types.ts'
 import type { Durable, DurableContext, DurableOptions } from './types.ts'
+
+type ToolLoopAgent = sdk.ToolLoopAgent
+const { generateText, streamText, ToolLoopAgent } = sdk
 
 /** The SDK's default prints each error with its whole request. The caller gets the error instead. */
 const QUIET = { onError: (): void => {} }
@@ -16,6 +20,9 @@ const QUIET = { onError: (): void => {} }
  * const { text } = await durable(ctx).generateText({ model, tools, prompt, stopWhen: isStepCount(20) })
  */
 export function durable(ctx: DurableContext, options: DurableOptions = {}): Durable {
+  // The peer's range admits any version, because npm would otherwise refuse this package beside an older SDK.
+  if (!('isStepCount' in sdk))
+    throw new MeshError('ERR_UNSUPPORTED', 'phoenix-mesh/ai needs version 7 of the package "ai". Run npm install ai@7.')
   if (typeof ctx?.step !== 'function') throw invalidOption('ctx', 'the second argument of a handler')
   checkOptions(options)
   const begin = (): Conversation => new Conversation(ctx, options)
