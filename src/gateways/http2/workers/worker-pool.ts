@@ -186,8 +186,8 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     }
     const { job } = deliveryOf(context as CallContext)
     if (job?.isUndo && !this.usesCommands) {
-      const advice = 'Host the agent only with TypeScript handlers, the Python package or the route commands.'
-      throw new MeshError('ERR_UNSUPPORTED', `This HTTP worker cannot undo the steps of job "${message.id}". ${advice}`)
+      const advice = 'It needs the Python package or the route commands for that.'
+      throw new MeshError('ERR_UNSUPPORTED', `An HTTP worker cannot undo the steps of job "${message.id}". ${advice}`)
     }
     const resumed = job?.portable
     if (resumed !== undefined)
