@@ -359,7 +359,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (step.inputs && !this.store.isUndo && scope.isSwapped(step.inputs, known))
         return await this.#refuse(call, swapped(step))
       if (isReplayOnly) known = this.#undo!.outcomeOf(known)
-      if (isReplayOnly && !(await this.#replayForUndo(call, known, wait, run))) return undefined
+      const nested = isReplayOnly ? this.#replayNested(call, known, !call.isChild && !wait, run) : undefined
+      if (isReplayOnly && known === undefined) {
+        await nested
+        return await this.#wait(call, this.#undo!.hold(call, !call.isChild && !wait?.names.length))
+      }
       if (known === undefined)
         return await (wait ? this.#awaitEvent(call, key, wait) : this.#execute(call, key, digest, run))
       if (known.details.lateMs > 0 && !this.#isCalledByName && !isReplayOnly) {
@@ -368,7 +372,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         known = this.#replay.saveAgain(known, this.#lateMsOf(call))
       }
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
-      await this.#awaitTurn(call, known, false, fetched ?? this.#delayOf(call, known))
+      await this.#awaitTurn(call, known, false, fetched ?? nested ?? this.#delayOf(call, known))
       wait?.interest.claim()
       this.#replay.replayed(call, known, digest)
       return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
@@ -727,24 +731,22 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     if (undo.isEmpty) undo.begin()
   }
 
-  /** Resolves with whether the caller gets the stored outcome, or else nothing. Most calls without one reject. */
-  async #replayForUndo(
+  /**
+   * Calls the function of a step that has nested steps to undo. Its stored outcome keeps its place in the order meanwhile,
+   * or the calls that follow it would get other numbers.
+   */
+  #replayNested(
     call: OpenCall,
     known: KnownStep | undefined,
-    wait: WaitCall | undefined,
+    isStep: boolean,
     run: () => Promise<unknown>
-  ): Promise<boolean> {
-    const undo = this.#undo!
-    const isStep = !call.isChild && wait === undefined
+  ): Promise<unknown> | undefined {
     call.ownSince = this.clock.monotonic()
-    if (undo.reach(call, known) && isStep)
-      await abortable(
-        run().catch(() => {}),
-        call.controller.signal
-      )
-    if (known !== undefined) return true
-    await this.#wait(call, undo.hold(call, isStep || wait?.names.length === 0))
-    return false
+    if (!this.#undo!.reach(call, known) || !isStep) return undefined
+    return abortable(
+      run().catch(() => {}),
+      call.controller.signal
+    )
   }
 
   /** The step may have returned too late to be stored. If so, and its job is over, only this worker can undo it. */

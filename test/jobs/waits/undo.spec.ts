@@ -325,6 +325,23 @@ describe('the undo of a step', () => {
     assert.deepEqual([undo, unreachedSteps], [undefined, undefined])
   })
 
+  it('numbers parallel calls as before while it replays an outer step for its nested undo', async () => {
+    await using kit = await waitsMesh()
+    const undone: string[] = []
+    await kit.start(async (ctx) => {
+      const book = (item, ms) =>
+        ctx.step('call', () => kit.pay(item, ms), { undo: (own) => undone.push(`${item} ${own}`) })
+      const nested = async () => [await book('a', 1), await book('b', 1), await book('c', 1)]
+      await Promise.all([
+        ctx.step('call', nested).then(() => book('seat', 1)),
+        ctx.step('call', () => kit.pay('slow', 2_000)).then(() => book('room', 1))
+      ])
+      ctx.term('declined')
+    })
+    await kit.failure()
+    assert.deepEqual(undone, ['room room', 'seat seat', 'c c', 'b b', 'a a'])
+  })
+
   it('passes over a step that a deployment has added, without running it', async () => {
     await using kit = await waitsMesh()
     const handler =
