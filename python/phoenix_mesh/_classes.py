@@ -29,7 +29,7 @@ def find(name: str, base: type = object) -> list[Any]:
 
 
 def _in_callers(name: str) -> list[type]:
-    """A function creates its classes anew in each call, so concurrent jobs have different classes of one name."""
+    """A function creates new classes in each call, so concurrent jobs have different classes of one name."""
     variable = name.rpartition("<locals>.")[2].split(".")
     frame = inspect.currentframe()
     while frame is not None:

@@ -165,7 +165,7 @@ class ModelCall {
     if (!goesOn) await this.#output?.parseCompleteOutput({ text }, { response, usage, finishReason })
   }
 
-  /** The SDK would make up the missing fields anew in each attempt. */
+  /** The SDK would generate other values for the missing fields in each attempt. */
   #metadataOf(response: Answer['response'], { idempotencyKey }: StepContext) {
     const { id = idempotencyKey, timestamp = new Date(), modelId = this.#request.modelId } = response ?? {}
     return { id, timestamp, modelId }

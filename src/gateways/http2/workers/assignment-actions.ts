@@ -146,7 +146,7 @@ async function commands(assignment: Assignment, { body, limit, wait }: WorkerReq
   if (channel === undefined)
     throw new MeshError('ERR_USAGE', 'Only a job from a pull with commands=true takes commands.')
   const request = parseCommands(body, limit)
-  // The router then asks the leader, which names the holder or lets the job move here anew.
+  // The router then asks the leader, which names the holder or lets this gateway take the job over again.
   if (channel.isSuperseded(request)) return gone()
   const ms = Math.min(wait ?? STORE_MS, assignment.leaseMs / 3)
   if (channel.receive(request, body.length)) {
