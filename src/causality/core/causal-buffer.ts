@@ -6,7 +6,7 @@ import { MAX_WINDOW_GROWTH } from '../../../protocols/publish-subscribe/constant
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../base/core/flow/adaptive-window.ts'
 import type { Sink } from '../../base/core/machine.ts'
-import { CausalSource, type Need, type Waiting } from './causal-source.ts'
+import { CausalSource, type Held, type Need, type Waiting } from './causal-source.ts'
 import { TransitiveDependencies, type TransitiveDependenciesHost } from './transitive-dependencies.ts'
 import type { CausalEffect, CausalLimits } from './types.ts'
 
@@ -142,7 +142,17 @@ export class CausalBuffer<T> {
     const exempt = isGrown ? 1 - 1 / MAX_WINDOW_GROWTH : 0
     this.#exempt.messages += exempt
     this.#exempt.bytes += exempt * bytes
-    const held = { kind: 'message', item, bytes, exempt, source, number, previous, dependencies } as const
+    const held: Held = {
+      kind: 'message',
+      item,
+      bytes,
+      exempt,
+      source,
+      number,
+      previous,
+      dependencies,
+      blocked: undefined
+    }
     // Also wait for the producer's earlier held messages. A publication names no predecessor, and a producer that
     // considers us gone omits it too.
     const needs = this.#transitive.needs(source, Math.max(previous, source.before(number)), dependencies)
@@ -161,6 +171,7 @@ export class CausalBuffer<T> {
 
   #waitFor(waiting: Waiting, { source, number }: Need, now: number): void {
     waiting.at = number
+    if (waiting.what.kind === 'message') waiting.what.blocked = { waiting, by: source }
     if (source.waiting.size === 0) {
       source.stalled = now
       source.asked = 0
@@ -240,15 +251,35 @@ export class CausalBuffer<T> {
     this.wait(this.#transitive.needs(source, previous, dependencies), { kind: 'void', source, number }, now)
   }
 
-  /** Skips ahead to the lowest sequence number awaited from the source, and returns it. */
+  /** Follows the waits of held messages to the source whose message is missing, or to the first source of a cycle. */
+  causeOf(stalled: CausalSource): CausalSource {
+    const visited = new Set<CausalSource>()
+    let source = stalled
+    while (!visited.has(source)) {
+      visited.add(source)
+      source = source.awaitedHeld?.blocked?.by ?? source
+    }
+    return source
+  }
+
+  /** Skips ahead to the lowest sequence number awaited from a result of `causeOf`, and returns that number. */
   force(source: CausalSource, now: number): number {
     const number = source.waiting.next
+    const cycle = source.awaitedHeld?.blocked
+    if (cycle !== undefined) {
+      // The first held message gives up its dependencies, so that it still precedes the producer's later ones.
+      const { waiting, by } = cycle
+      by.waiting.remove(waiting)
+      this.#advanced.push(by)
+      this.wait([{ source, number: 0 }], waiting.what, now)
+      return number
+    }
     source.passed = Math.max(source.passed, number)
     this.#markAdvanced(source, now)
     return number
   }
 
-  /** If the buffer is over its limits, returns the source that has stalled longest. */
+  /** If the buffer is over its limits, returns the cause of the longest stall. */
   crowded(): CausalSource | undefined {
     const { waiting, waitingBytes, windows } = this.#limits
     // A grown window admits more messages after backpressure has begun, which must not cost them their order.
@@ -257,7 +288,7 @@ export class CausalBuffer<T> {
     if (fitsMessages && this.#bytes - this.#exempt.bytes <= waitingBytes + grown) return undefined
     let oldest: CausalSource | undefined
     for (const source of this.#stalled) if (oldest === undefined || source.stalled < oldest.stalled) oldest = source
-    return oldest
+    return oldest && this.causeOf(oldest)
   }
 
   /** Stops waiting for a departed host's missing messages, from the next `release` on. */

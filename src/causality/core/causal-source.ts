@@ -58,6 +58,13 @@ export class CausalSource {
     return next === undefined ? Number.POSITIVE_INFINITY : Math.max(this.passed, next.number - 1)
   }
 
+  /** The first held message, if it is among the awaited ones. Skipping it would let its successors overtake it. */
+  get awaitedHeld(): Held | undefined {
+    let first: Held | undefined
+    for (const held of this.held) if (first === undefined || held.number < first.number) first = held
+    return first !== undefined && first.number <= this.waiting.next ? first : undefined
+  }
+
   /** The closest lower sequence number that is or was held. */
   before(number: number): number {
     // The common case, because each path delivers in order.
@@ -90,6 +97,8 @@ export interface Held {
   readonly source: CausalSource
   readonly number: number
   readonly previous: number
+  /** Its waiter, and the source in whose heap that is. */
+  blocked: { readonly waiting: Waiting; readonly by: CausalSource } | undefined
   /** Its dependencies as received. */
   readonly dependencies: readonly (Dependency & Pick<HeardDependency, 'role'>)[]
 }

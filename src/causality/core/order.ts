@@ -264,7 +264,9 @@ export class CausalOrder<T> {
       if (source.waiting.size === 0) continue
       const stalled = now - source.stalled
       const promisedAt = now - source.promisedAt < gapTimeout
-      if (stalled >= gapTimeout * (promisedAt ? COMING_TIMEOUT_FACTOR : 1)) this.#force(source, 'timeout', now, sink)
+      const isOverdue = stalled >= gapTimeout * (promisedAt ? COMING_TIMEOUT_FACTOR : 1)
+      // A message that has arrived is never skipped. The gap that holds it back has its own timeout.
+      if (isOverdue && this.arrivals.causeOf(source) === source) this.#force(source, 'timeout', now, sink)
       else if (
         !source.ended &&
         now - Math.max(source.stalled, source.askedAt) >=
