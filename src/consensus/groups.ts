@@ -301,7 +301,7 @@ export class ConsensusGroups implements OrderingGroups {
     const group = isKeyValue(machine) ? new KeyValues(parts) : new OwnMachine(parts)
     if (name === CONTROL_PLANE) {
       const { membership, emit, mayHave } = this.#components
-      this.#records = new MemberRecords({ name, client, replica, clock, membership, emit, mayHave })
+      this.#records = new MemberRecords({ name, replica, clock, membership, emit, mayHave })
       if (isKeyValue(machine)) await this.#controlPlane.opened(group, opening)
       this.#isConfigured = isConfigured
     }

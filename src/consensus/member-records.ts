@@ -5,12 +5,13 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Timer } from '../base/ports.ts'
 import type { MemberRecord } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
+import { encodeCommand } from './core/state/command.ts'
 import type { GroupEvent } from './events.ts'
 import type { GroupComponents } from './group.ts'
 import { PlacementFailover, type PlacementFailoverComponents, type PlacementTable } from './placement-failover.ts'
 import type { Applied } from './replica/types.ts'
 
-interface MemberRecordsComponents extends Pick<GroupComponents, 'name' | 'client' | 'replica' | 'clock'> {
+interface MemberRecordsComponents extends Pick<GroupComponents, 'name' | 'replica' | 'clock'> {
   readonly membership: Membership
   emit(event: GroupEvent): void
   readonly mayHave: PlacementFailoverComponents['mayHave']
@@ -99,8 +100,12 @@ export class MemberRecords {
     }
   }
 
-  #propose(command: object): Promise<unknown> {
-    return this.#components.client.propose('members', command, { timeout: GRACE_MS })
+  /**
+   * A command reflects this leader's view, so it must end with the leadership. The group's client would forward it to
+   * the next leader. It needs no session, because it is never sent twice.
+   */
+  #propose(body: object): Promise<unknown> {
+    return this.#components.replica.propose(encodeCommand({ session: 0, number: 0, oldest: 0, part: 'members', body }))
   }
 
   #orphaned(): object[] {

@@ -84,6 +84,7 @@ export class ReplicaRoute implements RequestRoute {
         this.#wait(RETRY_MS)
         break
       default:
+        if (code === 'ERR_FORBIDDEN' && peer === this.search.target) this.search.denied()
         if (code === 'ERR_CONFLICT' && ask.call.op === 'change') {
           // A change is in progress. It may be this one, sent to an earlier leader.
           this.#requeue(ask)

@@ -93,6 +93,16 @@ export class LeaderSearch {
     return hint !== undefined && this.hint(hint) ? 0 : this.#advance()
   }
 
+  /**
+   * Records that the target has denied a call. A replica does that before it checks whether it leads, so it will never
+   * redirect this client. An unfinished search starts again, or it would ignore hints about the peers that it has tried.
+   */
+  denied(): void {
+    if (this.#found) return
+    this.#asked.clear()
+    this.#target = this.#next() ?? this.#target
+  }
+
   /** Records a timeout. Returns the delay before the next attempt, in ms. */
   silent(): number {
     this.#asked.add(this.#target)
