@@ -69,7 +69,7 @@ export interface AgentNode {
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string
   readonly clock: Clock
   emit(event: AgentEvent): void
-  readonly discovery: Pick<Discovery, 'discover' | 'onChange'>
+  readonly discovery: Pick<Discovery, 'discover' | 'findOnceHosted' | 'onChange'>
   /** Reports a message that a typed subscription skipped. */
   invalidPublication(owner: string, pattern: string, error: Error): void
 }

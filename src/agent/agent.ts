@@ -5,6 +5,7 @@ import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
 import { createClient } from '../contracts/client.ts'
 import { isTopicContract } from '../contracts/define.ts'
+import type { HostedSearch } from '../contracts/discovery.ts'
 import { createJobTracker } from '../contracts/job-tracker.ts'
 import { runValidator } from '../contracts/run-validator.ts'
 import { typedSubscription } from '../contracts/typed-subscription.ts'
@@ -67,6 +68,8 @@ import type {
 export let targetForContinuing: (agent: Agent, name: string, peer: string) => Target
 /** Runs work that a drain of the agent's node must wait for. A drain does not wait for streams as such. */
 export let awaitedByDrain: <T>(agent: Agent, work: () => Promise<T>) => Promise<T>
+/** See `Discovery.findOnceHosted`. */
+export let findOnceHosted: <T>(agent: Agent, search: HostedSearch<T>) => Promise<T | undefined>
 
 /** One registered instance of an agent, as returned by `node.agent()`. It sends messages and holds their handlers. */
 export class Agent {
@@ -92,6 +95,7 @@ export class Agent {
   #closing: Promise<void> | undefined
 
   static {
+    findOnceHosted = (agent, search) => agent.#node.discovery.findOnceHosted(search)
     awaitedByDrain = (agent, work) => agent.#node.counted(work)
     targetForContinuing = (agent, name, peer) => {
       agent.#node.resolver.routeToUnlisted(name, peer)

@@ -23,7 +23,10 @@ interface Options {
 
 interface Components
   extends FeatureContext<GroupEvent>,
-    Pick<ConstructorParameters<typeof ConsensusGroups>[0], 'mayHave' | 'closings' | 'directory' | 'replicaOptions'> {
+    Pick<
+      ConstructorParameters<typeof ConsensusGroups>[0],
+      'mayHave' | 'placedHosts' | 'closings' | 'directory' | 'replicaOptions'
+    > {
   links: LinkTable
   membership: MembershipDriver
   authority: Authorizer

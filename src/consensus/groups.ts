@@ -8,6 +8,7 @@ import type { Coordinator } from '../base/ports.ts'
 import { stoppedError } from '../base/stopped-error.ts'
 import type { Membership } from '../membership/types.ts'
 import type { GroupFor } from '../messaging/options/ordering.ts'
+import type { PlacedHosts } from '../routing/placed-hosts.ts'
 import type { Action } from '../security/authorization/core/types.ts'
 import { createMemoryStore } from '../storage/store/memory-store.ts'
 import { ConsensusDriver, type ConsensusDriverComponents } from './client/driver.ts'
@@ -34,6 +35,7 @@ import { isolateMachine } from './isolate-machine.ts'
 import { KnownMembers } from './known-members.ts'
 import { MemberRecords } from './member-records.ts'
 import { DEFAULT_TIMEOUT_MS, type GroupSettings, settingsOf, waitOf } from './options.ts'
+import { OrphanAnnouncer } from './orphan-announcer.ts'
 import { votersMismatch } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaManager, type ReplicaManagerComponents } from './replica/replica-manager.ts'
@@ -52,6 +54,7 @@ export interface GroupsComponents
   refusalOfOwn(action: Action, group: string): MeshError | undefined
   /** Whether the host is alive and has registered the agent for placement. */
   mayHave(agent: string, peer: string): boolean
+  placedHosts: Pick<PlacedHosts, 'announce'>
   /** Whether the agent is open on this node. */
   hasAgent(agent: ElectionAgent): boolean
   /** Yields when the agent closes, until the signal aborts. */
@@ -88,6 +91,7 @@ export class ConsensusGroups implements OrderingGroups {
   /** Why a discovered control plane will never open. */
   #failure: unknown
   #records: MemberRecords | undefined
+  #orphans: OrphanAnnouncer | undefined
 
   constructor(parts: GroupsComponents) {
     this.#components = parts
@@ -300,8 +304,9 @@ export class ConsensusGroups implements OrderingGroups {
     }
     const group = isKeyValue(machine) ? new KeyValues(parts) : new OwnMachine(parts)
     if (name === CONTROL_PLANE) {
-      const { membership, emit, mayHave } = this.#components
+      const { membership, emit, mayHave, placedHosts } = this.#components
       this.#records = new MemberRecords({ name, replica, clock, membership, emit, mayHave })
+      this.#orphans = new OrphanAnnouncer({ client, replica, clock, membership, mayHave, placedHosts })
       if (isKeyValue(machine)) await this.#controlPlane.opened(group, opening)
       this.#isConfigured = isConfigured
     }
@@ -391,6 +396,7 @@ export class ConsensusGroups implements OrderingGroups {
     this.#readers.stop()
     this.#controlPlane.stop()
     this.#records?.stop()
+    this.#orphans?.stop()
     for (const expirer of this.#expirers) expirer.stop()
     this.#driver.stop()
     this.#replicas.stop()

@@ -2,9 +2,11 @@
 
 import { pack } from '../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Timer } from '../base/ports.ts'
-import type { MemberRecord } from '../membership/core/types.ts'
+import type { Member, MemberRecord } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
+import { CANDIDATE_PREFIX } from '../routing/core/placed-names.ts'
 import { encodeCommand } from './core/state/command.ts'
 import type { GroupEvent } from './events.ts'
 import type { GroupComponents } from './group.ts'
@@ -26,6 +28,8 @@ const RECONCILE_MS = 1_000
  * peers.
  */
 const GRACE_MS = 10_000
+/** A host that is forgotten fails over after the usual delay. */
+const MAX_DRAINED = 1_024
 
 /**
  * The leader reconciles the records with its membership view. Gossip comes first, since a node must join before it can
@@ -37,6 +41,8 @@ export class MemberRecords {
   readonly #leave: (() => void)[]
   /** When each recorded member was first missed, in monotonic ms. */
   readonly #absent = new Map<string, number>()
+  /** The members that left after withdrawing as candidates. Followers note them too, in case they are elected. */
+  readonly #drained = new BoundedSet<string>(MAX_DRAINED)
   readonly #orphans: PlacementFailover
   #timer: Timer | undefined
   #reconciling = false
@@ -46,7 +52,7 @@ export class MemberRecords {
     this.#components = components
     const { name: group, membership, replica, clock, mayHave, emit } = components
     const lost = (agent: string, peer: string): void => emit({ kind: 'placement-orphaned', group, agent, peer })
-    this.#orphans = new PlacementFailover({ clock, mayHave, lost })
+    this.#orphans = new PlacementFailover({ clock, mayHave, lost, hasDrained: (peer) => this.#drained.has(peer) })
     this.#leave = [
       replica.onChange(() => this.#changed()),
       replica.follow(replica.applied + 1, (followed) => {
@@ -59,6 +65,8 @@ export class MemberRecords {
         const gone = event.kind === 'member-down' && (event.reason === 'left' || event.reason === 'dead')
         if (gone) this.#absent.set(peer, Number.NEGATIVE_INFINITY)
         else this.#absent.delete(peer)
+        if (gone && event.reason === 'left' && !isCandidate(event.member)) this.#drained.add(peer)
+        else this.#drained.delete(peer)
         void this.#reconcile()
       })
     ]
@@ -131,7 +139,7 @@ export class MemberRecords {
     for (const peer of this.#absent.keys()) if (known.has(peer) || !recorded.has(peer)) this.#absent.delete(peer)
     for (const peer of recorded.keys()) {
       if (known.has(peer)) continue
-      const since = this.#absent.get(peer) ?? now
+      const since = this.#drained.has(peer) ? Number.NEGATIVE_INFINITY : (this.#absent.get(peer) ?? now)
       this.#absent.set(peer, since)
       // Absence from a partial view proves nothing.
       if (since === Number.NEGATIVE_INFINITY || (!membership.partial && now - since >= GRACE_MS))
@@ -150,6 +158,10 @@ export class MemberRecords {
       emit({ kind: 'member-recorded', group, peer, change: joined === undefined ? 'left' : 'joined', index })
     }
   }
+}
+
+function isCandidate({ entries }: Member): boolean {
+  return entries.values().some(({ key, value }) => value !== undefined && key.startsWith(CANDIDATE_PREFIX))
 }
 
 function named(record: MemberRecord): [peer: string, record: MemberRecord] {

@@ -7,13 +7,15 @@ export interface PlacementFailoverComponents {
   readonly clock: Clock
   /** Whether the host is alive and has registered the agent, active or not. */
   mayHave(agent: string, peer: string): boolean
+  /** Whether the host has finished its drain and left, so that it runs no handler. */
+  hasDrained(peer: string): boolean
   /** Called once when an agent's host has left. */
   lost(agent: string, peer: string): void
 }
 
 export type PlacementTable = readonly (readonly [agent: string, record: PlacementRecord])[]
 
-/** Long enough for a host to restart and keep its agents. */
+/** Long enough for a host to restart and keep its agents. A host that has drained has given them up. */
 const FAILOVER_DELAY_MS = 10_000
 
 /**
@@ -35,20 +37,18 @@ export class PlacementFailover {
 
   /** Returns the placement commands that are due. `hosts` are the recorded members. */
   dueCommands(placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
-    const { clock, lost } = this.#components
+    const { clock, lost, hasDrained } = this.#components
     const now = clock.monotonic()
     const orphans = placements.filter(([agent, record]) => this.#isOrphan(agent, record, hosts))
     const names = new Set(orphans.map(([agent]) => agent))
     for (const agent of this.#lost.keys()) if (!names.has(agent)) this.#lost.delete(agent)
     const late: string[] = []
     for (const [agent, { at }] of orphans) {
-      const known = this.#lost.get(agent)
-      if (known?.at === at) {
-        if (now - known.since >= FAILOVER_DELAY_MS) late.push(agent)
-        continue
+      if (this.#lost.get(agent)?.at !== at) {
+        this.#lost.set(agent, { at, since: now })
+        lost(agent, at)
       }
-      this.#lost.set(agent, { at, since: now })
-      lost(agent, at)
+      if (hasDrained(at) || now - this.#lost.get(agent)!.since >= FAILOVER_DELAY_MS) late.push(agent)
     }
     return late.length === 0 ? [] : this.#reassign(late, placements, hosts)
   }

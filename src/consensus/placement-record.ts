@@ -20,11 +20,6 @@ export function placedOf(agent: string, { at, since, to }: PlacementRecord): Pla
   return { agent, peer: at, since, to }
 }
 
-/** The membership key under which a node offers to host the agent. */
-export function candidateKey(agent: string): string {
-  return `placed/${agent}`
-}
-
 /** An agent's current placement. */
 export interface Placed {
   readonly agent: string

@@ -5,6 +5,7 @@ import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/disc
 import type { DeclaredOperation, OperationDescription, Query } from '../../protocols/discovery/messages.ts'
 import { describeThrown, MeshError, propertyOf } from '../../protocols/errors.ts'
 import { durationsOf } from '../../protocols/jobs/operations.ts'
+import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import { GenerationalCache } from '../base/core/collections/generational-cache.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { withDeadline } from '../base/deadline.ts'
@@ -18,6 +19,7 @@ import { agentOf, isForeign } from '../messaging/source.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { Member } from '../routing/core/target-group.ts'
+import { HOST_WAIT_MS, type PlacedHosts } from '../routing/placed-hosts.ts'
 import { agentKey } from '../routing/route-sync.ts'
 import { hasWildcard } from '../security/authorization/core/pattern.ts'
 import { Catalog, type CatalogComponents } from './catalog.ts'
@@ -31,7 +33,14 @@ export interface DiscoveryComponents extends CatalogComponents {
   clock: Clock
   links: Links
   router: Pick<Router, 'group'>
+  placedHosts: PlacedHosts
   emit(event: ContractEvent): void
+}
+
+export interface HostedSearch<T> {
+  find(): Promise<T | undefined>
+  concerns(agent: string): boolean
+  readonly signal: AbortSignal
 }
 
 /** Nodes that one call asks at a time. */
@@ -41,6 +50,7 @@ const CACHE_PERIOD_MS = 600_000
 const UNVERIFIED_TTL_MS = 5_000
 const DIGESTS_PER_QUERY = 1_000
 const LOOKUP_TIMEOUT_MS = 5_000
+const MAX_UNANSWERED = 1_024
 const COALESCE_MS = 50
 /** Changes outside a partial view are not announced, so listeners are prompted at this interval. */
 const POLL_MS = 30_000
@@ -63,6 +73,8 @@ export class Discovery {
   readonly #descriptions = new Interner<AgentDescription>()
   readonly #operations = new Interner<OperationDescription>()
   readonly #listeners = new Set<() => void>()
+  /** The peers whose last query has failed. */
+  readonly #unanswered = new BoundedSet<string>(MAX_UNANSWERED)
   #notice: { timer: Timer; at: number } | undefined
   #revision = 0
   #stopped = false
@@ -90,6 +102,28 @@ export class Discovery {
     checkWait(options)
     checkWaitKeys(options)
     return withDeadline(this.#collect(toQuery(source, given), new Set(given.details)), this.#components.clock, options)
+  }
+
+  /**
+   * Only its active host describes a placed agent. So `find` is repeated while it has no result and one of the placed
+   * agents that it `concerns` is between two hosts. Rejects like `PlacedHosts.wait`.
+   */
+  async findOnceHosted<T>({ find, concerns, signal }: HostedSearch<T>): Promise<T | undefined> {
+    const { placedHosts, router, clock } = this.#components
+    const deadline = clock.monotonic() + HOST_WAIT_MS
+    const isUndescribed = (name: string): boolean =>
+      placedHosts.lacksHost(name) ||
+      [...(router.group(name)?.targets.keys() ?? [])].every((peer) => this.#unanswered.has(peer))
+    for (let isConfirming = false; ; ) {
+      const found = await find()
+      if (found !== undefined) return found
+      const names = placedHosts.names().filter(concerns)
+      const awaited = names.find(isUndescribed)
+      if (names.length === 0 || (awaited === undefined && isConfirming)) return undefined
+      // If every agent has a host, one may have moved during the query.
+      isConfirming = awaited === undefined
+      await placedHosts.wait(awaited ?? names[0]!, { timeout: deadline - clock.monotonic(), signal })
+    }
   }
 
   /** Changes as soon as the result of `instancesWithContract` may have. `onChange` reports changes with a delay. */
@@ -257,11 +291,13 @@ export class Discovery {
     const agents = this.#links
       .ask(peer, query)
       .then((bytes) => {
+        this.#unanswered.delete(peer)
         if (digest === undefined) entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
         if (this.#cache.get(key) === entry) this.#cache.set(key, entry, bytes.length, clock.monotonic())
         return decodeAnswer(bytes, this.#decodeShared).filter((agent) => satisfies(agent, query))
       })
       .catch((error: unknown) => {
+        this.#unanswered.add(peer)
         entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
         // Provider records outlive their nodes, so a failure outside the view is routine.
         if (this.#stopped || this.#digestOf(peer) === undefined) return []

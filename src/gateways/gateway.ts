@@ -83,6 +83,8 @@ export interface GatewayComponents {
   readonly actions: IdempotentActions
   /** The agents that external callers can reach. Excludes agents on external hosts. */
   agents(name?: string): Iterable<AgentLocation>
+  /** Whether the agent has a placement. It then exists even while `agents()` lists no host. */
+  isPlaced(name: string): boolean
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
   emit(event: A2aEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent | TaskEvent): void

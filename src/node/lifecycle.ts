@@ -94,6 +94,7 @@ export class Lifecycle {
       jobs: (caller) => services.jobs.api(caller ?? 'anonymous'),
       actions: services.delivery.actions,
       agents: (name) => routeSync.locations(name, registry),
+      isPlaced: (name) => services.placedHosts.has(name),
       changes: (signal) => services.events.read(signal, isAgentChange),
       refused: () => void services.counters.outsidersRefused++,
       readiness: () => this.#readiness.current(),
@@ -138,6 +139,7 @@ export class Lifecycle {
     await this.#idle()
     await services.receiver.quiet()
     await services.pubsub.drained()
+    if (!this.#closing) await services.agents.releasePlaced()
   }
 
   async #idle(): Promise<void> {
@@ -168,6 +170,7 @@ export class Lifecycle {
     services.authority.stop()
     const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
     services.handling.stop(stopped)
+    services.placedHosts.stop()
     services.cycles.stop()
     services.sequencer.stop()
     await Promise.allSettled((services.platform.gateways ?? []).map((gateway) => gateway.stop()))

@@ -12,6 +12,7 @@ import type { Clock, Gatekeeper, Host } from '../base/ports.ts'
 import type { TimerQueue } from '../base/timer-queue.ts'
 import { createCausalOrder } from '../causality/create.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import { CONTROL_PLANE } from '../consensus/control-plane/names.ts'
 import { createConsensus } from '../consensus/create.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
 import type { Sequencer } from '../consensus/total-order/sequencer.ts'
@@ -55,6 +56,7 @@ import { createRouting } from '../routing/create.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import { LoadReporter } from '../routing/load-reporter.ts'
+import type { PlacedHosts } from '../routing/placed-hosts.ts'
 import type { RouteSync } from '../routing/route-sync.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
@@ -97,6 +99,7 @@ export class Services {
   readonly discovery: Discovery
   readonly router: Router
   readonly routeSync: RouteSync
+  readonly placedHosts: PlacedHosts
   readonly foreign: ForeignTable
   readonly paths: PathMonitor
   readonly sent: SentLog
@@ -203,7 +206,9 @@ export class Services {
 
     this.roles = createRoles(config, { ...networkTier, admission: network.admission, Roles: platform.roles })
 
-    const routing = createRouting(config, { ...networkTier, claims: security.authority })
+    const mayVote = (peer: string): boolean => security.authority.checkHost('vote', peer, CONTROL_PLANE) === undefined
+    const routing = createRouting(config, { ...networkTier, claims: security.authority, mayVote })
+    this.placedHosts = routing.placedHosts
     this.router = routing.router
     this.routeSync = routing.routeSync
     this.foreign = routing.foreign
@@ -219,6 +224,7 @@ export class Services {
     const consensus = (this.consensus = createConsensus(config, {
       ...networkTier,
       ...local,
+      placedHosts: routing.placedHosts,
       marks: persistence.marks,
       mayPublish: createPublicationCheck(config.limits, security.authority, network.host.peer),
       replicaOptions: platform.replicaOptions,

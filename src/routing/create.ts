@@ -9,6 +9,7 @@ import type { EjectionEvent } from './core/outlier-detector.ts'
 import { Router } from './core/router.ts'
 import type { AgentChange, PeerEvent } from './events.ts'
 import { ForeignTable } from './foreign-hosts.ts'
+import { PlacedHosts } from './placed-hosts.ts'
 import { Resolver } from './resolver.ts'
 import { type Claims, RouteSync } from './route-sync.ts'
 
@@ -23,6 +24,8 @@ interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEve
   directory: Directory
   /** Decides which hosts may offer an agent name. */
   claims: Claims
+  /** Whether the peer may be a voter of the control plane. */
+  mayVote: (peer: string) => boolean
 }
 
 interface RoutingServices {
@@ -30,6 +33,7 @@ interface RoutingServices {
   routeSync: RouteSync
   foreign: ForeignTable
   resolver: Resolver
+  placedHosts: PlacedHosts
   /** Checks all routes again. Call it when the access rules change. */
   reviewRoutes: () => void
 }
@@ -39,12 +43,23 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
   const { host, clock, rng, counters, emit, membership, claims } = components
   const self = { peer: host.peer, region, zone }
   const router = new Router({ self, random: () => rng.random(), events: { push: emit }, defer: queueMicrotask })
-  const routeSync = new RouteSync(membership, router, clock, emit, claims)
+  const placedHosts: PlacedHosts = new PlacedHosts({
+    ...components,
+    router,
+    mayHost: (name, peer) => claims.mayHost(name, peer),
+    widen: (name) => resolver.widen(name)
+  })
+  const changed = (event: AgentChange | PeerEvent): void => {
+    emit(event)
+    if (event.kind === 'agent-up') placedHosts.check(event.name)
+  }
+  const routeSync = new RouteSync(membership, router, clock, changed, claims)
   const foreign = new ForeignTable(router, emit, claims)
   const resolver = new Resolver({
     ...components,
     router,
     foreign,
+    placedHosts,
     resolveTimeout: limits.resolveTimeout,
     unauthorizedHosts: (name) => routeSync.unauthorizedHosts(name),
     throttled: () => void counters.throttled++
@@ -54,5 +69,5 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     foreign.review()
     resolver.review()
   }
-  return { router, routeSync, foreign, resolver, reviewRoutes }
+  return { router, routeSync, foreign, resolver, placedHosts, reviewRoutes }
 }

@@ -10,3 +10,11 @@ export function noAgentError(name: string, unauthorizedHosts = 0): MeshError {
   const message = unauthorizedHosts === 0 ? unknown : `${unknown}. ${unbound}`
   return new MeshError('ERR_NO_RESPONDERS', message, { details: { agent: name } })
 }
+
+/** `details.placed` tells this error from that of an unknown name. */
+export function noHostError(name: string): MeshError {
+  const advice = 'Retry later. If this lasts, check that a standby runs and that the voters have a leader.'
+  return new MeshError('ERR_NO_RESPONDERS', `The placed agent "${name}" has no reachable host. ${advice}`, {
+    details: { agent: name, placed: true }
+  })
+}

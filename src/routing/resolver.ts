@@ -10,8 +10,9 @@ import type { Membership } from '../membership/types.ts'
 import { fits, type RouteConstraints } from './core/route-constraints.ts'
 import type { Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
-import { noAgentError } from './errors.ts'
+import { noAgentError, noHostError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
+import type { PlacedHosts } from './placed-hosts.ts'
 import type { Claims } from './route-sync.ts'
 
 type SlotWait = WaitBounds & { readonly sender?: string }
@@ -23,6 +24,7 @@ export interface ResolverComponents {
   membership: Membership
   directory: Pick<Directory, 'find' | 'forget'>
   foreign: Pick<ForeignTable, 'at'>
+  placedHosts: PlacedHosts
   claims: Pick<Claims, 'mayHost'>
   /** Counts the nodes that announce the name but are not authorized to host it. */
   unauthorizedHosts: (name: string) => number
@@ -47,6 +49,7 @@ const WIDEN_INTERVAL_MS = 2_000
  * announcement. If the mesh exceeds the view, it queries the directory, with one lookup per name at a time.
  */
 export class Resolver {
+  readonly placed: PlacedHosts
   readonly #components: ResolverComponents
   readonly #lookups = new Map<string, Promise<void>>()
   /** Temporary routes that have not expired. */
@@ -57,11 +60,12 @@ export class Resolver {
 
   constructor(components: ResolverComponents) {
     this.#components = components
+    this.placed = components.placedHosts
   }
 
   /**
    * Resolves once the router has an instance and, with `type`, may have a slot. Rejects with `ERR_NO_RESPONDERS`,
-   * `ERR_CIRCUIT_OPEN`, `ERR_TIMEOUT` or `ERR_ABORTED`.
+   * `ERR_CIRCUIT_OPEN`, `ERR_TIMEOUT` or `ERR_ABORTED`. It waits for the next host of a placed agent.
    */
   resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: SlotWait): Promise<void> {
     const { router, clock } = this.#components
@@ -70,7 +74,18 @@ export class Resolver {
       this.#components.throttled()
       return this.#awaitSlot(name, type, constraints, bounds)
     }
+    if (this.placed.lacksHost(name, constraints)) return this.#awaitHost(name, bounds)
     return withDeadline(this.#found(name, constraints), clock, bounds)
+  }
+
+  async #awaitHost(name: string, bounds: WaitBounds | undefined): Promise<void> {
+    await this.placed.wait(name, bounds)
+    if (!this.#components.router.has(name)) throw this.#absenceOf(name)
+  }
+
+  #absenceOf(name: string, constraints?: RouteConstraints): MeshError {
+    if (this.placed.lacksHost(name, constraints)) return noHostError(name)
+    return noAgentError(name, this.#components.unauthorizedHosts(name))
   }
 
   /**
@@ -119,7 +134,7 @@ export class Resolver {
       return this.#addExternalRoute(name, peer)
     const members = router.group(name)?.members() ?? []
     const known = [...members].some((member) => fits(member, constraints))
-    const otherwise = known ? circuitOpenError(name) : noAgentError(name, this.#components.unauthorizedHosts(name))
+    const otherwise = known ? circuitOpenError(name) : this.#absenceOf(name, constraints)
     // A lookup cannot help: the directory lists no instances, and a key stays with a failing owner.
     const settled = instance !== undefined || (known && key !== undefined)
     if (settled || !membership.partial || (known && !membership.crowded)) return Promise.reject(otherwise)

@@ -12,7 +12,6 @@ import type { TimerQueue } from '../../base/timer-queue.ts'
 import { awaitVoters } from '../../consensus/control-plane/await-voters.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
 import type { ConsensusGroups } from '../../consensus/groups.ts'
-import { candidateKey } from '../../consensus/placement-record.ts'
 import type { Catalog } from '../../contracts/catalog.ts'
 import { type CompiledContract, compile } from '../../contracts/define.ts'
 import { notificationCheck } from '../../contracts/job-values.ts'
@@ -26,8 +25,10 @@ import type { MessageBuilder } from '../../messaging/outgoing/message-builder.ts
 import type { Origin } from '../../messaging/source.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
+import { candidateKey } from '../../routing/core/placed-names.ts'
 import type { Router } from '../../routing/core/router.ts'
 import type { AgentChange } from '../../routing/events.ts'
+import type { PlacedHosts } from '../../routing/placed-hosts.ts'
 import { agentKey, type RouteSync } from '../../routing/route-sync.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
@@ -63,6 +64,7 @@ export interface AgentManagerComponents extends MailboxComponents {
   registry: AgentRegistry
   router: Pick<Router, 'group'>
   routeSync: RouteSync
+  placedHosts: Pick<PlacedHosts, 'announce'>
   messageBuilder: MessageBuilder
   timerQueue: TimerQueue<ReceiveContext>
   handling: ActiveHandlers
@@ -93,6 +95,8 @@ interface Hosted extends LocalAgent {
   readonly coordinated: string | undefined
   /** Set for a placed agent, which is active only while it is assigned to this node. */
   placed: PlacedAgent | undefined
+  /** The version of its entry as a candidate, until that is withdrawn. */
+  offer?: number | undefined
   unwatchState?: () => void
 }
 
@@ -157,7 +161,7 @@ export class AgentManager {
     local.unwatchState = localState.watch(name, state)
     try {
       if (local.placed === undefined) await this.#announce(local, options)
-      else await withDeadline(this.#offered(name, local.placed), clock, options)
+      else await withDeadline(this.#offered(local), clock, options)
     } catch (error) {
       // The caller never gets the agent, so it cannot close it.
       void agent.close()
@@ -275,15 +279,27 @@ export class AgentManager {
       },
       down: () => void this.#withdraw(local),
       changed: (change, from) => this.#components.emit({ kind: 'placement-changed', agent: name, change, from }),
+      recorded: (isPlaced) => this.#offer(local, isPlaced),
       mayHave: (peer) => this.mayHave(name, peer),
       isUp: (peer) => this.isUp(name, peer)
     })
   }
 
   /** Announces this node as a candidate for the agent, and waits for its placement to be known. */
-  async #offered(name: string, placed: PlacedAgent): Promise<void> {
-    const { membership } = this.#components
-    await Promise.all([placed.known, membership.announced(membership.set(candidateKey(name), {}))])
+  async #offered(local: Hosted): Promise<void> {
+    this.#offer(local, true)
+    await local.placed!.known
+    if (local.offer !== undefined) await this.#components.membership.announced(local.offer)
+  }
+
+  #offer(local: Hosted, isPlaced: boolean): void {
+    local.offer = this.#components.placedHosts.announce(candidateKey(local.name), isPlaced ? {} : { unplaced: true })
+  }
+
+  /** Returns the version of the change. */
+  #withdrawOffer(local: Hosted): number {
+    local.offer = undefined
+    return this.#components.placedHosts.announce(candidateKey(local.name), undefined)
   }
 
   /**
@@ -296,26 +312,39 @@ export class AgentManager {
     await Promise.all([
       this.#leave(all.filter((local) => local.placed === undefined)),
       ...placed.map(async (local, index) => {
-        await local.placed!.leave(() => this.#standby(local.name, index))
-        await this.#leave([local])
+        const stays = await local.placed!.leave(() => this.#standby(local.name, index))
+        await Promise.all([this.#leave([local]), stays || this.#confirmed(this.#withdrawOffer(local))])
       })
     ])
   }
 
+  /**
+   * Ends a drain: gives up the placed agents that could not move. A standby or the leader may then replace this node
+   * without the failover delay, so no handler may be running.
+   */
+  async releasePlaced(): Promise<void> {
+    const kept = [...this.#local.values()].filter(({ offer }) => offer !== undefined)
+    for (const { placed } of kept) placed!.close()
+    await this.#confirmed(kept.map((local) => this.#withdrawOffer(local)).at(-1))
+  }
+
   async #leave(agents: readonly Hosted[]): Promise<void> {
-    const { membership, directory, clock } = this.#components
+    const { membership, directory } = this.#components
     let version: number | undefined
     for (const { name, instance, inbox, placed } of agents) {
       inbox.leave()
       this.#unlist(instance, inbox)
       directory.withdraw(name)
       version = membership.delete(agentKey(name, instance))
-      if (placed === undefined) continue
       // The messages that could not be returned run here.
-      inbox.resume()
-      version = membership.delete(candidateKey(name))
+      if (placed !== undefined) inbox.resume()
     }
+    await this.#confirmed(version)
+  }
+
+  async #confirmed(version: number | undefined): Promise<void> {
     if (version === undefined) return
+    const { membership, clock } = this.#components
     await withDeadline(membership.announced(version), clock, { timeout: WITHDRAW_TIMEOUT_MS }).catch(() => {})
   }
 
@@ -342,7 +371,7 @@ export class AgentManager {
     local.unwatchState?.()
     if (local.placed === undefined) return this.#withdraw(local)
     local.placed.close()
-    const version = this.#components.membership.delete(candidateKey(local.name))
+    const version = this.#withdrawOffer(local)
     await this.#components.membership.announced(version).catch(() => {})
   }
 

@@ -19,6 +19,8 @@ export interface PlacedAgentComponents {
   down(): void
   /** Reports that the agent became active here, or that its move from another node began or ended. */
   changed(change: 'placed' | 'moving' | 'moved', from?: string): void
+  /** Reports that the agent has got or lost its placement. At first it is assumed to have one. */
+  recorded(isPlaced: boolean): void
   /** Whether the peer is a member that has registered the agent. `isUp` tells whether it is active there. */
   mayHave(peer: string): boolean
   isUp(peer: string): boolean
@@ -56,6 +58,7 @@ export class PlacedAgent {
   readonly #known = Promise.withResolvers<void>()
   /** The newest record seen. */
   #record: PlacementRecord | undefined
+  #isPlaced = true
   #active = false
   /** The node from which the agent is moving to this one. */
   #movingFrom: string | undefined
@@ -77,16 +80,16 @@ export class PlacedAgent {
   /**
    * The node is draining, so the agent stops following its placement. If it is active here, it moves to the peer that
    * `nextStandby` returns, once its running handlers have ended. The timeout of the stop bounds that wait. Without a
-   * standby or a majority it stays, and the failover reassigns it later.
+   * standby or a majority it stays, and the failover reassigns it later. Resolves with whether it stays.
    */
-  async leave(nextStandby: () => string | undefined): Promise<void> {
+  async leave(nextStandby: () => string | undefined): Promise<boolean> {
     const { name, self, client, inbox, mayHave, isUp } = this.#components
     const propose = (command: object): Promise<unknown> =>
       client.propose(MEMBERS, command, { timeout: LEAVE_TIMEOUT_MS })
     const requested = this.#record?.to
     this.#ending.abort()
     this.#wake?.()
-    if (!this.#active) return
+    if (!this.#active) return false
     // Running jobs then start no further step.
     inbox.leave()
     let from = self
@@ -99,15 +102,20 @@ export class PlacedAgent {
         inbox.hold()
         await this.#waitWhile(() => inbox.isReceiving && mayHave(standby), Number.POSITIVE_INFINITY)
         if (!mayHave(to)) continue
-        await propose({ move: name, from, to })
+        await propose({ move: name, from, to }).catch((error: unknown) => {
+          // The move may still commit, so no further handler may start here.
+          this.#deactivate()
+          throw error
+        })
         from = to
         await this.#waitWhile(() => !isUp(standby) && mayHave(standby), LEAVE_TIMEOUT_MS)
-        if (mayHave(to)) return
+        if (mayHave(to)) break
       }
     } catch (error) {
       // The group has no quorum, or another proposal won.
       if (!(error instanceof MeshError)) throw error
     }
+    return this.#active && from === self
   }
 
   close(): void {
@@ -146,6 +154,9 @@ export class PlacedAgent {
       this.#reconciling = undefined
       this.#known.resolve()
     })
+    if (this.#closed || this.#isPlaced === (record !== undefined)) return
+    this.#components.recorded(record !== undefined)
+    this.#isPlaced = record !== undefined
   }
 
   /** A failover has no record with `to`, and the watch may skip such a record. */

@@ -11,6 +11,7 @@ import { type CallOutcome, callOutcomeOf } from '../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import { isPinned } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
+import { noHostError } from '../../routing/errors.ts'
 import { codeOf, isWorkerFault } from '../core/failure-policy.ts'
 import { hasCode, isSilence } from '../failures.ts'
 import { checkWithin } from '../sender/sends/send-policy.ts'
@@ -101,7 +102,7 @@ export class Caller {
     const timeout = this.#defaultTimeout(request.template)
     if (timeout <= request.timeout!) return false
     request.timeout = timeout
-    request.deadline = request.since + timeout
+    request.deadline = request.since + timeout + (request.hostWait ?? 0)
     return true
   }
 
@@ -178,7 +179,7 @@ export class Caller {
 
   async #resolveAndAsk(request: OutgoingRequest, avoid: Member | undefined): Promise<WireMessage> {
     const kept = this.#beforeWait(request)
-    const member = await this.#find(request, avoid)
+    const member = await this.#find(kept, avoid)
     return this.#ask(member, kept)
   }
 
@@ -374,6 +375,11 @@ export class Caller {
       const message = `The node of agent "${request.template.name}" stopped before the reply.`
       return new MeshError('ERR_LINK_CLOSED', message, { cause: error, details: { started: true, interrupted: true } })
     }
+    // A streamed body cannot follow a placed agent that has just left the node.
+    const { template, options, data } = request
+    const wasTurnedAway = hasCode(error, 'ERR_NO_RESPONDERS') && streamOf(data) !== undefined
+    if (wasTurnedAway && this.#components.resolver.placed.has(template.name, options.constraints))
+      return noHostError(template.name)
     if (!(error instanceof MeshError) || !isSilence(error)) return error
     const { code, message, cause, details } = error
     if (code === 'ERR_LINK_CLOSED') return new MeshError(code, message, { cause, details: { ...details, started } })

@@ -9,7 +9,7 @@ import { acquitSurvivors, lossOf, wasAlreadyGone } from '../core/worker-loss.ts'
 import { hasCode } from '../failures.ts'
 import { attempted, type CallerComponents, type OpenCall, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
-/** Attempts in a row that no worker has started, after which a request fails or, for a pipeline stage, waits. */
+/** Unstarted attempts in a row after which a request fails. For a pipeline stage or a placed agent, it waits. */
 const MAX_MISSES = 4
 /** Workers that a request passes because they lack its type and have not announced that. */
 const MAX_LACKING = 16
@@ -64,9 +64,10 @@ export function failOver(
     return elsewhere ? { ...request, data: call.data, refusals } : undefined
   }
   const isLost = code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE'
-  if (code === 'ERR_NO_RESPONDERS' || (isLost && !call.transmitted)) return missed(request, call.data, error)
+  if (code === 'ERR_NO_RESPONDERS' || (isLost && !call.transmitted))
+    return missed(components, request, call.data, error)
   if (!options.idempotent || !(isLost || code === 'ERR_INTERRUPTED')) return undefined
-  if (code === 'ERR_PEER_UNREACHABLE') return missed(request, call.data, error)
+  if (code === 'ERR_PEER_UNREACHABLE') return missed(components, request, call.data, error)
   const charges = request.charges ?? new Charges()
   acquitSurvivors(charges, router.group(template.name), now, limits.failureTimeout)
   const policy = { maxRetries: 0, maxCrashes: limits.maxCrashes, durable: false, repeatable: true }
@@ -79,8 +80,15 @@ export function failOver(
 }
 
 /** Follows an attempt that no worker has started. */
-function missed(request: OutgoingRequest, data: unknown, error: unknown): OutgoingRequest | undefined {
+function missed(
+  { resolver }: CallerComponents,
+  request: OutgoingRequest,
+  data: unknown,
+  error: unknown
+): OutgoingRequest | undefined {
   const misses = (request.misses ?? 0) + 1
   if (misses < MAX_MISSES) return { ...request, data, misses }
-  return request.options.stage && { ...request, data, misses: 0, waitsFor: 'worker', error }
+  const { template, options } = request
+  if (options.stage === undefined && !resolver.placed.has(template.name, options.constraints)) return undefined
+  return { ...request, data, misses: 0, waitsFor: options.stage === undefined ? 'host' : 'worker', error }
 }

@@ -64,6 +64,8 @@ export interface OutgoingRequest {
   timeout: number | undefined
   /** Monotonic ms. */
   deadline: number | undefined
+  /** How long it has waited for a host of a placed agent, in ms. */
+  hostWait?: number
   /** Whether the caller expects a stream of replies. */
   readonly stream: boolean
   /** Counts from 1, excluding the attempts that certainly did not start. */
@@ -78,7 +80,7 @@ export interface OutgoingRequest {
   readonly ticket: number
   readonly since: number
   /** What the next attempt needs first, and the error that made it wait. */
-  readonly waitsFor?: 'offer' | 'handler' | 'worker' | 'link' | undefined
+  readonly waitsFor?: 'offer' | 'handler' | 'worker' | 'host' | 'link' | undefined
   readonly error?: unknown
   /** It has waited for an offer. One offer may release more requests than a link's send queue holds. */
   readonly backlogged?: boolean

@@ -8,13 +8,17 @@ import { agentOf } from '../../messaging/source.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
+import { HOST_WAIT_MS } from '../../routing/placed-hosts.ts'
 import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { hasCode } from '../failures.ts'
 import type { WaitingItem } from '../sender/pools/waiting-item.ts'
 import { type LinkFullError, LinkWaiters } from './link-waiters.ts'
 import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
-/** A request waits for capacity until its deadline. Only the call of a pipeline stage waits for an absent worker. */
+/**
+ * A request waits for capacity until its deadline. It waits for an absent worker only if it is the call of a pipeline
+ * stage, or if its agent is placed.
+ */
 export class RequestRouter {
   readonly #components: CallerComponents
   /** The stages that wait for a missing handler: an instance has announced it, or their pool is being replaced. */
@@ -40,6 +44,7 @@ export class RequestRouter {
     const { waitsFor, error } = request
     if (waitsFor === 'handler') await this.#awaitHandler(request)
     else if (waitsFor === 'worker') await this.#stall(request, error)
+    else if (waitsFor === 'host') await this.#awaitHost(request)
     else if (waitsFor === 'link') await this.links.wait(error as LinkFullError, (room) => this.#bounded(request, room))
     for (let returned = waitsFor === 'offer', waited = returned; ; returned = false, waited = true) {
       const waits = !this.stopped && (returned || this.mustWait(request))
@@ -97,6 +102,19 @@ export class RequestRouter {
     await this.#stall(request, error)
   }
 
+  /** The default timeout is shorter than a failover, so it does not run during this wait. */
+  async #awaitHost(request: OutgoingRequest): Promise<void> {
+    const { resolver, clock } = this.#components
+    const { template, options, deadline, hostWait = 0 } = request
+    const began = clock.monotonic()
+    const left = options.timeout === undefined ? Number.POSITIVE_INFINITY : deadline! - began
+    const timeout = Math.min(left, HOST_WAIT_MS - hostWait)
+    await resolver.placed.wait(template.name, { timeout, signal: options.signal })
+    const waited = clock.monotonic() - began
+    request.hostWait = hostWait + waited
+    if (options.timeout === undefined && deadline !== undefined) request.deadline = deadline + waited
+  }
+
   /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */
   #awaitOffer(request: OutgoingRequest): Promise<Member | undefined> {
     return this.#wait(request, request.since, (item, { resolve, reject }) =>
@@ -152,15 +170,17 @@ export class RequestRouter {
     if (this.stopped) throw stoppedError()
     const { name } = template
     const { type } = template.attributes
+    const lacksHost = (): boolean => resolver.placed.lacksHost(name, options.constraints)
     let route = this.#routeOf(request, avoid)
     let member = router.choose(name, type, clock.monotonic(), route)
     while (member === undefined) {
+      if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))
       const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
       await resolver.resolve(name, type, route, { timeout, signal, sender: agentOf(template.attributes.source) })
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.
-      if (member === undefined && !router.throttled(name, type, clock.monotonic(), route))
+      if (member === undefined && !lacksHost() && !router.throttled(name, type, clock.monotonic(), route))
         throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
     }
     return member

@@ -86,8 +86,16 @@ export class AtMostOnce {
   ): Promise<Receipt> {
     const { router, resolver, clock } = this.#components
     const route = router.narrow(template, clock.monotonic(), overrides?.constraints)
-    await resolver.resolve(template.name, undefined, route, overrides)
-    return this.post(template, data, overrides, deadlines)
+    const awaitsHost = resolver.placed.lacksHost(template.name, route)
+    const found = resolver.resolve(template.name, undefined, route, overrides)
+    if (!awaitsHost) {
+      await found
+      return this.post(template, data, overrides, deadlines)
+    }
+    // The default timeout is meant for a full link, so it starts when the placed agent has a host.
+    await this.#awaitCapacity(found, overrides, { ...deadlines, until: Number.POSITIVE_INFINITY })
+    const { until } = overrides?.timeout === undefined ? this.#deadlines(overrides) : deadlines
+    return this.post(template, data, overrides, { ...deadlines, until })
   }
 
   async #postAfter(

@@ -112,7 +112,7 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
   #checkHosted(send: TrackedSend): void {
     const { router, resolver } = this.#components
     const { name } = send.template
-    send.accepted = router.has(name)
+    send.accepted = router.has(name) || resolver.placed.has(name, send.constraints)
     if (!send.accepted && resolver.complete) this.runner.giveUp(send, noAgentError(name), undefined)
   }
 

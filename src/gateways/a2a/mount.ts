@@ -7,7 +7,8 @@ import { agentCardHandler, restHandler } from '@a2a-js/sdk/server/express'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import { receivedTrace } from '../../../protocols/envelope/message/trace.ts'
 import { MeshError, propertyOf } from '../../../protocols/errors.ts'
-import type { Clock } from '../../base/ports.ts'
+import { findOnceHosted } from '../../agent/agent.ts'
+import type { AgentDescription } from '../../contracts/types.ts'
 import { isExposed } from '../expose.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
@@ -27,6 +28,8 @@ const ROOT_CARD_PATH = `/${AGENT_CARD_PATH}`
 const JSON_TYPE = /^application\/(a2a\+)?json\s*(;|$)/i
 /** The JSON-RPC methods that a draining gateway still serves, in versions 1.0 and 0.3. */
 const TASK_METHODS = new Set<unknown>(['GetTask', 'ListTasks', 'CancelTask', 'tasks/get', 'tasks/cancel'])
+const SEND_METHODS = new Set<unknown>(['SendMessage', 'SendStreamingMessage', 'message/send', 'message/stream'])
+const SEND_PATH = /message:(send|stream)\/?$/i
 const legacyCompat = { enabled: true }
 
 /** Serves each exposed agent under `/a2a/<name>`: JSON-RPC at that path, and the card and REST below it. */
@@ -37,7 +40,7 @@ export class A2aMount implements HttpMount {
   readonly #config: A2aConfig
   readonly #security: ListenerSecurity
   readonly #messageBytes: number
-  #started: { handler: MeshRequestHandler; rest: Router; clock: Clock } | undefined
+  #started: { handler: MeshRequestHandler; rest: Router; components: GatewayComponents } | undefined
 
   constructor(config: A2aConfig, security: ListenerSecurity, messageBytes: number) {
     this.#config = config
@@ -55,7 +58,7 @@ export class A2aMount implements HttpMount {
     })
     const handler = new MeshRequestHandler(components, table, this.#config)
     const userBuilder = async (request: unknown): Promise<Session> => (request as { session: Session }).session
-    this.#started = { handler, clock, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
+    this.#started = { handler, components, rest: restHandler({ requestHandler: handler, userBuilder, legacyCompat }) }
     await table.open()
   }
 
@@ -73,7 +76,7 @@ export class A2aMount implements HttpMount {
   }
 
   async handle(request: Request, caller: HttpCaller, bytes: Uint8Array): Promise<Response> {
-    const { handler, rest, clock } = this.#started!
+    const { handler, rest, components } = this.#started!
     const { method, headers, signal } = request
     const { pathname, searchParams } = new URL(request.url)
     // A draining node has withdrawn its agents, so it might deny that they exist.
@@ -87,7 +90,7 @@ export class A2aMount implements HttpMount {
     const requested = headers.get(A2A_VERSION_HEADER) || searchParams.get(A2A_VERSION_HEADER) || LEGACY_VERSION
     // A2A compares only the major and minor version, so 1.0.2 counts as 1.0.
     const version = requested.replace(/^(\d+\.\d+)\.\d+$/, '$1')
-    const writer = new ResponseWriter(clock)
+    const writer = new ResponseWriter(components.clock)
     const session: Session = {
       isAuthenticated: true,
       userName: caller.name,
@@ -109,7 +112,7 @@ export class A2aMount implements HttpMount {
     }
 
     if (path === AGENT_CARD_PATH && method === 'GET') {
-      const found = (await session.proxy.discover({ name: agent })).find(({ name }) => name === agent)
+      const found = await describe(session)
       if (found === undefined) throw missing()
       const card = cardOf(found, `${caller.baseUrl}/a2a/${segment}`, this.#security)
       // For 1.0, the SDK's router would send its internal form of the card.
@@ -120,6 +123,9 @@ export class A2aMount implements HttpMount {
     const body = bodyOf(headers.get('content-type') ?? '', bytes, caller.limit)
     const isAboutTask = path === '' ? TASK_METHODS.has(propertyOf(body, 'method')) : path.endsWith(':cancel')
     if (method === 'POST' && !isAboutTask) caller.assertAccepting()
+    const isSend = path === '' ? SEND_METHODS.has(propertyOf(body, 'method')) : SEND_PATH.test(path)
+    // A2A has no error for an agent that is unavailable, so the wait comes first and ends with an HTTP status.
+    if (isSend && components.isPlaced(agent)) await describe(session)
     if (path === '' && method === 'POST') {
       serveJsonRpc(handler, { body, version, session }, writer).catch((error: unknown) => writer.fail(error))
       return writer.response
@@ -170,4 +176,13 @@ function bodyOf(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
     if (propertyOf(error, 'code') !== 'ERR_MALFORMED' && error instanceof MeshError) throw error
     return new RequestMalformedError(`The body cannot be read: ${(error as Error).message}`)
   }
+}
+
+/** Waits while the session's agent is placed and has no host. */
+function describe({ proxy, agent, signal }: Session): Promise<AgentDescription | undefined> {
+  return findOnceHosted(proxy, {
+    find: async () => (await proxy.discover({ name: agent })).find(({ name }) => name === agent),
+    concerns: (name) => name === agent,
+    signal
+  })
 }

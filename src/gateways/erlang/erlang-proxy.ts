@@ -36,7 +36,7 @@ export class ErlangProxy implements LocalAgents {
   }
 
   has(agent: string): boolean {
-    return this.#presence.has(agent)
+    return this.#presence.has(agent) || this.#components.isPlaced(agent)
   }
 
   async cast(agent: string, { type, data }: TypedPayload): Promise<void> {

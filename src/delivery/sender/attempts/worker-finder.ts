@@ -97,7 +97,7 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     const type = limitTypeOf(send.template)
     send.accepted ||= router.throttled(name, type, links.iteration.monotonic, route)
     const failed = (error: unknown): void => {
-      send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN'
+      send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN' || resolver.placed.lacksHost(name, send.constraints)
       if (send.state === 'in-flight') this.#owner.notFound(send, error)
     }
     resolver.find(name, type, route, () => this.find(send), failed)

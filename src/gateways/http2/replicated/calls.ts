@@ -7,6 +7,7 @@ import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { describeJob, hasResult, isFinished } from '../../../jobs/records.ts'
 import { sourceOf } from '../../../messaging/source.ts'
 import { noAgentError } from '../../../routing/errors.ts'
+import { HOST_WAIT_MS } from '../../../routing/placed-hosts.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpCall } from '../call-reader.ts'
 import { inTrace } from '../in-trace.ts'
@@ -27,11 +28,13 @@ export async function requestAsJob(
   call: HttpCall
 ): Promise<Message> {
   const { jobs, clock, signal } = context
-  const { idempotent: _, timeout = components.requestTimeout(agent, call.options.type!), ...rest } = call.options
+  const isPlaced = components.isPlaced(agent)
+  const usual = components.requestTimeout(agent, call.options.type!) + (isPlaced ? HOST_WAIT_MS : 0)
+  const { idempotent: _, timeout = usual, ...rest } = call.options
   const deadline = clock.monotonic() + timeout
   const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, timeout, signal }
   // A new job would wait for days for a misspelt agent.
-  const isUnknown = !components.discovery.crowded && Iterator.from(components.agents(agent)).next().done
+  const isUnknown = !components.discovery.crowded && !isPlaced && Iterator.from(components.agents(agent)).next().done
   if (isUnknown && !(options.id && (await jobs.get(agent, options.id, { timeout, signal })))) throw noAgentError(agent)
   const { id } = await inTrace(call, () => proxy.send(targetOf(agent, call), call.data, options))
   const job = await waitForEnd(context, { agent, id }, deadline - clock.monotonic())

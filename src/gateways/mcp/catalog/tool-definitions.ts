@@ -14,6 +14,7 @@ import { type ArgumentForm, inputOf, outputOf } from './tool-schemas.ts'
 /** MCP allows dots and 128 characters, but the common model APIs reject both. */
 const MAX_NAME_LENGTH = 64
 const UNSAFE_CHARACTERS = /[^\w-]/g
+const SUFFIX_LENGTH = 8
 
 export interface MeshTool extends ArgumentForm {
   readonly definition: Tool
@@ -54,6 +55,12 @@ export function withDetails(tools: readonly MeshTool[], agents: readonly AgentDe
     const whole = operation && validToolOf(found!.agent, operation)
     return whole === undefined ? tool : renamed({ ...tool, ...whole }, tool.definition.name)
   })
+}
+
+/** Whether the agent's tools have names of this form. */
+export function mayBeToolOf(agent: string, tool: string): boolean {
+  const prefix = `${agent}_`.replace(UNSAFE_CHARACTERS, '_')
+  return tool.startsWith(prefix.slice(0, MAX_NAME_LENGTH - SUFFIX_LENGTH - 1))
 }
 
 export function renamed(tool: MeshTool, name: string): MeshTool {
@@ -106,6 +113,6 @@ function toolOf(agent: AgentDescription, operation: OperationDescription): MeshT
 }
 
 function uniqueName({ definition, agent, type, kind }: MeshTool): string {
-  const suffix = hash('sha256', `${agent}\n${type}\n${kind}`).slice(0, 8)
+  const suffix = hash('sha256', `${agent}\n${type}\n${kind}`).slice(0, SUFFIX_LENGTH)
   return `${definition.name.slice(0, MAX_NAME_LENGTH - suffix.length - 1)}_${suffix}`
 }

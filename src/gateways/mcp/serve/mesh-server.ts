@@ -8,6 +8,8 @@ import {
   type ServerContext,
   type Tool
 } from '@modelcontextprotocol/server'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { findOnceHosted } from '../../../agent/agent.ts'
 import { isJsonObject } from '../../json-values.ts'
 import { APPS, declaresApps, mapPages, pagesOf } from '../apps.ts'
 import { errorResultOf } from '../calls/agent-result.ts'
@@ -16,7 +18,7 @@ import type { ClientChannel } from '../calls/hosted-calls.ts'
 import { withOwnUris } from '../calls/hosted-content.ts'
 import { HostedLists } from '../calls/hosted-lists.ts'
 import { callAgentTool } from '../calls/tool-call.ts'
-import type { MeshTool } from '../catalog/tool-definitions.ts'
+import { type MeshTool, mayBeToolOf } from '../catalog/tool-definitions.ts'
 import { forRevision } from '../catalog/tool-schemas.ts'
 import { IMPLEMENTATION, RESOURCE_LISTS } from '../conventions.ts'
 import { invalidParams, isJsonRpcError, stringIn, toProtocolError, traceOf } from '../mesh-requests.ts'
@@ -137,7 +139,15 @@ class RelayedRequest {
   async #callTool(params: JsonObject): Promise<Outcome> {
     const { catalog, hosted, settings } = this.#view
     const name = stringIn(params, 'name')
-    const tool = await catalog.tool(name)
+    const tool = await findOnceHosted(catalog.agent(), {
+      find: () => catalog.tool(name),
+      concerns: (agent) => catalog.exposes(agent) && mayBeToolOf(agent, name),
+      signal: this.#context.mcpReq.signal
+    }).catch((error: unknown) => {
+      if (error instanceof MeshError && error.code === 'ERR_NO_RESPONDERS') return error
+      throw error
+    })
+    if (tool instanceof MeshError) return { result: errorResultOf(tool) }
     if (tool === undefined) {
       const parked = hosted.parkedCallOf(this.#withRound(params))
       if (parked !== undefined) return this.#callHosted({ ...parked, idempotent: false }, params)
