@@ -238,7 +238,7 @@ export class Agent {
    * `limits.requestTimeout` plus the handler's `maxDuration`, if that is set.
    *
    * Rejects with the handler's error, or with:
-   * - `ERR_NO_RESPONDERS`, immediately, if no agent has that name.
+   * - `ERR_NO_RESPONDERS`, immediately, if no agent has that name. A placed agent's next host is awaited for 30 s.
    * - `ERR_NO_HANDLER` if the agent has no handler for the type.
    * - `ERR_QUEUE_FULL` if the handler's concurrency (default 256) and mailbox (default 2,000) are both exhausted.
    * - `ERR_TTL` if the handler did not start within `ttl`.

@@ -23,8 +23,8 @@ export type GroupEvent =
   /** The group committed, at log `index`, that a host joined or left the mesh. Emitted on the group's members. */
   | { kind: 'member-recorded'; group: string; peer: string; change: 'joined' | 'left'; index: number }
   /**
-   * A placed agent's host has left. Unless it returns within ten seconds, the agent moves to another host that has
-   * registered it. Emitted on the control plane's leader.
+   * A placed agent's host has left. At once if it had drained, or else unless it returns within ten seconds, the agent
+   * moves to another host that has registered it. Emitted on the control plane's leader.
    */
   | { kind: 'placement-orphaned'; group: string; agent: string; peer: string }
   /** A handler's read or commit has waited five seconds for the group. It waits on for as long as its run may last. */
