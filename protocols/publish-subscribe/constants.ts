@@ -92,6 +92,11 @@ export const MAX_MISSED_TOPICS = 64
 /** A queue group's name has at most 128 UTF-16 units. */
 export const MAX_QUEUE_BYTES = 384
 
+/** The hello feature of nodes that read the frames `probe` and `pass`. */
+export const WAIT_PROBES_FEATURE = 'wait-probes'
+/** Fits the name of a queue group or agent, also that of a gateway's caller. */
+export const MAX_WAIT_NAME_BYTES = 4_096
+
 /** Frame kinds. Counted frames stay in order; others may overtake them. */
 export const FRAME = {
   /** A batch. Counted. */
@@ -123,5 +128,9 @@ export const FRAME = {
   /** The kind of another counted frame, and its body as a compact batch. Counted. */
   compact: 0x1f,
   /** Reports publications that the receiver will not get. Not counted, so that it passes a blocked link. */
-  missed: 0x28
+  missed: 0x28,
+  /** Follows a wait of backpressure to find a deadlock. Not counted, for the same reason. */
+  probe: 0x29,
+  /** Answers a probe: lets one waiter publish beyond the window. */
+  pass: 0x2a
 } as const

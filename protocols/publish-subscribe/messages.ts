@@ -266,3 +266,29 @@ export type QueueReport = Readonly<b.Infer<typeof QUEUE_REPORT>>
 export function formatHistory(history: LogHistory): string {
   return history.map(({ run, sequence }) => `${run.toString(36)}.${sequence.toString(36)}`).join()
 }
+
+export interface WaitProbe {
+  /** What the sender waits for: its stream's window, link credit, a queue group's members, or work for its agent. */
+  via: 'stream' | 'link' | 'queue' | 'agent'
+  /** The name of that queue group or agent. */
+  name: string
+  /** The sender's number for the blocked publications, which a pass repeats. */
+  waiter: number
+  /** With `agent`: publications that were blocked more than this many ms ago are not waited for. */
+  maxAge: number
+  /** The node and the consumer that started the probe. Empty and 0 if a waiter did. */
+  initiator: string
+  consumer: number
+  /** Tells the initiator's probes apart. */
+  serial: number
+  /** The room that the initiating consumer had left. */
+  room: number
+  /** Whether some wait on the path is not certain. */
+  presumed: boolean
+}
+
+export interface WaitPass {
+  waiter: number
+  reason: 'progress' | 'cycle' | 'exhausted'
+  bytes: number
+}

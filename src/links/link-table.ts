@@ -11,7 +11,12 @@ import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
 import { HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
-import { COMPACT_FEATURE, LARGE_WINDOWS_FEATURE, RUNS_FEATURE } from '../../protocols/publish-subscribe/constants.ts'
+import {
+  COMPACT_FEATURE,
+  LARGE_WINDOWS_FEATURE,
+  RUNS_FEATURE,
+  WAIT_PROBES_FEATURE
+} from '../../protocols/publish-subscribe/constants.ts'
 import { JOB_WAITS_FEATURE, REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
 import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
@@ -116,6 +121,7 @@ export class LinkTable implements Links, LinkOwner {
         COMPACT_FEATURE,
         REPLICATED_JOBS_FEATURE,
         LARGE_WINDOWS_FEATURE,
+        WAIT_PROBES_FEATURE,
         HEARTBEATS_FEATURE
       ]
     }

@@ -16,7 +16,9 @@ let storageIsFree = Number.parseInt(process.versions.node, 10) >= 24
 /** The run of a handler, or a span within one. */
 export interface Handling {
   /** The parent of messages sent in this context. */
-  readonly message: Pick<Message, 'trace' | 'routing'>
+  readonly message: Pick<Message, 'trace' | 'routing'> & { readonly source?: string }
+  /** `subscription` is set for the run of a subscription's handler. */
+  readonly inbound?: { readonly subscription?: string | undefined }
   /** The run that this context is part of, unless it is the run itself. */
   readonly outer?: Handling | undefined
   /** Set for the run of a replicated job. See `JobOutput`. */

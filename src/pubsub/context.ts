@@ -8,6 +8,7 @@ import { DEFAULT_LIMITS } from './common/limits.ts'
 import { PublisherLinks } from './common/publisher-links.ts'
 import { emptyStats } from './common/stats.ts'
 import type { PubSubComponents } from './common/types.ts'
+import { Deadlocks, type DeadlocksComponents } from './deadlocks.ts'
 import { GapNotifier } from './interest/gap-notifier.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
 import { InterestView } from './interest/interest-view.ts'
@@ -23,6 +24,7 @@ import type { WayContext } from './way.ts'
 export interface ContextPorts extends Pick<TopicRoutesComponents, 'senders' | 'switched'> {
   readonly stopped: AbortSignal
   readonly rendezvous: Pick<RendezvousComponents, 'hasPublished' | 'channels' | 'released' | 'unserved'>
+  readonly deadlocks: Pick<DeadlocksComponents, 'consumers' | 'advanced'>
   linkWritable(): void
 }
 
@@ -43,11 +45,14 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     cachedTopics: limits.topics,
     refused: (peer) => incidents.refused(peer, 'too-many-patterns')
   })
-  const publisher = new Publisher({ self, clock, codec, order, limits, stats, view, routes, rendezvous })
   const outbound = new PublisherLinks(links, clock, limits.stall, {
     writable: ports.linkWritable,
     dropped: (peer, reason) => incidents.undelivered(peer, reason)
   })
+  const pressure: Backpressure = new Backpressure(clock, limits.stall, emit, () => publisher.pump())
+  const returnCredit = (peer: string): void => pressure.returnCredit(peer)
+  const deadlocks = new Deadlocks({ ...ports.deadlocks, self, clock, outbound, returnCredit })
+  const publisher = new Publisher({ self, clock, codec, order, limits, stats, view, routes, rendezvous, deadlocks })
   const notifier = new GapNotifier(membership, outbound)
   return {
     ...components,
@@ -61,7 +66,8 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     arrivals: new PublicationDispatcher(order, stats, admission, (peer) => incidents.overtaken(peer)),
     local: new LocalSubscriptions(limits.topics),
     reliableLocal: new LocalSubscriptions(limits.topics),
-    pressure: new Backpressure(clock, limits.stall, emit, () => publisher.pump()),
+    pressure,
+    deadlocks,
     batchListeners: new Set()
   }
 }

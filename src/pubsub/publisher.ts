@@ -5,15 +5,19 @@ import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import { currentRun } from '../messaging/trace-context.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import { Publication, type Tokens } from './common/publication.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
 import { explainRoute, type ReaderLists, type RouteExplanation } from './core/explain.ts'
+import { weightOf } from './core/waits.ts'
+import type { Deadlocks } from './deadlocks.ts'
 import type { InterestView } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
-import { PublishBuffer } from './publish-buffer.ts'
+import { type BufferedPublish, PublishBuffer } from './publish-buffer.ts'
+import type { BlockedPublication } from './publish-waiter.ts'
 import type { TopicRoute, TopicRoutes, WaySender } from './topic-routes.ts'
 
 export interface PublisherComponents {
@@ -25,6 +29,7 @@ export interface PublisherComponents {
   readonly stats: PubSubStats
   readonly view: Pick<InterestView, 'partial'>
   readonly routes: TopicRoutes
+  readonly deadlocks: Deadlocks
   readonly rendezvous: Pick<Rendezvous, 'holds' | 'awaitsJoin'>
 }
 
@@ -66,6 +71,7 @@ export class Publisher {
     const { codec, limits, order } = this.#c
     const ordered = order !== undefined && message.guarantee?.ordering === 'causal'
     const publication = new Publication(topic, codec.encode(message, scratch), ordered)
+    publication.source = message.source
     if (publication.size > limits.messageBytes) {
       throw new MeshError(
         'ERR_MESSAGE_TOO_LARGE',
@@ -163,7 +169,7 @@ export class Publisher {
 
   /** Throws `ERR_BACKPRESSURE` or `ERR_QUEUE_FULL`. */
   #wait(route: TopicRoute, publication: Publication, options: PublishOptions): Promise<Publication> {
-    const { clock, limits } = this.#c
+    const { clock, limits, deadlocks } = this.#c
     const { topic, size } = publication
     if (options.timeout === 0) {
       throw new MeshError(
@@ -174,20 +180,36 @@ export class Publisher {
     const { timeout = blockTimeoutOf(route, publication), signal } = options
     publication.keep()
     const { promise, resolve, reject } = Promise.withResolvers<Publication>()
-    const waiting = {
-      topic,
-      size: size + WAITING_OVERHEAD,
-      cancelled: false,
-      canResume: () => this.#canSend(this.#routeOf(publication), publication),
-      resume: () => resolve(this.#dispatch(this.#routeOf(publication), publication)),
-      fail: reject
-    }
     const buffer = (this.#buffer ??= new PublishBuffer(limits.waitingBytes))
-    buffer.enter(waiting)
-    const cancel = (error: MeshError) => {
+    const waiter = deadlocks.waiterOf(publication.source, currentRun())
+    const leave = (): void => {
       buffer.cancel(waiting)
+      waiter.delete(waiting)
+    }
+    const cancel = (error: unknown): void => {
+      leave()
       reject(error)
     }
+    const waiting: BufferedPublish & BlockedPublication = {
+      topic,
+      handler: waiter.origin.handler,
+      size: size + WAITING_OVERHEAD,
+      weight: weightOf(size),
+      obstacles: () =>
+        this.#routeOf(publication).legs.flatMap(
+          ({ sender, targets }) => sender.obstacles?.(targets, publication) ?? []
+        ),
+      canResume: (forced: boolean = false) => {
+        publication.forced = forced
+        return this.#canSend(this.#routeOf(publication), publication)
+      },
+      resume: () => {
+        leave()
+        resolve(this.#dispatch(this.#routeOf(publication), publication))
+      },
+      fail: cancel
+    }
+    buffer.enter(waiting)
     const expire = () =>
       cancel(
         new MeshError(
@@ -198,6 +220,7 @@ export class Publisher {
     const timer = timeout === undefined ? undefined : clock.after(timeout, expire)
     const abort = () => cancel(new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: signal?.reason }))
     signal?.addEventListener('abort', abort, { once: true })
+    deadlocks.block(waiter, waiting)
     return promise.finally(() => {
       timer?.cancel()
       signal?.removeEventListener('abort', abort)
@@ -207,6 +230,7 @@ export class Publisher {
   /** Dispatches the waiting publications that are no longer blocked. */
   pump(): void {
     this.#buffer?.pump()
+    this.#c.deadlocks.pump()
   }
 
   /** Runs for a route's first publication after each flush. */
@@ -233,6 +257,7 @@ export class Publisher {
   stop(error: MeshError): void {
     this.flush()
     this.#buffer?.stop(error)
+    this.#c.deadlocks.stop()
   }
 }
 

@@ -72,6 +72,12 @@ export class PubSub {
       senders: () => senders,
       switched: (topic, before, after) => broadcast.publisher.fence(topic, before, after),
       linkWritable: () => this.#linkWritable(),
+      deadlocks: {
+        consumers: (from) => ways.flatMap((way) => way.consumers?.(from) ?? []),
+        advanced: (handler) => {
+          for (const one of context.reliableLocal.all()) if (one.policy?.id === handler) one.advanced()
+        }
+      },
       rendezvous: {
         hasPublished: (pattern) => log.log.topics.mayMatch(pattern),
         channels: () => broadcast.channels,

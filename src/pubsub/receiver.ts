@@ -10,6 +10,7 @@ import type { FrameHandler, Way, WayContext } from './way.ts'
 
 export interface PubSubReceiverComponents
   extends Pick<WayContext, 'clock' | 'order' | 'pressure' | 'outbound' | 'compactFrames' | 'acknowledgements'> {
+  readonly deadlocks: WayContext['deadlocks']
   readonly ways: readonly Way[]
   prefetchKeys(publisher: string): Promise<unknown> | undefined
   /** Answers the sync once the publisher's packets on the broadcast channel are delivered up to `number`. */
@@ -18,7 +19,7 @@ export interface PubSubReceiverComponents
 
 const MAX_PENDING_SYNCS = 4_096
 
-/** It handles the frames that all ways share itself: acknowledgements, syncs and notices of missed publications. */
+/** It handles the frames that all ways share itself: acknowledgements, syncs, probes and notices of gaps. */
 export class PubSubReceiver implements LinkHandler {
   readonly protocol = PUBLISH_SUBSCRIBE
   readonly lanes = ['normal'] as const
@@ -39,7 +40,9 @@ export class PubSubReceiver implements LinkHandler {
       },
       controlFrames: {
         [FRAME.acknowledgement]: ({ peer }, body) => this.#acknowledged(peer, body),
-        [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body)
+        [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body),
+        [FRAME.probe]: ({ peer }, body) => components.deadlocks.onProbe(peer, body),
+        [FRAME.pass]: ({ peer }, body) => components.deadlocks.onPass(peer, body)
       }
     }
     for (const { frames = {}, controlFrames } of [shared, ...components.ways]) {

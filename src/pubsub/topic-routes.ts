@@ -10,6 +10,7 @@ import type { Publication, WayName } from './common/publication.ts'
 import { TopicCache } from './core/cache.ts'
 import type { ReaderLists } from './core/explain.ts'
 import { chooseRoute, type Route, type Targets } from './core/route.ts'
+import type { Obstacle } from './core/waits.ts'
 import type { InterestView } from './interest/interest-view.ts'
 
 /**
@@ -23,8 +24,13 @@ export interface WaySender<Targets = unknown> {
    * interest view. If the result depends on anything else, the way calls `routes.invalidate()` when that changes.
    */
   targets(topic: string, route: Route): Targets | undefined
-  /** A way that returns false must call `publisher.pump()` when it has capacity again. */
+  /**
+   * A way that returns false must call `publisher.pump()` when it has capacity again. It ignores its `obstacles`
+   * if `publication.forced` is set.
+   */
   canTake(targets: Targets, publication: Publication): boolean
+  /** The full consumers for which `canTake` is false. */
+  obstacles?(targets: Targets, publication: Publication): Obstacle[]
   /** Takes the publication and records in it whom it reached. */
   add(targets: Targets, publication: Publication): void
   /** Sends the batches that `add` has built. Called at the end of the event-loop iteration. */

@@ -14,6 +14,8 @@ import type { PubSubLimits } from './common/limits.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { Memory, PubSubComponents } from './common/types.ts'
+import type { Consumer, RemoteObstacle } from './core/waits.ts'
+import type { Deadlocks } from './deadlocks.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
@@ -42,6 +44,8 @@ export interface Way {
   subscribe?(request: SubscribeRequest): Subscribed
   /** A peer reports publications that subscriptions will not get. Each way picks out its own notices. */
   missed?(peer: string, notice: Missed): void
+  /** The way's consumers that the peer waits for. */
+  consumers?(from: RemoteObstacle): readonly Consumer[]
   /** A link has capacity again. */
   linkWritable?(): void
   /** A link has closed, so frames on it may have been lost. */
@@ -92,5 +96,6 @@ export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   /** Each also gets every incoming at-most-once batch, and returns how many subscriptions it reached. */
   readonly batchListeners: Set<(publisher: string, batch: Uint8Array, heads?: HeadTable) => number>
   readonly publisher: Publisher
+  readonly deadlocks: Deadlocks
   readonly routes: TopicRoutes
 }

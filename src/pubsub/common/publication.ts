@@ -18,6 +18,10 @@ export interface Tokens {
 /** An encoded publication. One object carries it through all ways and collects the result, so submit it only once. */
 export class Publication {
   readonly topic: string
+  /** The URI of the publishing agent. */
+  source = ''
+  /** Set if it has a pass for the full consumers on its route. */
+  forced = false
   readonly head: Head | undefined
   /** What follows `head`. It may be borrowed, so a way that reads it must copy it before `add` returns. */
   rest: Uint8Array

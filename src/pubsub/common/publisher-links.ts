@@ -200,6 +200,11 @@ export class PublisherLinks {
     return linked !== undefined && this.#frame(peer, linked, kind, body, false)
   }
 
+  /** Like `signal`, if the peer has the hello feature. A new link does not know that yet, so the caller must repeat it. */
+  signalIf(feature: string, peer: string, kind: number, body: Uint8Array): void {
+    if (this.#peer(peer) !== undefined && this.support([peer], feature)) this.signal(peer, kind, body)
+  }
+
   /** Answers a publisher's request for an acknowledgement. */
   acknowledge(publisher: string, token: number, subscribers: number): void {
     this.signal(publisher, FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }))

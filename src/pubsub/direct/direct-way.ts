@@ -16,6 +16,7 @@ import type { Publication } from '../common/publication.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
 import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
 import type { Route, Targets } from '../core/route.ts'
+import type { Consumer, RemoteObstacle } from '../core/waits.ts'
 import type { FrameHandlers, Way, WayContext, WaySender } from '../way.ts'
 
 /** As much as one read from a socket can complete in plain batches, so a subscription's queue gets no larger bursts. */
@@ -88,6 +89,15 @@ export class DirectWay implements Way, WaySender<Route> {
   canTake({ linked: targets }: Route): boolean {
     if (targets !== this.#targets) return this.#outbound.ready(targets.peers)
     return (this.#admitted ||= this.#outbound.ready(targets.peers))
+  }
+
+  /** A link is never forced. Its receiver returns credit in place of a pass. */
+  obstacles({ linked }: Route): RemoteObstacle[] {
+    return linked.peers.filter((peer) => !this.#outbound.ready([peer])).map((peer) => ({ peer, via: 'link', name: '' }))
+  }
+
+  consumers({ peer, via }: RemoteObstacle): Consumer[] {
+    return via === 'link' ? this.#c.pressure.holding(peer) : []
   }
 
   /** A publication with a token gets its own batch, which receivers acknowledge. */

@@ -2,6 +2,7 @@
 
 import type { WayName } from '../common/publication.ts'
 import type { Reader } from '../core/explain.ts'
+import type { Consumer } from '../core/waits.ts'
 import type { LocalSubscriptions, Offered } from '../subscription/local-subscriptions.ts'
 import { LocalSubscription } from '../subscription/subscription.ts'
 import type { Way, WayContext, WaySender } from '../way.ts'
@@ -20,7 +21,7 @@ export function createLocalWay(context: WayContext, channels: Channels) {
 }
 
 /** Its targets are the topic, because a cached list would keep closed subscriptions alive. */
-function localSender<S extends Offered>(
+function localSender<S extends Offered & Consumer>(
   { self, stats }: WayContext,
   name: WayName,
   delivery: Reader['delivery'],
@@ -29,10 +30,11 @@ function localSender<S extends Offered>(
   return {
     name,
     targets: (topic) => (subscriptions.size > 0 && subscriptions.matching(topic).length > 0 ? topic : undefined),
-    canTake(topic) {
-      for (const subscription of subscriptions.matching(topic)) if (subscription.appliesBackpressure) return false
+    canTake(topic, { forced }) {
+      for (const subscription of subscriptions.matching(topic)) if (subscription.appliesBackpressure) return forced
       return true
     },
+    obstacles: (topic) => subscriptions.matching(topic).filter(({ appliesBackpressure }) => appliesBackpressure),
     add(topic, publication) {
       const reached = subscriptions.deliver(self, topic, publication.keep(), false, publication.head)
       publication.local += reached

@@ -205,8 +205,12 @@ export class QueueDispatcher implements WaySender<string> {
     return this.#route(topic).filter((group) => group.counts(topic)).length
   }
 
-  canTake(topic: string, { skippedQueues }: Publication): boolean {
-    return !this.#routeWithout(topic, skippedQueues).some((group) => group.blocks(topic))
+  canTake(topic: string, { skippedQueues, forced }: Publication): boolean {
+    return forced || !this.#routeWithout(topic, skippedQueues).some((group) => group.blocks(topic))
+  }
+
+  obstacles(topic: string, { skippedQueues }: Publication): QueueGroup[] {
+    return this.#routeWithout(topic, skippedQueues).filter((group) => group.blocks(topic))
   }
 
   /** Adds the publication to the backlog of each group that wants it. */

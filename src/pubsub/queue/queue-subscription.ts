@@ -11,6 +11,7 @@ import { deliveryOf } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { LogOffset } from '../common/types.ts'
 import type { QueueDropReason, Settled } from '../core/queue-types.ts'
+import type { Reader } from '../core/waits.ts'
 import type { Settling } from '../subscription/feed.ts'
 import type { Failure, HandlerLoop } from '../subscription/handler-loop.ts'
 import { type GapNotice, OpenSubscription, type SubscribeRequest } from '../subscription/open-subscription.ts'
@@ -78,6 +79,21 @@ export class QueueSubscription extends OpenSubscription<Loop> {
 
   get busy(): boolean {
     return this.#running.size > 0
+  }
+
+  /** A member takes only what it has asked for. */
+  get headroom(): number {
+    return 0
+  }
+
+  /** Only its changes matter, because a member gives no passes. */
+  get consumed(): number {
+    return this.counts.delivered
+  }
+
+  get reader(): Reader {
+    const workingSince = [...this.#running.values()].at(-1)?.since
+    return { agent: this.owner, handler: this.policy?.id, workingSince, publishers: [] }
   }
 
   /** The size of the unstarted messages. */

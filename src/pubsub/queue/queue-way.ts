@@ -12,6 +12,7 @@ import { matches } from '../../base/core/topic-pattern.ts'
 import type { Link } from '../../links/types.ts'
 import { deliveryOf } from '../common/options.ts'
 import { randomId } from '../common/random-id.ts'
+import type { Consumer, RemoteObstacle } from '../core/waits.ts'
 import { type PeerListener, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
 import { type LocalMembers, QueueDispatcher, type RecentPublications } from './queue-dispatcher.ts'
@@ -95,6 +96,10 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     const state = subscription === undefined ? 'closed' : 'draining'
     const outcomes = messages.map(({ tag }) => [tag, 'returned'] as const)
     this.report(peer, { session, member, round, state, want: 0, complete: state === 'closed', outcomes })
+  }
+
+  consumers({ via, name }: RemoteObstacle): Consumer[] {
+    return via === 'queue' ? [...this.#members.values().filter(({ queue }) => queue === name)] : []
   }
 
   supports(peer: string, feature: keyof typeof QUEUE_GROUPS_SINCE): boolean {

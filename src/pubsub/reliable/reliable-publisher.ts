@@ -7,6 +7,7 @@ import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Publication } from '../common/publication.ts'
 import { type ReaderLists, reliableReaders } from '../core/explain.ts'
+import type { RemoteObstacle } from '../core/waits.ts'
 import type { PeerListener } from '../interest/interest-view.ts'
 import type { WaySender } from '../way.ts'
 import type { Span } from './core/retained-stream.ts'
@@ -52,7 +53,9 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
   readonly #c: ReliableStreamComponents
   readonly #streams = new Map<string, ReliableStream>()
   /** The batch being built. `causalNumber` is its first causal sequence number, or 0. */
-  #batch: { route: ReliableRoute; writer: BatchWriter; causalNumber: number; span: BatchSpan } | undefined
+  #batch:
+    | { route: ReliableRoute; writer: BatchWriter; causalNumber: number; span: BatchSpan; forced?: boolean }
+    | undefined
   #serial = 0
 
   constructor(components: ReliableStreamComponents) {
@@ -87,9 +90,20 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
   }
 
   /** Whether all receivers have window space. */
-  canTake({ peers }: ReliableRoute): boolean {
-    for (const peer of peers) if (this.#streams.get(peer)?.full) return false
+  canTake({ peers }: ReliableRoute, { forced }: Publication): boolean {
+    for (const peer of peers) if (forced ? this.#streams.get(peer)?.congested : this.#isFull(peer)) return false
     return true
+  }
+
+  obstacles({ peers }: ReliableRoute): RemoteObstacle[] {
+    return peers.filter((peer) => this.#isFull(peer)).map((peer) => ({ peer, via: 'stream', name: '' }))
+  }
+
+  /** The open batch counts, because a publication that is accepted but not sent would hold up its causal successors. */
+  #isFull(peer: string): boolean {
+    const stream = this.#streams.get(peer)
+    if (!stream?.isFullWith(this.#batch?.writer.length ?? 0)) return false
+    return stream.isFullWith(0) || this.#batch!.route.peers.includes(peer)
   }
 
   /** Whether the peer has unconsumed messages. */
@@ -116,6 +130,7 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
     this.#batch ??= { route, writer: new BatchWriter(), causalNumber: 0, span: new BatchSpan(sequence - 1) }
     const { writer, span } = this.#batch
     span.add(sequence)
+    if (publication.forced) this.#batch.forced = true
     if (this.#batch.causalNumber === 0) this.#batch.causalNumber = causalNumber
     writer.add(topic, bytes, stamp)
     if (token !== undefined || writer.count >= MAX_BATCH_MESSAGES || writer.length >= MAX_BATCH_BYTES) this.flush(token)
@@ -129,7 +144,7 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
     const span = batch.span.finish()
     for (const peer of batch.route.peers) {
       if (!this.#c.view.reliable.has(peer)) continue
-      this.#stream(peer).push(body, token, batch.causalNumber, span)
+      this.#stream(peer).push(body, token, batch.causalNumber, span, batch.forced === true)
     }
   }
 
@@ -152,7 +167,8 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
 
   acknowledged(peer: string, taken: StreamAck): void {
     const stream = this.#streams.get(peer)
-    if (stream?.acknowledged(taken) && !stream.full) this.#c.publisher.pump()
+    const wasCongested = stream?.congested
+    if (stream?.acknowledged(taken) && (wasCongested || !stream.isFullWith(0))) this.#c.publisher.pump()
   }
 
   /** Handles a closed link, whose frames may have been lost. */

@@ -65,8 +65,12 @@ export class ReliableStream {
     return this.#stream.unconfirmed
   }
 
-  get full(): boolean {
-    return this.#stream.full
+  isFullWith(bytes: number): boolean {
+    return this.#stream.isFullWith(bytes)
+  }
+
+  get congested(): boolean {
+    return this.#stream.congested
   }
 
   /** Whether any batch is unconsumed. */
@@ -80,8 +84,9 @@ export class ReliableStream {
   }
 
   /** See `RetainedStream.push`. */
-  push(body: Uint8Array, token: number, causalNumber: number, span: Span): void {
+  push(body: Uint8Array, token: number, causalNumber: number, span: Span, forced: boolean): void {
     this.#stream.push(body, token, causalNumber, span, this.#interest)
+    if (forced) this.#stream.overdraw()
     this.send()
   }
 

@@ -53,6 +53,8 @@ export function createReliableWay(context: WayContext, logs: LogWay, channels: C
     missed(peer, notice) {
       if (notice.reader === 0 && notice.queue === '') receiver.missed(peer, notice)
     },
+    // The causal buffer has room for one window only, so a publisher with messages in it gets no pass.
+    consumers: ({ peer, via }) => (via === 'stream' && !context.arrivals.holds(peer) ? pressure.holding(peer) : []),
     linkWritable: () => publisher.pump(),
     linkClosed(link) {
       receiver.closed(link)

@@ -3,9 +3,10 @@
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link } from '../../links/types.ts'
 import type { PubSubEvent } from '../common/types.ts'
+import type { Consumer } from '../core/waits.ts'
 
 /** A subscription that can apply backpressure. */
-export interface PressureSource {
+export interface PressureSource extends Consumer {
   readonly owner: string
   readonly pattern: string
   /** Called on a backpressure timeout. Returns true to start shedding, or false to wait another period. */
@@ -97,11 +98,25 @@ export class Backpressure {
       congested?.delete(subscription)
       if (congested === undefined || congested.size > 0) continue
       this.#byPublisher.delete(publisher)
-      const owed = this.#owed.get(publisher) ?? []
-      this.#owed.delete(publisher)
-      for (const { link, bytes } of owed) if (!link.closed) link.consumed(bytes)
+      this.returnCredit(publisher)
     }
     this.#released()
+  }
+
+  returnCredit(publisher: string): void {
+    const owed = this.#owed.get(publisher) ?? []
+    this.#owed.delete(publisher)
+    for (const { link, bytes } of owed) if (!link.closed) link.consumed(bytes)
+  }
+
+  /** The subscriptions that hold the publisher back. */
+  holding(publisher: string): PressureSource[] {
+    return [...(this.#byPublisher.get(publisher) ?? [])]
+  }
+
+  /** The publishers that the subscription holds back. */
+  heldBy(subscription: PressureSource): ReadonlySet<string> {
+    return this.#presses.get(subscription)?.publishers ?? new Set()
   }
 
   on(publisher: string): boolean {

@@ -13,6 +13,7 @@ import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress } from '../common/types.ts'
 import type { Settled } from '../core/queue-types.ts'
+import { MAX_GROWTH, type Reader, weightOf } from '../core/waits.ts'
 import { type BacklogIterator, STORED } from './backlog.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { type Lease, LeaseQueue } from './core/lease-queue.ts'
@@ -54,6 +55,8 @@ interface Gap {
 }
 
 const MAX_PUBLISHERS = 4_096
+/** The weight of a stream's window of small messages, which a publisher may send after the queue has become full. */
+const IN_FLIGHT_WEIGHT = 4 * 2 ** 20
 /** How often a handler with a free slot checks whether waiting messages fill its queue. */
 const BLOCKED_POLL_MS = 1_000
 
@@ -86,6 +89,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   readonly created: number
   /** The announcement number of the pattern, or 0 before it is announced. */
   interest = 0
+  consumed = 0
   /** Set if the subscription reads publishers' logs. */
   feed: Feed | undefined
   replicated: ReplicatedFeed | undefined
@@ -98,6 +102,8 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   readonly #publishers = new BoundedSet<string>(MAX_PUBLISHERS)
   /** The number of loops that are working on a message. */
   #working = 0
+  /** When a loop last took a message from the full queue. */
+  #takenAt = 0
   /** Set if a handler reads the subscription. */
   #retries: RetrySchedule<Item> | undefined
   #retryTimer: Timer | undefined
@@ -118,6 +124,27 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
 
   get appliesBackpressure(): boolean {
     return this.#queue.pressed && !this.#shedding.active
+  }
+
+  get headroom(): number {
+    const inFlight = IN_FLIGHT_WEIGHT * this.#components.pressure.heldBy(this).size
+    return Math.max(0, MAX_GROWTH * this.capacity.bytes + inFlight - weightOf(this.#queue.bytes, this.#queue.length))
+  }
+
+  get reader(): Reader {
+    const publishers = this.#components.pressure.heldBy(this)
+    return {
+      agent: this.owner,
+      handler: this.policy?.id,
+      workingSince: this.#working > 0 ? this.#takenAt : undefined,
+      publishers
+    }
+  }
+
+  /** Its handler waits for consumers that are making progress. That counts as progress here and further upstream. */
+  advanced(): void {
+    this.consumed++
+    this.#shedding.settled()
   }
 
   /**
@@ -161,15 +188,20 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
   #receive(publication: QueuedPublication, offset: LogOffset | undefined, feed: Settling | undefined): boolean {
     const { publisher, topic, bytes } = publication
     if (this.filter.admit(publication) === false) return this.#unreadable(publication, offset, feed)
-    if (offset === undefined && this.#shedding.active) {
+    if (offset === undefined && this.#sheds) {
       this.#drop(publisher, this.#shedding.drop(publisher))
       return false
     }
     const backlogSince = offset === undefined ? this.#components.pressure.retainedSince() : STORED
     this.#queue.push({ publisher, topic, bytes, offset, backlogSince, feed }, bytes.length)
     this.#serve()
-    if (offset === undefined && this.#queue.pressed) this.#components.pressure.press(publisher, this)
+    if (offset === undefined && this.appliesBackpressure) this.#components.pressure.press(publisher, this)
     return true
+  }
+
+  /** A stalled handler may be waiting for its publishers in a way that no probe can follow, so its queue grows first. */
+  get #sheds(): boolean {
+    return this.#shedding.active && (this.policy === undefined || this.#shedding.hasDropped || this.headroom === 0)
   }
 
   /** Like `offer`, with the access check that log entries need. */
@@ -265,6 +297,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
       else {
         loop.held = lease
         this.#working++
+        if (this.full) this.#takenAt = this.#components.clock.monotonic()
         if (item.feed === this.feed || (item.feed === this.replicated && this.feed !== undefined))
           this.position = item.offset ?? this.position
         if (attempts > 1) this.counts.redelivered++
@@ -394,6 +427,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
 
   #settle(lease: Lease<Item>): void {
     this.#queue.acknowledge(lease)
+    this.consumed += weightOf(lease.bytes)
     this.#retries?.finished(lease)
     const { item } = lease
     item.settled?.('dropped')

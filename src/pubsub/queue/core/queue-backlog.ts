@@ -3,6 +3,7 @@
 import { RemovableQueue } from '../../../base/core/collections/removable-queue.ts'
 import type { Charges } from '../../../delivery/core/failure-policy.ts'
 import type { Settled } from '../../core/queue-types.ts'
+import { weightOf } from '../../core/waits.ts'
 
 /** A publication that a queue group has not finished. */
 export interface WorkItem {
@@ -43,6 +44,8 @@ export class QueueBacklog {
   readonly #lanes = new Map<string, RemovableQueue<Ticket>>()
   #all = new RemovableQueue<Ticket>()
   bytes = 0
+  /** The total weight of the work items that have left. */
+  consumed = 0
 
   get length(): number {
     return this.#all.length
@@ -88,6 +91,7 @@ export class QueueBacklog {
     ticket.item.ticket = undefined
     for (const line of ticket.lines) if (line !== shiftedFrom) line.forget()
     this.bytes -= ticket.item.bytes.length
+    this.consumed += weightOf(ticket.item.bytes.length)
   }
 
   /** Removes all work items and returns them in order. */

@@ -17,6 +17,7 @@ import {
   type QueueGroupStatus,
   type QueueWaitReason
 } from '../../core/queue-types.ts'
+import { type Consumer, MAX_GROWTH, type RemoteObstacle, weightOf } from '../../core/waits.ts'
 import { QueueBacklog, type WorkItem } from './queue-backlog.ts'
 import { WorkerIdentities } from './worker-identities.ts'
 
@@ -107,7 +108,7 @@ export function memberKey(peer: string, member: number): string {
  *
  * Invariant: a work item is in the backlog, held, or in flight to exactly one member.
  */
-export class QueueGroup {
+export class QueueGroup implements Consumer {
   readonly #limits: QueueGroupLimits
   readonly #ports: QueueGroupPorts
   /** Has a lane for each pattern, and one for each member for the work items that other members failed or declined. */
@@ -210,6 +211,23 @@ export class QueueGroup {
   /** Whether publishers of the topic must wait. A pattern without a member never makes them wait. */
   blocks(topic: string): boolean {
     return this.#congested && this.serves(topic)
+  }
+
+  get headroom(): number {
+    const { messages, bytes } = this.#limits
+    return Math.max(
+      0,
+      Math.min(weightOf(0, MAX_GROWTH * messages - this.waiting), MAX_GROWTH * bytes - this.#backlog.bytes)
+    )
+  }
+
+  get consumed(): number {
+    return this.#backlog.consumed
+  }
+
+  members(): RemoteObstacle[] {
+    const names = new Map(this.#present().map(({ peer, queue }) => [peer, queue]))
+    return Array.from(names, ([peer, name]) => ({ peer, via: 'queue', name }))
   }
 
   /** Whether making room would drop a work item that a current member is owed at least once. */

@@ -53,6 +53,8 @@ export class RetainedStream {
   #received = 0
   #bytes = 0
   #flight = 0
+  /** The latest batch that was forced past the window, or 0. */
+  #overdraft = 0
   /** The receiver is unreachable. Nothing is sent, and publishers do not wait for it. */
   away = false
   /** Unconsumed bytes at which the publisher waits. It starts at `limits.window`. */
@@ -70,7 +72,28 @@ export class RetainedStream {
 
   /** Whether publishers must wait. */
   get full(): boolean {
-    return !this.away && this.#bytes >= this.window
+    return this.isFullWith(0)
+  }
+
+  /** Like `full`, with bytes that are about to be pushed. */
+  isFullWith(bytes: number): boolean {
+    return !this.away && (this.#bytes + bytes >= this.window || this.#lowest <= this.#overdraft)
+  }
+
+  /** Whether even forced batches must wait, because the receiver has not confirmed a window of earlier ones. */
+  get congested(): boolean {
+    if (this.away || this.#bytes < 2 * this.window) return false
+    return this.unconfirmedBatches().reduce((sum, { batch }) => sum + batch.length, 0) >= this.window
+  }
+
+  /**
+   * Lets the latest batch through a full window: the earlier ones count as taken once they are received. The stream
+   * stays full for other publications until the receiver has really taken it.
+   */
+  overdraw(): void {
+    if (!this.full) return
+    this.#overdraft = this.#lowest + this.#batches.length - 1
+    this.acknowledge(this.#received, 0)
   }
 
   /** The number of batches that a reachable receiver has yet to confirm. */
@@ -138,7 +161,8 @@ export class RetainedStream {
     const before = this.#received + this.#lowest
     // The value may decrease, because the receiver may have evicted the stream.
     this.#received = Math.min(received, end - 1)
-    while (this.#lowest <= taken && this.#batches.length > 0) this.#drop()
+    const done = Math.max(taken, Math.min(this.#received, this.#overdraft - 1))
+    while (this.#lowest <= done && this.#batches.length > 0) this.#drop()
     return this.#received + this.#lowest > before
   }
 

@@ -8,6 +8,10 @@ export interface Shed {
 export class ShedCounts {
   readonly #counts = new Map<string, Shed>()
 
+  get isEmpty(): boolean {
+    return this.#counts.size === 0
+  }
+
   /** Counts a message. Returns the counter only for a publisher's first, so that one gap notice covers them all. */
   add(publisher: string): Shed | undefined {
     const known = this.#counts.get(publisher)
@@ -38,6 +42,11 @@ export class SheddingPolicy {
 
   get active(): boolean {
     return this.#shed !== undefined
+  }
+
+  /** Once a gap has begun, it must last until `end`, because one notice covers it. */
+  get hasDropped(): boolean {
+    return this.#shed?.isEmpty === false
   }
 
   settled(): void {
