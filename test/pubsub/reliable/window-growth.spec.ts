@@ -25,7 +25,7 @@ async function streamTo({ roundTrip = 100, isCurrent = true, budget = new Window
   const rounds = async (count: number, lag = 0): Promise<number> => {
     let before = pushed
     for (let i = 0; i < count; i++) {
-      for (before = pushed; !stream.full; pushed++) stream.push(BATCH, 0, 0, SPAN)
+      for (before = pushed; !stream.isFullWith(0); pushed++) stream.push(BATCH, 0, 0, SPAN)
       await time.advance(roundTrip)
       stream.acknowledged({ epoch: 1, stream: 1, received: pushed, taken: pushed - lag })
     }
