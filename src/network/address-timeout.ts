@@ -12,15 +12,21 @@ export function withAddressTimeout(silence: number) {
       const dial = transport.dial.bind(transport)
       transport.dial = async (address, options) => {
         const silent = new AbortController()
-        const timer = setTimeout(() => silent.abort(new Error(`no answer from ${address}`)), silence)
+        let isWaiting = true
+        const giveUp = (): void => {
+          if (isWaiting) silent.abort(new Error(`no answer from ${address}`))
+        }
+        // After a stall, timers fire before sockets are polled, so the answer may be waiting.
+        const timer = setTimeout(() => setImmediate(giveUp), silence)
         const upgradeOutbound: Upgrader['upgradeOutbound'] = (connection, init) => {
-          clearTimeout(timer)
+          isWaiting = false
           return options.upgrader.upgradeOutbound(connection, init)
         }
         const upgrader = withMember(options.upgrader, 'upgradeOutbound', upgradeOutbound)
         try {
           return await dial(address, { ...options, upgrader, signal: AbortSignal.any([options.signal, silent.signal]) })
         } finally {
+          isWaiting = false
           clearTimeout(timer)
         }
       }
