@@ -1,12 +1,20 @@
-import { measureLargeMesh } from '../ours/large-mesh/measure.ts'
+import type { Job } from '../harness/types.ts'
+import { type MeshRules, measureLargeMesh } from '../ours/large-mesh/measure.ts'
 import { type Case, job } from './types.ts'
 
-/** Both rows of a mesh come from one measurement. `inFlight` nodes of each process start at the same time. */
-function meshCases(name: string, size: number, inFlight: number): Case[] {
+interface MeshOptions extends MeshRules {
+  /** The nodes of each process that start at the same time. */
+  inFlight?: number
+  runs?: number
+}
+
+/** Both rows of a mesh come from one measurement. */
+function meshCases(name: string, size: number, { inFlight = 1, runs = 5, ...rules }: MeshOptions = {}): Case[] {
   const seconds = { warmUp: 70, measured: 30 }
   const shared = {
     optIn: true,
-    measure: measureLargeMesh,
+    runs,
+    measure: (ours: Job) => measureLargeMesh(ours, rules),
     ours: job({ contender: 'ours', pattern: 'large-mesh', messages: size, size, inFlight, seconds })
   } as const
   return [
@@ -28,7 +36,8 @@ function meshCases(name: string, size: number, inFlight: number): Case[] {
 }
 
 export const largeMeshes: readonly Case[] = [
-  ...meshCases('mesh-100', 100, 1),
-  ...meshCases('mesh-250', 250, 1),
-  ...meshCases('mesh-storm', 250, 25)
+  ...meshCases('mesh-100', 100),
+  ...meshCases('mesh-250', 250, { runs: 4 }),
+  ...meshCases('mesh-500', 500, { runs: 1, allowsDepartures: true, timeout: 900_000 }),
+  ...meshCases('mesh-storm', 250, { inFlight: 25, allowsDepartures: true })
 ]

@@ -36,8 +36,10 @@ export interface Calls {
 }
 
 export interface Call {
+  /** Repeated in the answer, which may arrive after its call has timed out. */
+  id: number
   name: string
   args: unknown[]
 }
 
-export type Answer = { value: unknown } | { error: string }
+export type Answer = { id: number } & ({ value: unknown } | { error: string })

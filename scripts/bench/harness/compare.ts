@@ -65,7 +65,8 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
 /** Measures cases against their baselines. A job that several cases share is measured once per run. */
 export class Comparison {
   readonly #progress: (text: string) => void
-  readonly #measured = new Map<string, Measurement>()
+  /** Failures are kept too. Measuring such a run again for the next case would hide them. */
+  readonly #measured = new Map<string, Promise<Measurement>>()
 
   constructor(progress: (text: string) => void) {
     this.#progress = progress
@@ -105,12 +106,12 @@ export class Comparison {
     return baselines.map((against, i) => row(it, against, ours, measured[i]!))
   }
 
-  async #measure(it: Case, job: Job, run: number): Promise<Measurement> {
+  #measure(it: Case, job: Job, run: number): Promise<Measurement> {
     const key = JSON.stringify([job, run])
     const known = this.#measured.get(key)
     if (known !== undefined) return known
     this.#progress(`${it.name} ${job.contender}, run ${run}`)
-    const measurement = await it.measure(job)
+    const measurement = it.measure(job)
     this.#measured.set(key, measurement)
     return measurement
   }

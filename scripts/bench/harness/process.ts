@@ -1,4 +1,4 @@
-/** A child process that answers one call at a time. */
+/** A child process that answers calls. */
 
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Answer, Call } from './calls.ts'
@@ -12,6 +12,7 @@ const GRACE = 1_000
 export class Forked<Calls> {
   readonly #child: ChildProcess
   readonly #deadline: number
+  #lastId = 0
 
   /** `deadline` is the timeout per call, in ms. `where` defaults to this process's command line. */
   constructor(entry: URL, deadline = DEADLINE, where?: Partial<NetworkLocation>) {
@@ -64,6 +65,7 @@ export class Forked<Calls> {
   #call(name: string, args: unknown[]): Promise<unknown> {
     const child = this.#child
     const deadline = this.#deadline
+    const id = ++this.#lastId
     return new Promise((resolve, reject) => {
       const settle = (fn: () => void) => {
         clearTimeout(timer)
@@ -71,13 +73,15 @@ export class Forked<Calls> {
         child.off('exit', onExit)
         fn()
       }
-      const onAnswer = (answer: Answer) =>
+      const onAnswer = (answer: Answer) => {
+        if (answer.id !== id) return
         settle(() => ('error' in answer ? reject(new Error(`${name}: ${answer.error}`)) : resolve(answer.value)))
+      }
       const onExit = (code: number | null) => settle(() => reject(new Error(`${name}: the process ended with ${code}`)))
       const timer = setTimeout(() => settle(() => reject(new Error(`${name}: no answer in ${deadline} ms`))), deadline)
-      child.once('message', onAnswer)
+      child.on('message', onAnswer)
       child.once('exit', onExit)
-      child.send({ name, args } as Call)
+      child.send({ id, name, args } satisfies Call, (error) => error && settle(() => reject(error)))
     })
   }
 

@@ -1,8 +1,10 @@
 /** Entry point of a process that runs a share of a large mesh. Its nodes have default options and share no state. */
 import { type Agent, createNode, type Node } from '../../../../src/index.ts'
+import { MembershipDriver } from '../../../../src/membership/driver.ts'
 import { ownPeakMiB } from '../../harness/other-process.ts'
 import { isProfiling, saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
+import type { DepartureReport } from './departures.ts'
 
 const TOPIC = 'news'
 const listen = ['/ip4/127.0.0.1/tcp/0']
@@ -18,10 +20,31 @@ interface Resident {
 }
 
 const residents: Resident[] = []
-/** When each departure was reported, in wall-clock ms. */
-const departures: number[] = []
+const departures: DepartureReport[] = []
+let suspicions = 0
 /** Connections that this process's nodes have dialled. */
 let dials = 0
+
+// The public `peer-left` event does not give the grounds for a death.
+const { start } = MembershipDriver.prototype
+MembershipDriver.prototype.start = function (this: MembershipDriver): Promise<void> {
+  const reporter = this.self.name
+  const nameOf = (peer: string): string =>
+    peer === this.self.peer ? reporter : (this.member(peer)?.record.name ?? peer)
+  this.subscribe((event) => {
+    if (event.kind === 'member-suspect') suspicions++
+    if (event.kind !== 'member-down') return
+    const { cause, accusers } = event.verdict ?? { cause: event.reason, accusers: [] }
+    departures.push({
+      at: Date.now(),
+      reporter,
+      subject: event.member.record.name,
+      cause,
+      accusers: accusers.map(nameOf)
+    })
+  })
+  return start.call(this)
+}
 
 async function startNode(name: string, bootstrap: string[]): Promise<Node> {
   const node = await createNode({ name, listen, bootstrap })
@@ -34,9 +57,7 @@ async function startNode(name: string, bootstrap: string[]): Promise<Node> {
     for await (const event of node.events()) {
       if (event.kind === 'peer-joined') resident.members++
       if (event.kind === 'agent-up') resident.agents++
-      if (event.kind !== 'peer-left') continue
-      resident.members--
-      departures.push(event.at)
+      if (event.kind === 'peer-left') resident.members--
     }
   })()
   return node
@@ -95,8 +116,9 @@ const calls = {
     return residents.every(({ hasPublication }) => hasPublication)
   },
 
-  async departures(): Promise<number[]> {
-    return departures
+  /** `views` has the number of members that each started node knows. */
+  async status(): Promise<{ departures: DepartureReport[]; suspicions: number; views: number[] }> {
+    return { departures, suspicions, views: residents.map(({ members }) => members) }
   },
 
   async usage(): Promise<{ cpuSeconds: number; peakMiB: number; connections: number; dials: number }> {

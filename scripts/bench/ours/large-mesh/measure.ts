@@ -2,28 +2,42 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { poll } from '../../harness/poll.ts'
 import { Forked } from '../../harness/process.ts'
+import { figure } from '../../harness/table.ts'
 import type { Job, Measurement } from '../../harness/types.ts'
+import { type DepartureReport, describeDepartures } from './departures.ts'
 import type { HostCalls } from './host.ts'
 
 const HOST = new URL('./host.ts', import.meta.url)
 const NODES_PER_PROCESS = 25
-const TIMEOUT_MS = 300_000
-const POLL = { interval: 250, timeout: TIMEOUT_MS }
+const TIMEOUT_MS = 600_000
+const POLL_INTERVAL_MS = 250
+/** How long a process gets to report its state after a phase has failed. */
+const STATUS_TIMEOUT_MS = 60_000
+
+export interface MeshRules {
+  /** False departures are counted and do not fail the run. */
+  allowsDepartures?: boolean
+  /** The longest that a phase may take, in ms. */
+  timeout?: number
+}
 
 class Mesh {
   readonly #hosts: Forked<HostCalls>[]
   /** The node names of each process. */
   readonly #names: string[][]
-  readonly #allowsDepartures: boolean
-  /** The departures that were reported before the crash. */
-  falseDepartures = 0
+  readonly #timeout: number
+  readonly #startedAt = Date.now()
+  /** The latest state of each process, including those that have ended. */
+  readonly #statuses: Awaited<ReturnType<HostCalls['status']>>[] = []
+  /** When each killed node was killed, in wall-clock ms. */
+  readonly #killedAt = new Map<string, number>()
 
-  constructor(size: number, allowsDepartures: boolean) {
-    this.#allowsDepartures = allowsDepartures
+  constructor(size: number, timeout: number) {
+    this.#timeout = timeout
     const processes = Math.max(2, Math.ceil(size / NODES_PER_PROCESS))
     const names = Array.from({ length: size }, (_, i) => `node-${i}`)
     this.#names = Array.from({ length: processes }, (_, host) => names.filter((_, i) => i % processes === host))
-    this.#hosts = this.#names.map(() => new Forked<HostCalls>(HOST, TIMEOUT_MS))
+    this.#hosts = this.#names.map(() => new Forked<HostCalls>(HOST, timeout))
   }
 
   get processes(): number {
@@ -32,6 +46,20 @@ class Mesh {
 
   get size(): number {
     return this.#names.flat().length
+  }
+
+  get falseDepartures(): DepartureReport[] {
+    return this.#departures.filter(({ subject, at }) => at < (this.#killedAt.get(subject) ?? Infinity))
+  }
+
+  /** The seconds until each survivor reported each killed node, in ascending order. */
+  get detections(): number[] {
+    const delays = this.#departures.map(({ subject, at }) => (at - (this.#killedAt.get(subject) ?? Infinity)) / 1e3)
+    return delays.filter((seconds) => seconds >= 0).sort((a, b) => a - b)
+  }
+
+  get #departures(): DepartureReport[] {
+    return this.#statuses.flatMap(({ departures }) => departures)
   }
 
   each<T>(call: (host: HostCalls, index: number) => Promise<T>): Promise<T[]> {
@@ -49,20 +77,46 @@ class Mesh {
     }
   }
 
-  /** Returns the wall-clock and CPU seconds of `run`. Fails on a departure, unless those are allowed. */
+  /** Returns the wall-clock and CPU seconds of `run`. Prints the state of the mesh, even if `run` fails. */
   async phase(name: string, run: () => Promise<unknown>): Promise<{ seconds: number; cpuSeconds: number }> {
     await this.each((host) => host.profile(name))
     const before = await this.usage()
-    const from = performance.now()
-    await run()
-    const seconds = (performance.now() - from) / 1e3
+    const seconds = await this.#timed(name, run)
     const after = await this.usage()
     await this.each((host) => host.profile())
-    const { length } = (await this.each((host) => host.departures())).flat()
-    this.falseDepartures = length
-    if (length > 0 && !this.#allowsDepartures)
-      throw new Error(`The nodes reported ${length} false departures in the ${name} phase.`)
-    return { seconds, cpuSeconds: after.cpuSeconds - before.cpuSeconds }
+    const cpuSeconds = after.cpuSeconds - before.cpuSeconds
+    console.error(`    ${figure(cpuSeconds)} CPU s, ${figure(after.peakMiB)} peak MiB, ${after.dials} dials so far`)
+    return { seconds, cpuSeconds }
+  }
+
+  async #timed(name: string, run: () => Promise<unknown>): Promise<number> {
+    const from = performance.now()
+    const [result] = await Promise.allSettled([within(this.#timeout, `The ${name} phase`, run())])
+    const seconds = (performance.now() - from) / 1e3
+    const hasFailed = result.status === 'rejected'
+    const silent = await this.#collect(hasFailed ? STATUS_TIMEOUT_MS : this.#timeout)
+    console.error(`  ${name} ${hasFailed ? 'FAILED after' : 'took'} ${figure(seconds)} s: ${this.#summary()}`)
+    if (silent > 0) console.error(`    These counts are incomplete, because ${silent} processes did not answer.`)
+    if (hasFailed) throw result.reason
+    if (silent > 0) throw new Error(`${silent} processes did not report their departures after the ${name} phase.`)
+    return seconds
+  }
+
+  /** Returns the number of processes that did not answer. */
+  async #collect(timeout: number): Promise<number> {
+    const results = await Promise.allSettled(
+      this.#hosts.map(async ({ calls }, i) => {
+        this.#statuses[i] = await within(timeout, 'The status call', calls.status())
+      })
+    )
+    return results.filter(({ status }) => status === 'rejected').length
+  }
+
+  #summary(): string {
+    const views = this.#statuses.slice(0, this.processes).flatMap(({ views }) => views)
+    const suspicions = this.#statuses.reduce((sum, status) => sum + status.suspicions, 0)
+    const known = views.length > 0 ? ` and know ${Math.min(...views)} to ${Math.max(...views)} others` : ''
+    return `${views.length} nodes run${known}; ${suspicions} suspicions and ${this.falseDepartures.length} false departures so far`
   }
 
   /** All nodes join through one bootstrap node. Each process starts `inFlight` at a time. */
@@ -84,20 +138,20 @@ class Mesh {
     await this.#until('the publication to reach every node', (host) => host.hasPublication())
   }
 
-  /** Kills a process. Returns the seconds until each survivor reported each of its nodes. */
-  async crash(): Promise<number[]> {
-    const killed = this.#names.pop()!.length
-    const from = Date.now()
+  /** Kills a process, and waits until every survivor has reported its nodes. */
+  async crash(): Promise<void> {
+    for (const name of this.#names.pop()!) this.#killedAt.set(name, Date.now())
     await this.#hosts.pop()!.kill()
-    await this.#converge()
-    const departures = (await this.each((host) => host.departures())).flat().filter((at) => at >= from)
-    const surplus = departures.length - killed * this.size
-    if (surplus !== 0 && !this.#allowsDepartures)
-      throw new Error(`The nodes reported ${surplus} false departures after the crash.`)
-    return departures.map((at) => (at - from) / 1e3)
+    await this.#timed('crash', () => this.#converge())
+  }
+
+  /** Reports of killed nodes beyond one per survivor. Each means that a dead node had returned to a view. */
+  get repeatedDepartures(): number {
+    return Math.max(0, this.detections.length - this.#killedAt.size * this.size)
   }
 
   end(): void {
+    for (const line of describeDepartures(this.falseDepartures, this.#startedAt)) console.error(`  ${line}`)
     for (const host of this.#hosts) host.end()
   }
 
@@ -106,17 +160,30 @@ class Mesh {
   }
 
   #until(what: string, holds: (host: HostCalls) => Promise<boolean>): Promise<unknown> {
-    return poll(what, async () => (await this.each(holds)).every(Boolean), POLL)
+    return poll(what, async () => (await this.each(holds)).every(Boolean), {
+      interval: POLL_INTERVAL_MS,
+      timeout: this.#timeout
+    })
   }
+}
+
+function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {
+  const late = Promise.withResolvers<never>()
+  const timer = setTimeout(() => late.reject(new Error(`${what} timed out after ${ms} ms.`)), ms)
+  return Promise.race([work, late.promise]).finally(() => clearTimeout(timer))
 }
 
 /**
  * `cpuSeconds` covers starting the nodes and joining, until every view is complete. It excludes loading the modules.
- * The idle phase lasts `seconds.measured`, after `seconds.warmUp` in which unused connections close. A false
- * departure fails the measurement, unless a process starts several nodes at once.
+ * The idle phase lasts `seconds.measured`, after `seconds.warmUp` in which unused connections close. Each phase
+ * prints its figures to standard error, so that a later failure does not lose them.
  */
-export async function measureLargeMesh({ size, inFlight, seconds }: Job): Promise<Measurement> {
-  const mesh = new Mesh(size, inFlight > 1)
+export async function measureLargeMesh(
+  { size, inFlight, seconds }: Job,
+  { allowsDepartures = false, timeout = TIMEOUT_MS }: MeshRules
+): Promise<Measurement> {
+  const mesh = new Mesh(size, timeout)
+  console.error(`\n${size} nodes in ${mesh.processes} processes; node-N runs in process N mod ${mesh.processes}`)
   try {
     const loading = (await mesh.usage()).cpuSeconds / mesh.processes
     const join = await mesh.phase('join', () => mesh.join(inFlight))
@@ -125,11 +192,13 @@ export async function measureLargeMesh({ size, inFlight, seconds }: Job): Promis
     const settling = await mesh.phase('settling', () => delay(seconds!.warmUp * 1e3))
     const idle = await mesh.phase('idle', () => delay(seconds!.measured * 1e3))
     const { peakMiB, connections } = await mesh.usage()
-    const detections = (await mesh.crash()).sort((a, b) => a - b)
+    await mesh.crash()
+    const { detections, falseDepartures, repeatedDepartures } = mesh
     const extra = {
       'idle % of a core': (100 * idle.cpuSeconds) / idle.seconds / size,
       'connections/join': dials / size,
-      'false departures': mesh.falseDepartures,
+      'false departures': falseDepartures.length,
+      'repeated departures': repeatedDepartures,
       's to converge': join.seconds,
       'CPU s to load a process': loading,
       'traffic CPU s/node': traffic.cpuSeconds / size,
@@ -138,6 +207,12 @@ export async function measureLargeMesh({ size, inFlight, seconds }: Job): Promis
       'median s to detect a crash': detections[detections.length >> 1]!,
       'longest s to detect a crash': detections.at(-1)!
     }
+    const figures = Object.entries({ 'CPU s/join': join.cpuSeconds / size, ...extra })
+    console.error(`  ${figures.map(([name, value]) => `${name} ${figure(value)}`).join(', ')}`)
+    if (falseDepartures.length + repeatedDepartures > 0 && !allowsDepartures)
+      throw new Error(
+        `The nodes reported ${falseDepartures.length} false and ${repeatedDepartures} repeated departures.`
+      )
     return { messages: size, ...join, peakMiB, extra }
   } finally {
     mesh.end()
