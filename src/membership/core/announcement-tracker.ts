@@ -29,10 +29,13 @@ export class AnnouncementTracker {
     sink.push({ kind: 'progress' })
   }
 
-  /** True once the first bootstrap dials have ended, and every contact has exchanged views, declined or hung up. */
+  /** True once the first bootstrap dials have ended, and every contact has exchanged views, declined or timed out. */
   get isSettled(): boolean {
     const contacts = this.#view.contacts.values()
-    return !this.#dialer.joining && contacts.every((contact) => contact.exchanged || contact.declined || contact.hungUp)
+    return (
+      !this.#dialer.joining &&
+      contacts.every((contact) => contact.exchanged || contact.declined || contact.unresponsive)
+    )
   }
 
   /**
@@ -61,7 +64,7 @@ export class AnnouncementTracker {
       const contact = contacts.get(member.peer)
       if (contact === undefined) {
         if (!sparse && now - member.since < options.failureTimeout) return 0
-      } else if (!contact.declined && !contact.hungUp) version = Math.min(version, contact.acked)
+      } else if (!contact.declined && !contact.unresponsive) version = Math.min(version, contact.acked)
     }
     return version
   }
@@ -69,6 +72,6 @@ export class AnnouncementTracker {
   /** True once every contact has acknowledged the leave notice. */
   get hasLeft(): boolean {
     const { contacts, leaving } = this.#view
-    return leaving && [...contacts.values()].every((contact) => contact.confirmed || contact.hungUp)
+    return leaving && [...contacts.values()].every((contact) => contact.confirmed || contact.unresponsive)
   }
 }

@@ -4,6 +4,7 @@ import type { Ack, Delta, Digest, OverlayMessage } from '../../../protocols/over
 import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
 import { answer, digestOf, hashOf } from './exchange.ts'
+import { recordDelay } from './slowness.ts'
 import type { Contact } from './view/contact.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -130,6 +131,7 @@ export function onDelta(view: MembershipView, contact: Contact, delta: Delta): v
   for (const item of delta.items) applyItem(view, item, contact.peer)
   if (delta.last && !contact.received) {
     contact.received = true
+    recordDelay(view, contact.since, contact)
     view.sink.push({ kind: 'progress' })
   }
   if (!delta.last && !delta.items.some((item) => item.peer === contact.peer)) return

@@ -1,5 +1,6 @@
 /** Measures how long a member has been silent, and decides whether this node must watch it. */
 
+import { isInGrace } from './slowness.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -14,11 +15,11 @@ export function pingInterval(view: MembershipView): number {
   return view.options.failureTimeout / 5
 }
 
-/** Time in ms since the last evidence that the member is alive, or 0 if it is neither connected nor watched. */
+/** Time in ms since the last evidence that the member is alive, or 0 if its silence does not count. */
 export function silence(view: MembershipView, member: MemberEntry): number {
   const contact = view.contacts.get(member.peer)
   if (contact === undefined) return member.watched ? view.steady - member.evidenceAt : 0
-  return view.steady - Math.max(contact.silentSince, member.evidenceAt)
+  return isInGrace(view, contact) ? 0 : view.steady - Math.max(contact.silentSince, member.evidenceAt)
 }
 
 /** True if no contact has sent anything recently. */
@@ -65,7 +66,7 @@ export function met(view: MembershipView, member: MemberEntry): void {
 /** Records a successful indirect probe. `probe` is the request's sequence number. */
 export function indirectProbeSucceeded(view: MembershipView, member: MemberEntry, probe: number): void {
   member.evidenceAt = view.steady
-  if (member.probe === probe) member.watched = false
+  if (member.probe === probe) unwatch(view, member)
 }
 
 /**
@@ -74,5 +75,11 @@ export function indirectProbeSucceeded(view: MembershipView, member: MemberEntry
  */
 export function answered(view: MembershipView, member: MemberEntry, accusedByUs: boolean): void {
   member.evidenceAt = view.steady
-  if (accusedByUs && view.loose) member.watched = false
+  if (accusedByUs && view.loose) unwatch(view, member)
+}
+
+/** In a partial mesh, the member is now left to its own neighbours. */
+function unwatch(view: MembershipView, member: MemberEntry): void {
+  member.watched = false
+  if (view.loose) member.lost = undefined
 }

@@ -11,6 +11,7 @@ import { expectHeartbeat, Heartbeats } from './failures/heartbeats.ts'
 import { LocalHealth } from './failures/local-health.ts'
 import { hasDirectContact, met, watch } from './liveness.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
+import { isSlow } from './slowness.ts'
 import type { Member } from './types.ts'
 import { MembershipView } from './view/view.ts'
 
@@ -248,6 +249,10 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     const member = view.known.get(peer)
     if (member !== undefined && !contact.parting && hasDirectContact(view, member))
       member.closedInContactAt = view.steady
+    if (member?.isLive && contact.received) {
+      const pace = isSlow(view, contact) ? 'slow' : 'punctual'
+      member.lost = contact.parting ? undefined : pace
+    }
     view.contacts.delete(peer)
     if (member !== undefined && !contact.parting) watch(view, member)
     this.#dialer.disconnected(peer)
@@ -271,6 +276,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         onDigest(view, contact, message)
         break
       case 'summary':
+        // The peer is in a full mesh, where it sends no heartbeats.
+        contact.heartbeatDue = Number.POSITIVE_INFINITY
         onSummary(view, contact, message.hash)
         break
       case 'heartbeat':

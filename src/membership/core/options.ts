@@ -4,7 +4,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 export interface MembershipOptions {
   /**
    * The longest time for which a silent member is considered alive. A half-open connection is closed after the same
-   * time. A member that was never connected first gets a grace period six times as long. Default 5,000.
+   * time. A member that was never connected first gets a grace period six times as long. See `slowness.ts` for slow
+   * members. Default 5,000.
    */
   failureTimeout: number
   /** Members asked to probe a silent member. Default 3 (SWIM paper, p. 7; memberlist's `IndirectChecks`). */

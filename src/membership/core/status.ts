@@ -2,14 +2,16 @@
 
 import type { Claim } from '../../../protocols/overlay/messages.ts'
 import { answered, hasDirectContact, STAGE } from './liveness.ts'
+import { GRACE_TIMEOUTS, isCongested, isSlow, recordDelay } from './slowness.ts'
 import { suspicionTimeout } from './suspicion.ts'
+import type { Verdict } from './types.ts'
 import { isLive, outranks } from './view/claim.ts'
-import type { MemberEntry } from './view/member-entry.ts'
+import type { MemberEntry, Suspicion } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
 
 /** Additional accusers needed to reach the shortest suspicion timeout (memberlist: multiplier 4, minus 2). */
 const CONFIRMATIONS = 2
-/** Failure timeouts after which a suspicion expires although none of its accusers has reported a death. */
+/** Failure timeouts after which a suspicion expires without first-hand evidence. */
 const HEARSAY_TIMEOUTS = 2
 /** Failure timeouts for which a suspicion must have lasted before a sparse overlay accepts a report of the death. */
 const REFUTATION_TIMEOUTS = 0.1
@@ -19,17 +21,19 @@ function adoptClaim(view: MembershipView, member: MemberEntry, claim: Claim, acc
   const wasLive = member.isLive
   const accusedByUs = member.suspicion?.accusers.has(view.own.peer) === true
   member.refutation = claim.refutation
-  member.suspicion = undefined
   if (!isLive(claim.state)) {
-    if (wasLive) view.remove(member, claim.state === 'left' ? 'left' : 'dead')
+    if (claim.state === 'left') view.remove(member, 'left')
+    else view.remove(member, 'dead', verdictOn(member, 'reported'))
     member.state = claim.state
     return
   }
+  if (member.suspicion !== undefined) recordDelay(view, member.suspicion.raisedAt)
+  member.suspicion = undefined
   member.state = claim.state
   if (claim.state === 'alive') answered(view, member, accusedByUs)
   if (!wasLive && !view.revive(member)) return
   if (claim.state === 'suspect') {
-    member.suspicion = { since: view.steady, accusers: new Set([accuser]) }
+    member.suspicion = { since: view.steady, raisedAt: view.now, accusers: new Set([accuser]) }
     view.doubted.add(member)
     view.emit({ kind: 'member-suspect', member })
   }
@@ -43,7 +47,8 @@ export function applyClaim(
   accuser: string | undefined,
   from: string
 ): void {
-  if (claim.state === 'suspect') confirm(view, member, claim, accuser ?? from, from)
+  // A claim without an accuser comes from an exchange of views. Its sender only repeats what it has heard.
+  if (claim.state === 'suspect' && accuser !== undefined) confirm(view, member, claim, accuser, from)
   if (!outranks(claim, member)) return
   // A doubtful report of a death becomes a suspicion, which the member can refute. The member's own leave notice is
   // accepted as it is.
@@ -88,22 +93,57 @@ export function accuse(view: MembershipView, member: MemberEntry): void {
   view.queueUpdate(member.peer, { from: own, accuser: own, toAllContacts: true })
 }
 
+/**
+ * Whether this node's own evidence justifies the short suspicion timeout. That takes a working connection that has
+ * closed or fallen silent, because dials and handshakes also fail when either side is merely busy.
+ */
+export function isFirstHand(view: MembershipView, member: MemberEntry): boolean {
+  const contact = view.contacts.get(member.peer)
+  if (contact === undefined ? member.lost === undefined : !contact.received) return false
+  if (!view.sparse) return true
+  // In a sparse overlay a refutation may have many hops to go. The accusers get it first, and will report a death.
+  const accusers = member.suspicion?.accusers
+  if (!accusers?.has(view.own.peer)) return false
+  const wasSlow = contact === undefined ? member.lost === 'slow' : isSlow(view, contact)
+  return accusers.size > CONFIRMATIONS || !(wasSlow || isCongested(view))
+}
+
+function hasExpired(view: MembershipView, member: MemberEntry, { since, raisedAt, accusers }: Suspicion): boolean {
+  const unit = view.options.failureTimeout
+  const age = view.steady - since
+  if (isFirstHand(view, member)) {
+    const expected = Math.min(CONFIRMATIONS, view.live - 1)
+    return age >= suspicionTimeout(accusers.size - 1, expected, STAGE.shortest * unit, STAGE.longest * unit)
+  }
+  return age >= HEARSAY_TIMEOUTS * unit && view.now >= Math.min(view.slowUntil, raisedAt + GRACE_TIMEOUTS * unit)
+}
+
 /** Declares a member dead when its suspicion expires. If its frames still arrive, the suspicion restarts instead. */
 export function expireSuspicion(view: MembershipView, member: MemberEntry): void {
   const { suspicion } = member
-  if (suspicion === undefined) return
-  const unit = view.options.failureTimeout
-  const expected = Math.min(CONFIRMATIONS, view.live - 1)
-  const wait = suspicionTimeout(suspicion.accusers.size - 1, expected, STAGE.shortest * unit, STAGE.longest * unit)
-  // In a sparse overlay a refutation may have many hops to go. The accusers get it first, and will report a death.
-  const isHearsay = view.sparse && !suspicion.accusers.has(view.own.peer)
-  if (view.steady - suspicion.since < (isHearsay ? HEARSAY_TIMEOUTS * unit : wait)) return
-  if (hasDirectContact(view, member)) suspicion.since = view.steady
-  else {
-    const { incarnation, refutation } = member
-    adoptClaim(view, member, { incarnation, refutation, state: 'dead' }, view.own.peer)
-    if (view.contacts.has(member.peer)) view.sink.push({ kind: 'hang-up', peer: member.peer })
-  }
+  if (suspicion === undefined || !hasExpired(view, member, suspicion)) return
+  if (hasDirectContact(view, member)) {
+    suspicion.since = view.steady
+    spreadOwnClaim(view, member)
+  } else declareDead(view, member, suspicion.accusers.has(view.own.peer) ? causeOf(view, member) : 'unrefuted')
+}
+
+function causeOf(view: MembershipView, member: MemberEntry): Verdict['cause'] {
+  if (view.contacts.get(member.peer)?.received) return 'silent'
+  return member.lost === undefined ? 'unreachable' : 'disconnected'
+}
+
+export function declareDead(view: MembershipView, member: MemberEntry, cause: Verdict['cause']): void {
+  view.remove(member, 'dead', verdictOn(member, cause))
+  if (view.contacts.has(member.peer)) view.sink.push({ kind: 'hang-up', peer: member.peer })
+  spreadOwnClaim(view, member)
+}
+
+function verdictOn(member: MemberEntry, cause: Verdict['cause']): Verdict {
+  return { cause, accusers: [...(member.suspicion?.accusers ?? [])] }
+}
+
+function spreadOwnClaim(view: MembershipView, member: MemberEntry): void {
   const own = view.own.peer
   view.queueUpdate(member.peer, { from: own, accuser: own, urgent: true, toAllContacts: view.sparse })
 }

@@ -40,10 +40,22 @@ export interface Member {
 /** Why a member is no longer in the view. */
 export type Departure = 'left' | 'dead' | 'replaced' | 'evicted'
 
+/** The grounds on which this node considers a member dead. */
+export interface Verdict {
+  /**
+   * `silent`: its open connection carried nothing. `disconnected`: its connection closed. `unreachable`: a dial,
+   * handshake or probe failed. `unrefuted`: another node's suspicion expired here. `isolated`: this node heard from no
+   * peer. `reported`: another node declared it dead.
+   */
+  cause: 'silent' | 'disconnected' | 'unreachable' | 'unrefuted' | 'isolated' | 'reported'
+  /** The peers that were known to suspect it. */
+  accusers: string[]
+}
+
 export type MembershipEvent =
   /** One `entry` event per entry follows, although `member.entries` may already contain them. */
   | { kind: 'member-up'; member: Member }
   /** The member left, was declared dead, restarted or was evicted from a full view. */
-  | { kind: 'member-down'; member: Member; reason: Departure }
+  | { kind: 'member-down'; member: Member; reason: Departure; verdict?: Verdict }
   | { kind: 'member-suspect'; member: Member }
   | { kind: 'entry'; member: Member; entry: Entry; before: Entry | undefined }

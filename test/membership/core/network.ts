@@ -24,6 +24,12 @@ export interface NetworkOptions {
   lacksHeartbeats?: (peer: string) => boolean
   /** Ticks are due at multiples of their interval, as on the system clock. A late tick then shortens the next wait. */
   alignsTicks?: boolean
+  /** The ms that a dial takes in addition to the delay. */
+  dialTime?: (from: string, to: string) => number
+  /** The ms after connecting in which the streams open. No frame arrives before that. */
+  setupTime?: (from: string, to: string) => number
+  /** Dials that fail although the target runs. */
+  refuses?: (from: string, to: string) => boolean
 }
 
 export interface SimulatedNode {
@@ -260,14 +266,19 @@ export class Network {
   #dial(node: SimulatedNode, target: string): void {
     const peer = target.slice(target.lastIndexOf('/') + 1)
     this.dials.push([node.peer, target])
-    this.#later(node, () => {
-      const reachable = this.nodes.get(peer)?.up === true && !this.#isCut(node.peer, peer)
+    const { dialTime, refuses } = this.options
+    const finish = (): void => {
+      const reachable =
+        this.nodes.get(peer)?.up === true && !this.#isCut(node.peer, peer) && !refuses?.(node.peer, peer)
       if (reachable) this.connect(node.peer, peer)
       this.feed(node, { kind: 'dialled', target, reached: reachable ? peer : undefined })
-    })
+    }
+    this.#later(node, finish, dialTime?.(node.peer, peer))
   }
 
   connect(a: string, b: string): void {
+    const setup = this.#connections.has(pair(a, b)) ? 0 : (this.options.setupTime?.(a, b) ?? 0)
+    if (setup > 0) for (const direction of [`${a}>${b}`, `${b}>${a}`]) this.#arrivals.set(direction, this.now + setup)
     // A dial that meets a half-open connection replaces it.
     this.#connections.add(pair(a, b))
     this.#feedTo(a, { kind: 'connected', peer: b })
@@ -286,9 +297,9 @@ export class Network {
     }
   }
 
-  #later(node: SimulatedNode, run: () => void): void {
+  #later(node: SimulatedNode, run: () => void, wait = 0): void {
     const { life } = node
-    this.#events.at(this.now + this.#delay(), () => node.up && node.life === life && run())
+    this.#events.at(this.now + wait + this.#delay(), () => node.up && node.life === life && run())
   }
 
   #delay(): number {

@@ -2,40 +2,9 @@ import assert from 'node:assert/strict'
 import type { DeltaItem } from '../../../protocols/overlay/messages.ts'
 import { LocalHealth } from '../../../src/membership/core/failures/local-health.ts'
 import { seeded } from '../../base/core/seeded.ts'
-import { Network, type NetworkOptions } from './network.ts'
-import { assertConverges, eachSeed, names, someOf } from './seeds.ts'
-
-const PEERS = names(16)
-const FAILURE_TIMEOUT = 5_000
-
-/** A settled ring in which each node has six neighbours. The nodes tick at different times. */
-function ring(options: NetworkOptions): Network {
-  const network = new Network({ delay: [1, 10], ...options })
-  for (const peer of PEERS) {
-    network.feed(network.start(peer), { kind: 'sparse', sparse: true })
-    network.run(network.random() * 500)
-  }
-  for (const [i, peer] of PEERS.entries()) {
-    for (const step of [1, 2, 5]) network.connect(peer, PEERS[(i + step) % PEERS.length]!)
-  }
-  assertConverges(network, 10_000, 'at the start')
-  network.run(20_000 + network.random() * 3_000)
-  return network
-}
-
-const eventsOf = (network: Network, kind: string) =>
-  network.live().flatMap(({ events }) => events.filter((event) => event.kind === kind))
-
-/** The ms until each survivor has reported each victim. Their connections stay half-open. */
-function detectionTimes(network: Network, victims: string[]): number[] {
-  network.partition(PEERS.filter((peer) => !victims.includes(peer)))
-  for (const victim of victims) network.crash(victim)
-  const from = network.now
-  network.run(2 * FAILURE_TIMEOUT)
-  const times = eventsOf(network, 'member-down').map(({ at }) => at - from)
-  assert.equal(times.length, victims.length * network.live().length)
-  return times
-}
+import { Network } from './network.ts'
+import { detectionTimes, eventsOf, FAILURE_TIMEOUT, PEERS, ring } from './ring.ts'
+import { assertConverges, eachSeed, someOf } from './seeds.ts'
 
 describe('membership in a sparse overlay', () => {
   it('sends about two frames a second while idle', () => {

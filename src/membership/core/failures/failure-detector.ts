@@ -1,11 +1,13 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
-import { allContactsSilent, indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
+import { indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
+import { isInGrace, recordDelay } from '../slowness.ts'
 import { accuse, expireSuspicion } from '../status.ts'
 import type { Contact } from '../view/contact.ts'
 import type { MemberEntry } from '../view/member-entry.ts'
 import type { MembershipView } from '../view/view.ts'
 import { distrustHeartbeats } from './heartbeats.ts'
+import { Isolation } from './isolation.ts'
 
 /** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
 const RTT_MAX_AGE_INTERVALS = 10
@@ -37,6 +39,7 @@ interface Probe {
  */
 export class FailureDetector {
   readonly #view: MembershipView
+  readonly #isolation: Isolation
   readonly #probes = new Map<string, Probe[]>()
   #probeCount = 0
   #seq = 0
@@ -48,6 +51,7 @@ export class FailureDetector {
 
   constructor(view: MembershipView) {
     this.#view = view
+    this.#isolation = new Isolation(view)
   }
 
   /** `lag` is how late the tick was, in ms. */
@@ -57,6 +61,7 @@ export class FailureDetector {
     if (view.sparse && lag > view.options.failureTimeout) this.#rejoinBy = view.steady + view.options.failureTimeout
     if (view.doubted.size > 0) distrustHeartbeats(view)
     for (const contact of view.contacts.values()) this.#checkContact(contact)
+    this.#isolation.tick()
     for (const member of view.doubted) this.#checkMember(member)
     if (view.steady - this.#roundAt < pingInterval(view)) return
     this.#roundAt = view.steady
@@ -72,7 +77,10 @@ export class FailureDetector {
   /** Records traffic from the peer and answers the probes that wait for it. */
   heard(contact: Contact): void {
     contact.heardAt = this.#view.steady
-    contact.hungUp = false
+    contact.lastFrameAt = this.#view.now
+    contact.unresponsive = contact.hungUp = false
+    recordDelay(this.#view, contact.heartbeatDue, contact)
+    this.#isolation.heard()
     const probes = this.#probes.get(contact.peer)
     if (probes === undefined) return
     this.#probes.delete(contact.peer)
@@ -136,7 +144,8 @@ export class FailureDetector {
     const isQuiet = idle >= pingInterval(view) && view.steady >= contact.pingAt
     const unmeasured = view.steady - contact.rttAt >= rttMaxAge(contact, view.sparse) * pingInterval(view)
     if ((isQuiet || unmeasured) && view.steady - contact.pingedAt >= pingInterval(view)) this.#ping(contact)
-    if (idle >= view.options.failureTimeout && !contact.hungUp) {
+    contact.unresponsive = idle >= view.options.failureTimeout
+    if (contact.unresponsive && !contact.hungUp && !isInGrace(view, contact)) {
       contact.hungUp = true
       view.sink.push({ kind: 'hang-up', peer: contact.peer })
     }
@@ -165,17 +174,11 @@ export class FailureDetector {
 
   /**
    * Starts watching one random unconnected member. In a partial mesh this is left to the member's neighbours, because
-   * our helpers would rarely be connected to it. If all our contacts are silent, every unconnected member is watched,
-   * including new ones.
+   * our helpers would rarely be connected to it.
    */
   #watchOthers(): void {
     const view = this.#view
-    if (view.steady < this.#rejoinBy) return
-    if (allContactsSilent(view)) {
-      for (const member of view.known.values()) if (!view.contacts.has(member.peer)) watch(view, member)
-      return
-    }
-    if (view.loose || view.steady < this.#completeBy) return
+    if (this.#isolation.active || view.loose || view.steady < this.#completeBy) return
     const settled = view.now - NEW_MEMBER_GRACE_TIMEOUTS * view.options.failureTimeout
     const unwatched = [...view.known.values()].filter(
       (m) => m.isLive && !m.watched && (m.settled || m.since < settled) && !view.contacts.has(m.peer)

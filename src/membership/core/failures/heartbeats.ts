@@ -51,7 +51,9 @@ export class Heartbeats {
  */
 export function expectHeartbeat(view: MembershipView, contact: Contact, next: number): void {
   const tick = tickInterval(view.options)
-  const due = view.steady + Math.min(next, MAX_SLOTS * TICKS_PER_SLOT * tick)
+  const wait = Math.min(next, MAX_SLOTS * TICKS_PER_SLOT * tick)
+  const due = view.steady + wait
+  contact.heartbeatDue = view.now + wait
   contact.heartbeatAt = view.steady
   contact.pingAt = due + tick
   contact.excusedUntil = due - tick - pingInterval(view)

@@ -11,8 +11,13 @@ export class Contact {
   readonly peer: string
   /** When it connected, in monotonic ms. */
   readonly since: number
-  /** Monotonic ms of the last frame received. */
+  /** When its last frame arrived, in steady ms and in monotonic ms. */
   heardAt: number
+  lastFrameAt: number
+  /** When it has promised its next heartbeat, in monotonic ms. */
+  heartbeatDue = Number.POSITIVE_INFINITY
+  /** It has been late, and counts as slow until this monotonic time. */
+  slowUntil = Number.NEGATIVE_INFINITY
   /** When its latest heartbeat arrived, in steady ms. */
   heartbeatAt = Number.NEGATIVE_INFINITY
   /** Its silence does not count before this steady time, because its next heartbeat is not due. */
@@ -46,6 +51,8 @@ export class Contact {
    */
   received = false
   confirmed = false
+  /** It has been silent for the failure timeout, so no caller waits for its acknowledgements. */
+  unresponsive = false
   hungUp = false
   /** One side is closing the connection deliberately. */
   parting = false
@@ -54,6 +61,7 @@ export class Contact {
     this.peer = peer
     this.since = now
     this.heardAt = steady
+    this.lastFrameAt = now
   }
 
   /** The steady time from which its silence counts. It may be in the future. */

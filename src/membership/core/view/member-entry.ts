@@ -7,8 +7,10 @@ import { EntryLog } from './log.ts'
 
 /** A member under suspicion. */
 export interface Suspicion {
-  /** Steady ms. */
+  /** The start of its timeout, in steady ms. */
   since: number
+  /** Monotonic ms. */
+  raisedAt: number
   accusers: Set<string>
 }
 
@@ -39,6 +41,8 @@ export class MemberEntry implements Member, Claim {
   askedAt = Number.NEGATIVE_INFINITY
   /** True while this node counts its silence despite having no connection to it. */
   watched = false
+  /** Set if this node has lost a working connection to it. Says how it had been answering until then. */
+  lost: 'punctual' | 'slow' | undefined
   /** It has been watched before, so the grace period for new members no longer applies. */
   settled = false
   /** When this incarnation was first seen, in monotonic ms. */
@@ -65,6 +69,7 @@ export class MemberEntry implements Member, Claim {
     this.suspicion = undefined
     this.refill = undefined
     this.watched = false
+    this.lost = undefined
     return { record, state: isLive(state) ? 'dead' : state, version, entries }
   }
 

@@ -10,7 +10,7 @@ import type { Random, Sink } from '../../../base/core/machine.ts'
 import { pick } from '../../../base/core/pick.ts'
 import type { MembershipEffect } from '../effects.ts'
 import type { MembershipOptions } from '../options.ts'
-import type { MembershipEvent } from '../types.ts'
+import type { Departure, MembershipEvent, Verdict } from '../types.ts'
 import { isLive } from './claim.ts'
 import { Contact } from './contact.ts'
 import { Growth } from './growth.ts'
@@ -57,6 +57,8 @@ export class MembershipView {
   /** When the last update was queued, and when a summary last prompted an exchange, in steady ms. */
   changedAt = Number.NEGATIVE_INFINITY
   repairedAt = Number.NEGATIVE_INFINITY
+  /** A message has been late, so refutations may be late too until this monotonic time. */
+  slowUntil = Number.NEGATIVE_INFINITY
   /** Cached by `hashOf`. A received delta, an event, a flush and leaving clear it, which covers every change. */
   hash: number | undefined
   /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
@@ -176,7 +178,7 @@ export class MembershipView {
   }
 
   /** Marks a live member as down and drops its entries. */
-  remove(member: MemberEntry, reason: 'left' | 'dead' | 'replaced' | 'evicted'): void {
+  remove(member: MemberEntry, reason: Departure, verdict?: Verdict): void {
     if (!member.isLive) return
     this.live--
     this.doubted.delete(member)
@@ -189,7 +191,7 @@ export class MembershipView {
     // A member that outlives its connection for longer was still running.
     const endedInContact = this.steady - member.closedInContactAt <= this.options.failureTimeout
     const last = { ...member.clear(), ...(endedInContact && { endedInContact }) }
-    this.emit({ kind: 'member-down', member: last, reason })
+    this.emit({ kind: 'member-down', member: last, reason, ...(verdict && { verdict }) })
   }
 
   /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
