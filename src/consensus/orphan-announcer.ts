@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Membership } from '../membership/types.ts'
-import { CANDIDATE_PREFIX, ORPHANS_KEY } from '../routing/core/placed-names.ts'
+import { CANDIDATE_PREFIX, LINGER_MS, ORPHANS_KEY } from '../routing/core/placed-names.ts'
 import type { PlacedHosts } from '../routing/placed-hosts.ts'
 import type { GroupComponents } from './group.ts'
 import type { PlacementFailoverComponents, PlacementTable } from './placement-failover.ts'
@@ -26,6 +26,9 @@ export class OrphanAnnouncer {
   readonly #components: OrphanAnnouncerComponents
   readonly #leave: (() => void)[]
   #announced = ''
+  /** When each name leaves the list, in monotonic ms. It is infinite until the agent has a host again. */
+  #listedUntil = new Map<string, number>()
+  #expiry: Timer | undefined
   #pause = 0
   #timer: Timer | undefined
 
@@ -47,6 +50,7 @@ export class OrphanAnnouncer {
   stop(): void {
     for (const leave of this.#leave) leave()
     this.#timer?.cancel()
+    this.#expiry?.cancel()
   }
 
   #schedule(): void {
@@ -63,15 +67,29 @@ export class OrphanAnnouncer {
 
   /** The latest placements come first, because those of retired agents stay until they are removed. */
   #orphans(): string[] {
-    const { replica, mayHave } = this.#components
+    const { replica } = this.#components
     const placements = replica.query(MEMBERS, { placements: true }) as PlacementTable
     this.#pause = Math.floor(placements.length * PAUSE_MS_PER_PLACEMENT)
+    this.#review(placements)
     let bytes = 0
     return placements
-      .filter(([agent, { at }]) => !mayHave(agent, at))
+      .filter(([agent]) => this.#listedUntil.has(agent))
       .sort(([, a], [, b]) => b.since - a.since)
       .map(([agent]) => agent)
       .filter((agent) => (bytes += Buffer.byteLength(agent) + STRING_HEADER_BYTES) <= MAX_LIST_BYTES)
+  }
+
+  #review(placements: PlacementTable): void {
+    const { clock, mayHave } = this.#components
+    const now = clock.monotonic()
+    const before = this.#listedUntil
+    this.#listedUntil = new Map()
+    for (const [agent, { at }] of placements) {
+      const until = mayHave(agent, at) ? Math.min(before.get(agent) ?? now, now + LINGER_MS) : Infinity
+      if (until > now) this.#listedUntil.set(agent, until)
+    }
+    this.#expiry?.cancel()
+    if (this.#listedUntil.values().some(Number.isFinite)) this.#expiry = clock.after(LINGER_MS, () => this.#schedule())
   }
 
   #announce(names: readonly string[]): void {

@@ -7,8 +7,8 @@ export const CANDIDATE_PREFIX = 'placed/'
 /** The membership key under which a voter lists the placed agents whose host it does not see. */
 export const ORPHANS_KEY = 'placement-orphans'
 
-/** How long a name outlives a candidate. The voters have noticed the same departure by then. */
-const LINGER_MS = 10_000
+/** How long the two kinds of entry overlap, because a caller and a voter see a host come or go at different times. */
+export const LINGER_MS = 10_000
 const MAX_LINGERING = 10_000
 
 /** The membership key under which a node offers to host the agent. */
