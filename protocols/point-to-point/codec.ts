@@ -108,6 +108,11 @@ export function flowOf(name: string, type: string, urgency?: Urgency): string {
   return urgency === undefined ? `${name}\0${type}` : `${name}\0${type}\0${urgency}`
 }
 
+/** Returns the key that pauses one sender of a flow. */
+export function senderFlowOf(flow: string, sender: string): string {
+  return `${flow}\0\0${sender}`
+}
+
 export function encodeFlow(flow: string): Uint8Array {
   return Buffer.from(flow, 'utf8')
 }

@@ -3,6 +3,9 @@
 /** Point-to-point protocol id. The lane name is appended on the wire. */
 export const PROTOCOL = '/phoenix/point-to-point/1.0.0'
 
+/** Announces that a node obeys a `pause` for one sender of a flow. */
+export const SENDER_PAUSES_FEATURE = 'sender-pauses'
+
 export const Kind = {
   /** An at-most-once message. Counted. Body: header, data. */
   message: 0x10,

@@ -11,6 +11,7 @@ import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
 import { HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
+import { SENDER_PAUSES_FEATURE } from '../../protocols/point-to-point/constants.ts'
 import {
   COMPACT_FEATURE,
   LARGE_WINDOWS_FEATURE,
@@ -121,6 +122,7 @@ export class LinkTable implements Links, LinkOwner {
         COMPACT_FEATURE,
         REPLICATED_JOBS_FEATURE,
         LARGE_WINDOWS_FEATURE,
+        SENDER_PAUSES_FEATURE,
         WAIT_PROBES_FEATURE,
         HEARTBEATS_FEATURE
       ]

@@ -97,12 +97,13 @@ export class Resolver {
     type: string,
     constraints: RouteConstraints | undefined,
     found: () => void,
-    failed: (error: unknown) => void
+    failed: (error: unknown) => void,
+    sender: string
   ): void {
     const { router, clock } = this.#components
     if (router.throttled(name, type, clock.monotonic(), constraints)) {
       this.#components.throttled()
-      router.wait(name, type, constraints, found)
+      router.wait(name, type, constraints, found, false, sender)
     } else this.#found(name, constraints).then(found, failed)
   }
 

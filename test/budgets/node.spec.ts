@@ -47,6 +47,16 @@ describe("a heavy user of a node's budgets", () => {
     })
   }
 
+  it('keeps its order when all waiters are woken and queue again', () => {
+    const queue = new WaitQueue()
+    const woken: string[] = []
+    let ticket = 0
+    const wait = (name: string): unknown => queue.wait(++ticket, () => woken.push(name) && wait(name), false, name[0]!)
+    for (const name of ['h1', 'h2', 'h3', 'l1']) wait(name)
+    for (const _ of range(2)) queue.wakeAll(0)
+    assert.equal(woken.filter((name) => name !== 'l1').join(), 'h1,h2,h3,h1,h2,h3')
+  })
+
   it("does not keep a light caller's requests behind its own", () => {
     const queue = new WaitQueue()
     const woken: string[] = []
@@ -58,7 +68,7 @@ describe("a heavy user of a node's budgets", () => {
     for (const _ of range(6)) queue.wake(0)
     assert.deepEqual(woken, ['heavy 0', 'light 0', 'heavy 2', 'light 1', 'heavy 3', 'heavy 4'])
     for (const waiter of heavy) waiter.leave()
-    assert.deepEqual([queue.length, queue.first], [0, Number.POSITIVE_INFINITY])
+    assert.deepEqual([queue.length, queue.firstOf('heavy')], [0, Number.POSITIVE_INFINITY])
   })
 
   it("lets another key wait for a rate limit's tokens", async () => {

@@ -154,7 +154,7 @@ describe('a message that arrives at a full queue', () => {
     const sent: string[] = []
     const link = { closed: false, send: (kind: number) => void sent.push(kind === Kind.pause ? 'pause' : 'resume') }
     const come = (type: string, queue: PausedSenders, priority?: string): void => {
-      const message = { type, attributes: { routing: { target: 'worker' } }, routing: { priority } }
+      const message = { attributes: { type, routing: { target: 'worker', priority } } }
       new RemoteInbound(link as never, undefined, message as never, 0, 1, 0).pause(queue)
     }
     const [one, other] = [new PausedSenders(), new PausedSenders()]

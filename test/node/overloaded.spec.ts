@@ -45,6 +45,20 @@ describe('load shedding', () => {
     await time.run(Promise.all([sender.stop(), receiver.stop()]), 60_000)
   })
 
+  it('spares a light caller', async () => {
+    const { time, receiver, sender, load } = await fixture()
+    await time.run(receiver.agent('worker', { handle: { work: () => 0 } }), 60_000)
+    const [heavy, light] = await time.run(Promise.all([sender.agent('heavy'), sender.agent('light')]), 60_000)
+    load.late = LATE
+    for (let second = 0; second < 6; second++) {
+      for (let n = 0; n < 30; n++) heavy.request('worker', n, { type: 'work' }).catch(() => {})
+      await time.advance(1_000)
+      await time.run(light.request('worker', 0, { type: 'work' }), 60_000)
+    }
+    await assert.rejects(time.run(heavy.request('worker', 0, { type: 'work' }), 60_000), { code: 'ERR_OVERLOADED' })
+    await time.run(Promise.all([sender.stop(), receiver.stop()]), 60_000)
+  })
+
   it('delays a durable message without using up its retries', async () => {
     const { time, receiver, sender, load } = await fixture()
     const heard: unknown[] = []

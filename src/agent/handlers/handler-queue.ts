@@ -125,11 +125,12 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   /** Items that have not started. */
   abstract readonly takesCalls: boolean
   abstract get length(): number
+  abstract hasCaller(item: WorkItem): boolean
   /** Starts the item or queues it. */
   protected abstract accept(item: J): void
   /** Starts queued items while slots are free. */
   protected abstract startQueued(): void
-  /** Removes and returns the queued items that match, visiting them in the order in which they would start. */
+  /** Removes and returns the queued items that match, visiting them by urgency and then in arrival order. */
   protected abstract extract(matches: (item: J) => boolean): J[]
 
   /** Like `extract`, but includes the items that wait for their key. */

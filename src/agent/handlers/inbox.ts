@@ -3,7 +3,6 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { MeshError } from '../../../protocols/errors.ts'
 import { type HandlerKind, operationId } from '../../../protocols/jobs/operations.ts'
-import { BoundedQueue } from '../../base/core/flow/bounded-queue.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { sleep } from '../../base/deadline.ts'
 import type { CompiledContract } from '../../contracts/define.ts'
@@ -13,6 +12,7 @@ import { retryOptionsOf } from '../../messaging/options/options.ts'
 import { DEFAULT_TYPE } from '../../messaging/options/templates.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
+import { CallerQueue } from '../mailbox/caller-queue.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from '../types.ts'
 import { isCall, isMovable, reject, type WorkItem } from '../work-item.ts'
 import { DEFAULT_MAX_DURATION_MS } from './handler-queue.ts'
@@ -45,8 +45,8 @@ export class Inbox {
    * handlers registered together all get theirs. Unmatched messages are then rejected, or their senders would wait
    * forever.
    */
-  readonly #early: BoundedQueue<Inbound>
-  readonly #earlyCalls: BoundedQueue<ServedCall>
+  readonly #early: CallerQueue<Inbound>
+  readonly #earlyCalls: CallerQueue<ServedCall>
   #state: 'waiting' | 'opening' | 'open' = 'waiting'
   #held = false
   /** Starts the queues that `deferStart` has paused. */
@@ -64,8 +64,8 @@ export class Inbox {
     this.#defaults = defaults
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
     const limits = { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
-    this.#early = new BoundedQueue(limits, 'reject', () => {})
-    this.#earlyCalls = new BoundedQueue(limits, 'reject', () => {})
+    this.#early = new CallerQueue(limits)
+    this.#earlyCalls = new CallerQueue(limits)
   }
 
   /** The handlers' metrics. */

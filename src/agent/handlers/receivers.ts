@@ -19,7 +19,7 @@ import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import { Mailbox, type MailboxHost } from '../mailbox/mailbox.ts'
 import { type MailboxPlan, mailboxOf, withoutMailbox } from '../mailbox/mailbox-options.ts'
 import type { HandlerOptions, Receiver } from '../types.ts'
-import { isReturnable, reject } from '../work-item.ts'
+import { isReturnable, reject, type WorkItem } from '../work-item.ts'
 import { CANCELLED } from './active-handlers.ts'
 import { borrow } from './borrow.ts'
 import { ReceiveContext, type ReceiveHost } from './context.ts'
@@ -37,7 +37,7 @@ export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost,
 
 const ignore = (): void => {}
 
-/** Starts messages in arrival order, urgent ones first. At most `concurrency` run at once, and at most one per key. */
+/** Starts urgent messages first, and senders in turn. At most `concurrency` run at once, and at most one per key. */
 export class ReceiverQueue extends HandlerQueue<Inbound> {
   readonly takesCalls = false
   readonly #handler: (message: Message, context: ReceiveContext) => unknown
@@ -95,6 +95,10 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   protected override get suspended(): boolean {
     return this.#held || this.#exclusive?.lease?.suspect === true
+  }
+
+  hasCaller(item: WorkItem): boolean {
+    return this.#mailboxes.usual.hasCaller(item)
   }
 
   protected extract(matches: (inbound: Inbound) => boolean): Inbound[] {

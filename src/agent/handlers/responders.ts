@@ -7,8 +7,6 @@ import { asOutput } from '../../../protocols/envelope/values/plain-form.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import { UrgencyQueue } from '../../base/core/collections/urgency-queue.ts'
-import { BoundedQueue } from '../../base/core/flow/bounded-queue.ts'
-import { OVERLOAD, OverloadDetector } from '../../base/core/flow/overload.ts'
 import type { MailboxLimits } from '../../base/limits.ts'
 import type { Timer } from '../../base/ports.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
@@ -17,13 +15,15 @@ import type { ServedCall } from '../../messaging/calls/served-call.ts'
 import { retryOptionsOf } from '../../messaging/options/options.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../../messaging/trace-context.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
+import { type Caller, CallerQueue } from '../mailbox/caller-queue.ts'
 import type { HandlerOptions, RequestHandler } from '../types.ts'
-import { INTERRUPTED } from '../work-item.ts'
+import { INTERRUPTED, type WorkItem } from '../work-item.ts'
 import type { ActiveCall } from './active-handlers.ts'
 import { borrow } from './borrow.ts'
 import { CallContext, type ContextHost } from './context.ts'
 import { borrows, concurrencyOf, maxDurationOf } from './handler-options.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
+import { QueueDelays } from './queue-delays.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
 import type { Slot } from './slot.ts'
@@ -62,7 +62,12 @@ interface Waiting {
   readonly since: number
 }
 
-/** A bounded queue of requests, of which at most `concurrency` run at once. */
+interface Queued extends Waiting, Pick<ServedCall, 'peer' | 'message' | 'job'> {
+  /** Undefined for an urgent request. It skips the queue, so its delay does not measure it. */
+  caller: Caller | undefined
+}
+
+/** A bounded fair queue of requests, of which at most `concurrency` run at once. */
 export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly takesCalls = true
   /** What discovery reports if no contract declares the handler. */
@@ -73,10 +78,10 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #borrows: boolean
   readonly #host: ResponderHost
   readonly #stats: OperationStats
-  readonly #queue: UrgencyQueue<Waiting, BoundedQueue<Waiting>>
+  readonly #queue: UrgencyQueue<Queued, CallerQueue<Queued>>
   /** The replies that are blocked because their callers are not reading, oldest first. */
   readonly #unread = new Set<Waiting>()
-  #overload: OverloadDetector | undefined
+  #delays: QueueDelays | undefined
   #asynchronous: boolean
   /** Queued calls that were cancelled and are not removed yet. */
   #cancelled = 0
@@ -93,7 +98,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     this.#stats = host.work.requests
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
     const limits = { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
-    const queue = () => new BoundedQueue<Waiting>(limits, 'reject', () => {})
+    const queue = () => new CallerQueue<Queued>(limits)
     this.#queue = new UrgencyQueue(queue(), queue)
   }
 
@@ -107,6 +112,10 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   get #hasSlot(): boolean {
     return this.unusedSlots > 0 && this.pauses === 0
+  }
+
+  hasCaller(item: WorkItem): boolean {
+    return this.#queue.usual.hasCaller(item)
   }
 
   protected extract(matches: (call: ServedCall) => boolean): ServedCall[] {
@@ -142,16 +151,23 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       this.#run(call)
       return
     }
-    const { priority } = call.message.routing ?? {}
-    // The queue has drained, so earlier delay samples may be stale.
-    if (this.#queue.usual.length === 0) this.#overload?.idle(now)
-    else if (call.job === undefined && this.#overload?.sheds(priority)) {
-      call.fail(this.#host.shed(call.peer, priority))
+    if (this.#delays?.sheds(call, now) && call.job === undefined) {
+      call.fail(this.#host.shed(call.peer, call.message.routing?.priority))
       return
     }
     const slowsCaller = call.job === undefined && call.blocksLink === true
     const bytes = slowsCaller ? Math.ceil(call.bytes / BACKPRESSURE_FACTOR) : call.bytes
-    if (this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, bytes)) {
+    const queued: Queued = {
+      call,
+      since: now,
+      peer: call.peer,
+      message: call.message,
+      job: call.job,
+      caller: undefined
+    }
+    const queue = this.#queue.for(urgencyOf(call.message))
+    if (queue.push(queued, bytes)) {
+      if (queue === this.#queue.usual) queued.caller = queue.callerOf(queued)
       call.onCancel = this.#onQueuedCancel
       this.#host.recorder.queued(call.message)
       this.watchQueue()
@@ -316,11 +332,10 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     while (this.#hasSlot) {
       const next = this.#queue.shift()
       if (next === undefined) return
-      // Urgent requests skip the queue, so their delay does not measure it.
-      if (urgencyOf(next.call.message) === undefined) {
+      if (next.caller !== undefined) {
         const now = this.#host.clock.monotonic()
-        this.#overload ??= new OverloadDetector(OVERLOAD)
-        this.#overload.observe(now - next.since, now)
+        this.#delays ??= new QueueDelays(this.#queue.usual, this.concurrency)
+        this.#delays.observe(next.caller, now - next.since, now)
       }
       this.#run(next.call)
     }

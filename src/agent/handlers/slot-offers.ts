@@ -3,7 +3,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
-import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
+import { senderOf, urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Prefetch } from '../../delivery/core/prefetch.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
@@ -38,6 +38,8 @@ export interface OfferingQueue {
   /** How many more items it would take now. */
   readonly capacity: number
   readonly length: number
+  /** Whether the item's caller has items of normal priority queued. */
+  hasCaller(item: WorkItem): boolean
   replyAttributes(type: string): AttributeSet
   /** Takes an item that answers an offer. A `kept` item is not returned while the agent is open. */
   pushOffered(item: WorkItem, kept: boolean): void
@@ -48,8 +50,6 @@ export interface OpenReservation {
   readonly jobs: number
   /** 2 for critical items, 1 for high priority, -1 for low, otherwise 0. */
   readonly urgency: number
-  /** When the sender's oldest item began to wait, in this node's monotonic ms. */
-  readonly since: number
   readonly queues: readonly OfferingQueue[]
   /** How many more queued items may start first. */
   overtakes: number
@@ -75,7 +75,7 @@ export interface SlotOffersComponents {
 
 /**
  * The worker's side of late binding (`protocols/jobs`). A busy worker returns unstarted items, their senders reserve at
- * every worker, and a worker offers each free slot to the reservation with the oldest item.
+ * every worker, and a worker offers each free slot to the next node in turn, and there to the next caller.
  *
  * Invariant: after a causally ordered item was returned, later items of its flow are returned too, until its sender
  * reserves again.
@@ -148,20 +148,16 @@ export class SlotOffers {
     if (reservation === undefined) return
     call.release()
     call.onCancel = () => remove(reservation)
-    for (const { reservations } of queues) {
-      const index = reservations.findLastIndex((other) => !precedes(reservation, other))
-      reservations.splice(index + 1, 0, reservation)
-    }
+    for (const { reservations } of queues) append(reservations, reservation)
     for (const queue of queues.toSorted((a, b) => b.capacity - a.capacity)) this.offer(queue)
   }
 
   /** Offers the queue's capacity. Call it whenever that may have grown. */
   offer(queue: OfferingQueue): void {
-    for (let next = queue.reservations[0]; next !== undefined; next = queue.reservations[0]) {
+    while (queue.reservations.length > 0) {
       const { capacity } = queue
-      // Items that cannot move may keep the queue filled for good. They must not starve the items that wait elsewhere.
-      const overdue = queue.length > 0 && queue.offered === 0 && next.overtakes <= 0
-      if (capacity <= 0 && !overdue) return
+      const next = capacity > 0 ? queue.reservations[0] : overdueAt(queue)
+      if (next === undefined) return
       this.#grant(next, queue, Math.max(1, Math.min(next.jobs, capacity)), capacity <= 0)
     }
   }
@@ -185,10 +181,12 @@ export class SlotOffers {
       if (queues[0]!.reservations.length >= MAX_RESERVATIONS) {
         throw new MeshError('ERR_LIMIT', `Agent "${call.target}" already has ${MAX_RESERVATIONS} reservations.`)
       }
-      const { jobs, age } = parseReservation(call.message.data)
+      const { jobs } = parseReservation(call.message.data)
       const urgency = ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(call.message)) - 1
-      const overtakes = urgency > 0 ? 1 : queues[0]!.length + MAX_OVERTAKES
-      return { call, jobs, urgency, since: this.#clock.monotonic() - age, queues, overtakes }
+      // A caller does not wait for the backlog of others. A single queued item may only be the answer to an offer.
+      const hasTurn = queues[0]!.length > 1 && senderOf(call.message) !== '' && !queues[0]!.hasCaller(call)
+      const overtakes = urgency > 0 || hasTurn ? 1 : queues[0]!.length + MAX_OVERTAKES
+      return { call, jobs, urgency, queues, overtakes }
     } catch (error) {
       call.fail(error)
       return undefined
@@ -198,6 +196,7 @@ export class SlotOffers {
   #grant(reservation: OpenReservation, queue: OfferingQueue, slots: number, kept: boolean): void {
     const { call } = reservation
     remove(reservation)
+    for (const { reservations } of reservation.queues) passTurn(reservations, reservation)
     try {
       call.part(queue.replyAttributes(call.message.type), slots)
     } catch (error) {
@@ -233,8 +232,22 @@ export function flowOf({ peer, target, message }: WorkItem): string {
   return `${peer}\0${pattern}\0${urgency === 'low' ? undefined : urgency}\0${target}\0${message.type}`
 }
 
-function precedes(a: OpenReservation, b: OpenReservation): boolean {
-  return a.urgency === b.urgency ? a.since < b.since : a.urgency > b.urgency
+/** Items that cannot move may keep the queue filled for good. They must not starve the items that wait elsewhere. */
+function overdueAt({ length, offered, reservations }: OfferingQueue): OpenReservation | undefined {
+  if (length === 0 || offered > 0) return undefined
+  return reservations.find(({ overtakes, urgency }) => overtakes <= 0 && urgency === reservations[0]!.urgency)
+}
+
+/** Adds a reservation as the last of its urgency. */
+function append(reservations: OpenReservation[], reservation: OpenReservation): void {
+  reservations.splice(reservations.findLastIndex(({ urgency }) => urgency >= reservation.urgency) + 1, 0, reservation)
+}
+
+/** Moves the reservations of the node that was served behind the others, so that many callers gain it nothing. */
+function passTurn(reservations: OpenReservation[], served: OpenReservation): void {
+  const rank = ({ call, urgency }: OpenReservation): number =>
+    Number(call.peer === served.call.peer && urgency === served.urgency)
+  reservations.sort((a, b) => b.urgency - a.urgency || rank(a) - rank(b))
 }
 
 function remove(reservation: OpenReservation): void {

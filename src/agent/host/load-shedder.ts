@@ -2,11 +2,14 @@
 
 import type { Priority } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { callerOf } from '../../../protocols/point-to-point/messages.ts'
 import { OVERLOAD, OverloadDetector } from '../../base/core/flow/overload.ts'
+import { RecentCallers } from '../../base/core/flow/recent-callers.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
 import type { AgentEvent } from '../events.ts'
+import type { WorkItem } from '../work-item.ts'
 
 export interface LoadShedderComponents {
   clock: Clock
@@ -23,10 +26,12 @@ const SAMPLE_PERIOD_MS = 100
 const IDLE_PERIOD_MS = 500
 const IDLE_SHARE = 0.2
 
-/** Rejects the lowest-priority work while the event loop cannot keep up. */
+/** Rejects the lowest-priority work while the event loop cannot keep up. Light callers lose only low-priority work. */
 export class LoadShedder {
   readonly #components: LoadShedderComponents
   readonly #overload = new OverloadDetector(OVERLOAD)
+  /** Counts arrivals while the node is overloaded, which starts one interval before normal work is shed. */
+  #callers: RecentCallers | undefined
   #timer: Timer | undefined
   /** When the lag was last sampled, and the last block that exceeded an idle period. Times are monotonic ms. */
   #sampledAt = Number.POSITIVE_INFINITY
@@ -59,6 +64,7 @@ export class LoadShedder {
         emit({ kind: 'event-loop-blocked', blockedMs: Math.round(this.late), failureTimeout })
       // Lag while the process is idle comes from the machine, and shedding would not reduce it.
       this.#overload.observe(Math.min(this.late, active), now)
+      if (this.level === 0) this.#callers = undefined
       const isIdle = active < IDLE_SHARE * period && this.level === 0
       this.start(busy, isIdle ? (clock.align?.(IDLE_PERIOD_MS) ?? IDLE_PERIOD_MS) : SAMPLE_PERIOD_MS)
     })
@@ -80,10 +86,12 @@ export class LoadShedder {
     this.#timer?.cancel()
   }
 
-  /** Returns an error if work of this priority must be shed now. */
-  refuses(agent: string, peer: string, priority: Priority | undefined): MeshError | undefined {
-    if (!this.#overload.sheds(priority)) return undefined
-    return this.shed(agent, peer, priority, 'the node')
+  /** Returns an error if the item must be shed now. Call it only while `level` is above 0. */
+  refuses({ target, peer, message }: WorkItem): MeshError | undefined {
+    const priority = message.routing?.priority
+    const isLight = (this.#callers ??= new RecentCallers()).arrived(peer, callerOf(message.source))
+    if (!this.#overload.sheds(priority) || (isLight && priority !== 'low')) return undefined
+    return this.shed(target, peer, priority, 'the node')
   }
 
   /** Counts and reports a shed message, and returns the error for its sender. */

@@ -225,7 +225,7 @@ export class AgentRegistry {
 
   #overload(item: WorkItem): MeshError | undefined {
     const { shedder } = this.#components
-    return shedder.level === 0 ? undefined : shedder.refuses(item.target, item.peer, item.message.routing?.priority)
+    return shedder.level === 0 ? undefined : shedder.refuses(item)
   }
 
   #pick(item: WorkItem): LocalAgent | undefined {

@@ -4,7 +4,6 @@ import { encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { SecurityContext } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { BoundedQueue } from '../../base/core/flow/bounded-queue.ts'
 import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import type { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { markVerified, toOutgoing } from '../../messaging/outgoing/to-outgoing.ts'
@@ -13,6 +12,7 @@ import { RestoredInbound } from '../../messaging/point-to-point/restored-inbound
 import type { Spill } from '../../storage/spill/chained-spill-queue.ts'
 import type { SpillHost } from '../../storage/spill/spill-queue.ts'
 import { reject } from '../work-item.ts'
+import type { CallerQueue } from './caller-queue.ts'
 
 export interface MailboxSpillHost {
   /** `type` is undefined for the catch-all handler. Throws `ERR_NO_DATA_DIR`. */
@@ -29,7 +29,7 @@ const REFILL_BYTES = 2 ** 20
 
 /** Writes overflowing messages to disk and refills the in-memory queue from them, in order. */
 export class MailboxSpill {
-  readonly #queue: BoundedQueue<Inbound>
+  readonly #queue: CallerQueue<Inbound>
   readonly #limits: QueueLimits
   readonly #host: MailboxSpillHost
   readonly #refilled: () => void
@@ -42,7 +42,7 @@ export class MailboxSpill {
 
   constructor(
     type: string | undefined,
-    queue: BoundedQueue<Inbound>,
+    queue: CallerQueue<Inbound>,
     limits: QueueLimits,
     host: MailboxSpillHost,
     refilled: () => void

@@ -1,12 +1,12 @@
 /** The bounded message queue of one handler, with backpressure and overflow strategies. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { BoundedQueue } from '../../base/core/flow/bounded-queue.ts'
 import { OVERFLOW_RULES, type OverflowRules } from '../../base/core/flow/overflow.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
 import type { MailboxOverflow, MailboxRedirect } from '../../messaging/types.ts'
-import { reject } from '../work-item.ts'
+import { reject, type WorkItem } from '../work-item.ts'
+import { CallerQueue, callerKeyOf } from './caller-queue.ts'
 import type { MailboxPlan } from './mailbox-options.ts'
 import { MailboxSpill, type MailboxSpillHost } from './mailbox-spill.ts'
 
@@ -20,8 +20,8 @@ export interface MailboxHost extends MailboxSpillHost {
 }
 
 /**
- * FIFO mailbox. With 'reject', senders are paused at the high watermark, so it rarely overflows. The other strategies
- * pause senders only when they cannot dispose of a message, for example on a full disk.
+ * A mailbox whose senders take turns. With 'reject', heavy senders are paused at the high watermark, so it rarely
+ * overflows. The other strategies pause senders only when they cannot dispose of a message, for example on a full disk.
  *
  * A message that still does not fit waits and keeps its sender's credit. If no credit limits its sender, it is
  * rejected.
@@ -30,10 +30,11 @@ export class Mailbox {
   readonly #plan: MailboxPlan
   readonly #rules: OverflowRules
   readonly #host: MailboxHost
-  readonly #queue: BoundedQueue<Inbound>
-  /** Messages that arrived at a full queue. They keep their senders' credit, which bounds this list. */
-  readonly #excess: Inbound[] = []
-  readonly #paused = new PausedSenders()
+  readonly #queue: CallerQueue<Inbound>
+  /** Messages that arrived at a full queue. They keep their senders' credit, which bounds them. Never empty. */
+  #excess: CallerQueue<Inbound> | undefined
+  /** By caller. A caller resumes when the pressure ends, or when its last message has left. */
+  readonly #paused = new Map<string, PausedSenders>()
   readonly #spill: MailboxSpill | undefined
 
   /** `type` is undefined for the catch-all handler. `refilled` is called when spilled messages become available. */
@@ -41,85 +42,108 @@ export class Mailbox {
     this.#plan = plan
     this.#host = host
     const { overflow, limits } = plan
-    const { queue, divertTo } = (this.#rules = OVERFLOW_RULES[overflow])
-    const why = queue === 'drop-oldest' ? 'was dropped for a newer one' : 'was dropped'
-    this.#queue = new BoundedQueue(limits, queue, (dropped) => this.#drop(dropped, why))
+    const { divertTo } = (this.#rules = OVERFLOW_RULES[overflow])
+    this.#queue = new CallerQueue(limits)
     if (divertTo === 'disk') this.#spill = new MailboxSpill(type, this.#queue, limits, host, refilled)
   }
 
   /** Queued messages, including those on disk. */
   get length(): number {
-    return this.#queue.length + this.#excess.length + (this.#spill?.length ?? 0)
+    return this.#queue.length + (this.#excess?.length ?? 0) + (this.#spill?.length ?? 0)
   }
 
   get isEmpty(): boolean {
-    return this.#queue.length + this.#excess.length === 0 && this.#spill?.active !== true
+    return this.#queue.length === 0 && this.#excess === undefined && this.#spill?.active !== true
   }
 
   /** Whether the message would enter the queue without exceeding a limit. */
-  fits({ bytes }: Inbound): boolean {
-    return this.#admits && this.#queue.fits(bytes)
+  fits(inbound: Inbound): boolean {
+    return this.#admits(inbound) && this.#queue.fits(inbound, inbound.bytes)
+  }
+
+  hasCaller(item: WorkItem): boolean {
+    return this.#queue.hasCaller(item) || this.#excess?.hasCaller(item) === true
   }
 
   push(inbound: Inbound): void {
     inbound.detach()
-    if (this.#admits && this.#queue.push(inbound, inbound.bytes)) inbound.release()
+    if (this.#rules.queue === 'drop-oldest') {
+      while (!this.#queue.hasRoom(inbound.bytes)) this.#drop(this.#queue.evict(), 'was dropped for a newer one')
+    }
+    if (this.#admits(inbound) && this.#queue.push(inbound, inbound.bytes)) inbound.release()
     else if (!this.#overflow(inbound)) this.#exceed(inbound)
-    if (this.#pausesSenders) this.#pauseSender(inbound)
+    if (this.#pausesSenders && this.#isHeavy(inbound)) this.#pauseSender(inbound)
   }
 
   shift(): Inbound | undefined {
-    const inbound = this.#queue.shift() ?? this.#spill?.shift() ?? this.#shiftExcess()
-    this.#spill?.refill()
-    if (!this.#pausesSenders) this.#paused.resume()
+    if (this.#queue.length === 0) this.#admitExcess()
+    const inbound = this.#queue.shift() ?? this.#spill?.shift()
+    this.#refill()
+    if (inbound !== undefined) this.#left(inbound)
     return inbound
   }
 
   /** Removes and returns the messages in memory that match, oldest first. */
   extract(matches: (inbound: Inbound) => boolean): Inbound[] {
-    const extracted = this.#queue.extract(matches)
-    for (const inbound of this.#excess.splice(0)) (matches(inbound) ? extracted : this.#excess).push(inbound)
-    this.#spill?.refill()
-    if (!this.#pausesSenders) this.#paused.resume()
+    const extracted = this.#queue.extract(matches).concat(this.#excess?.extract(matches) ?? [])
+    if (this.#excess?.length === 0) this.#excess = undefined
+    this.#refill()
+    for (const inbound of extracted) this.#left(inbound)
     return extracted
   }
 
+  #refill(): void {
+    this.#spill?.refill()
+    this.#admitExcess()
+    if (this.#paused.size > 0 && !this.#pausesSenders) this.#resumeAll()
+  }
+
   /** The excess arrived last, so it is taken only once the spill is empty. */
-  #shiftExcess(): Inbound | undefined {
-    if (this.#spill?.active) return undefined
-    const inbound = this.#excess.shift()
-    while (this.#excess.length > 0 && this.#queue.push(this.#excess[0]!, this.#excess[0]!.bytes)) {
-      this.#excess.shift()!.release()
+  #admitExcess(): void {
+    const queue = this.#queue
+    while (this.#excess !== undefined && this.#spill?.active !== true) {
+      const next = this.#excess.peek()!
+      // Other senders may never leave enough room for a large message.
+      if (!queue.fits(next, next.bytes) && (queue.hasCaller(next) || !queue.hasRoom(0))) return
+      queue.add(this.#excess.shift()!, next.bytes)
+      if (this.#excess.length === 0) this.#excess = undefined
+      next.release()
     }
-    return inbound
   }
 
   /** Rejects all queued messages. Spilled at-most-once messages stay on disk for the next instance. */
   close(reason: MeshError): void {
-    const waiting = [...(this.#spill?.close() ?? [])]
-    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) waiting.push(next)
-    for (const inbound of [...waiting, ...this.#excess.splice(0)]) reject(this.#host, inbound, reason)
-    this.#paused.resume()
+    const all = (): boolean => true
+    const waiting = [this.#spill?.close() ?? [], this.#queue.extract(all), this.#excess?.extract(all) ?? []]
+    this.#excess = undefined
+    for (const inbound of waiting.flat()) reject(this.#host, inbound, reason)
+    this.#resumeAll()
   }
 
-  /** A new message must not overtake spilled or excess ones. */
-  get #admits(): boolean {
-    return this.#excess.length === 0 && this.#spill?.active !== true
+  /** A new message must not overtake spilled ones, or its predecessors in the excess. */
+  #admits(inbound: Inbound): boolean {
+    return this.#excess?.precedes(inbound) !== true && this.#spill?.active !== true
   }
 
   get #pausesSenders(): boolean {
-    return this.#rules.backpressure ? this.#queue.pressed : this.#excess.length > 0
+    return this.#rules.backpressure ? this.#queue.pressed : this.#excess !== undefined
+  }
+
+  /** An ordered message may be in the excess only because another sender's is, so the excess has shares too. */
+  #isHeavy(inbound: Inbound): boolean {
+    if (!this.#rules.backpressure) return this.#excess!.hasCaller(inbound)
+    return this.#queue.isHeavy(inbound) || this.#excess?.isHeavy(inbound) === true
   }
 
   /** Applies the overflow strategy. Returns false if it could not take the message. */
   #overflow(inbound: Inbound): boolean {
     const { queue, divertTo } = this.#rules
-    // A dropping queue has already disposed of the message.
+    if (queue === 'drop-newest') this.#drop(inbound, 'was dropped')
     if (divertTo === undefined) return queue !== 'reject'
     // Only the leader may send a replicated job to another worker.
     const isDiverted =
       divertTo === 'disk'
-        ? this.#excess.length === 0 && this.#spill!.push(inbound)
+        ? this.#excess === undefined && this.#spill!.push(inbound)
         : inbound.job === undefined && this.#host.redirect(inbound, this.#plan.diversion)
     if (isDiverted) this.#host.overflowed(this.#plan.overflow, 'queue-full', inbound)
     return isDiverted
@@ -128,7 +152,8 @@ export class Mailbox {
   /** Keeps the message if its sender's credit bounds it, and rejects it otherwise. */
   #exceed(inbound: Inbound): void {
     if (inbound.bounded) {
-      this.#excess.push(inbound)
+      this.#excess ??= new CallerQueue(this.#plan.limits)
+      this.#excess.add(inbound, inbound.bytes)
       return
     }
     this.#host.overflowed('reject', 'queue-full', inbound)
@@ -146,6 +171,23 @@ export class Mailbox {
 
   #pauseSender(inbound: Inbound): void {
     if (this.#paused.size === 0) this.#host.slow(this.length)
-    inbound.pause(this.#paused)
+    const caller = callerKeyOf(inbound)
+    let paused = this.#paused.get(caller)
+    if (paused === undefined) this.#paused.set(caller, (paused = new PausedSenders()))
+    inbound.pause(paused)
+  }
+
+  #left(inbound: Inbound): void {
+    if (this.#paused.size > 0 && !this.hasCaller(inbound)) this.#resume(callerKeyOf(inbound))
+  }
+
+  #resumeAll(): void {
+    for (const caller of [...this.#paused.keys()]) this.#resume(caller)
+  }
+
+  #resume(caller: string): void {
+    const paused = this.#paused.get(caller)
+    this.#paused.delete(caller)
+    paused?.resume()
   }
 }

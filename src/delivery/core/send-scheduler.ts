@@ -1,7 +1,7 @@
 /** Picks the next tracked message to send, with per-key order and a window for each destination and type. */
 
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
-import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
+import { RoundRobinQueue } from '../../base/core/collections/round-robin-queue.ts'
 import {
   AdaptiveWindow,
   isLongPath,
@@ -19,6 +19,8 @@ export interface ScheduledSend extends Ordered {
   readonly bytes: number
   /** Names the messages that share a window. */
   readonly window: string
+  /** The senders of one window take turns. */
+  readonly sender: string
   /** Owned by the scheduler. A `suspended` message keeps its key, but uses no window. */
   admission: 'fresh' | 'admitted' | 'suspended' | 'resumed'
 }
@@ -127,7 +129,7 @@ export class SendScheduler<T extends ScheduledSend> {
   ended(item: T): void {
     if (item.admission === 'resumed' || (item.admission === 'fresh' && !this.#order.waits(item))) {
       const window = this.#windows.get(item.window)!
-      window[item.admission].forget()
+      window[item.admission].forget(item)
       this.#deleteIfUnused(window)
     } else this.suspend(item)
     const next = this.#order.ended(item)
@@ -183,8 +185,8 @@ export class SendScheduler<T extends ScheduledSend> {
 
 class Window<T extends ScheduledSend> implements Due {
   readonly name: string
-  readonly resumed = new RemovableQueue<T>()
-  readonly fresh = new RemovableQueue<T>()
+  readonly resumed = new RoundRobinQueue<T>()
+  readonly fresh = new RoundRobinQueue<T>()
   /** What its admitted messages use. */
   messages = 0
   bytes = 0

@@ -242,7 +242,7 @@ export class Caller {
       return { ...request, refusals, waitsFor: undefined }
     // A pipeline or a backlog has already accepted its requests.
     const isAccepted = options.stage !== undefined || request.backlogged === true
-    if (!isAccepted && this.#router.links.isFull(error.link)) throw this.#failed(request, error.cause)
+    if (!isAccepted && this.#router.links.isFull(error)) throw this.#failed(request, error.cause)
     return { ...request, refusals: undefined, waitsFor: 'link', error }
   }
 

@@ -1,4 +1,5 @@
 import type { Lane } from '../../../protocols/framing/constants.ts'
+import { senderOf } from '../../../protocols/point-to-point/messages.ts'
 import { PROTOCOL } from '../../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../links/link.ts'
 import type { ClientCall, Requester } from '../../messaging/calls/client-call.ts'
@@ -41,7 +42,9 @@ export class RemoteCalls {
     try {
       call = requests.request(link, draft, asker, { deadline, stream, streamed: source !== undefined, bulkLink })
     } catch (error) {
-      throw hasCode(error, 'ERR_QUEUE_FULL') ? new LinkFullError(error as Error, link, draft.size) : error
+      throw hasCode(error, 'ERR_QUEUE_FULL')
+        ? new LinkFullError(error as Error, link, draft.size, senderOf(template.attributes))
+        : error
     }
     if (!options.internal) sent.asked(draft, peer, link.transport)
     if (source !== undefined) void this.#pump(call, template, source)

@@ -1,10 +1,10 @@
 /** Finds the worker for an attempt of a request, and lets the request wait until there is one. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { senderOf } from '../../../protocols/point-to-point/messages.ts'
 import { aborted, withDeadline } from '../../base/deadline.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import type { Template } from '../../messaging/options/templates.ts'
-import { agentOf } from '../../messaging/source.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
@@ -176,7 +176,7 @@ export class RequestRouter {
     while (member === undefined) {
       if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))
       const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
-      await resolver.resolve(name, type, route, { timeout, signal, sender: agentOf(template.attributes.source) })
+      await resolver.resolve(name, type, route, { timeout, signal, sender: senderOf(template.attributes) })
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.

@@ -48,7 +48,7 @@ export class AtMostOnce {
     const { router, links, datagrams, self, pointToPoint, order, messageBuilder, sent, foreign, paths } =
       this.#components
     const route = router.narrow(template, links.iteration.monotonic, overrides?.constraints)
-    const constraints = constraintsFor(this.#components, template.flow, route)
+    const constraints = constraintsFor(this.#components, template, route)
     const member = router.choose(template.name, undefined, links.iteration.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
@@ -56,7 +56,9 @@ export class AtMostOnce {
     router.unanswered(member)
     const { peer } = member.target.locality
     const ordered = template.ordering === 'causal'
-    const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.whenWritable() : undefined)
+    const wait =
+      pointToPoint.paused.waitFor(peer, template.flow, template.attributes) ??
+      (ordered ? order.whenWritable() : undefined)
     if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, deadlines)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
@@ -130,13 +132,13 @@ export class AtMostOnce {
   ): Promise<Receipt> {
     const { messageBuilder, bus, self, pointToPoint, sent, lost } = this.#components
     const message = messageBuilder.posted(draft, data)
-    const writable = this.#local.enter()
-    const inbound = new LocalInbound(message, peer, 1, undefined, pointToPoint.paused, undefined, this.#local, self)
+    const window = this.#local.enter(draft.attributes.source)
+    const inbound = new LocalInbound(message, peer, 1, undefined, pointToPoint.paused, undefined, window, self)
     // Local agents report their own losses.
     if (peer !== self) inbound.lost = (error) => lost(inbound, error)
     const receipt = new SettledReceipt(draft, 'sent', 1, peer, sent, undefined)
     bus.post(() => deliver(inbound))
-    return writable ? Promise.resolve(receipt) : this.#postDrained(this.#local, receipt, overrides)
+    return this.#local.writable ? Promise.resolve(receipt) : this.#postDrained(window, receipt, overrides)
   }
 
   #deadlines(overrides: SendOverrides | undefined): SendDeadlines {

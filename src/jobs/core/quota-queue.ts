@@ -2,7 +2,7 @@
 
 import type { Amounts, Selector } from '../../../protocols/replicated-jobs/messages.ts'
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
-import { FairQueue, Lane } from './fair-queue.ts'
+import { FairQueue, Lane } from '../../base/core/flow/fair-queue.ts'
 import type { JobTable } from './job-table.ts'
 import { type Bound, roomAt, type Subject, selectorOf } from './limit-table.ts'
 import { sum } from './rate-window.ts'

@@ -1,7 +1,7 @@
 /** Decides which queued job is sent next, and when. Its state is in the leader's memory. */
 
 import type { Limit } from '../../../protocols/replicated-jobs/messages.ts'
-import { FairQueue, Lane } from './fair-queue.ts'
+import { FairQueue, Lane } from '../../base/core/flow/fair-queue.ts'
 import type { Flow, JobTable } from './job-table.ts'
 import { type Bound, boundsIn, type Scope, weightIn } from './limit-table.ts'
 import { Places } from './places.ts'

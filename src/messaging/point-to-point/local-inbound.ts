@@ -4,12 +4,11 @@ import type { WireMessage } from '../../../protocols/envelope/header/wire-messag
 import type { RetryAdvice } from '../../../protocols/errors.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
-import { flowOf, type ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
-import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Inbound, Lease } from './inbound.ts'
 import type { Tracked } from './link-state.ts'
 import type { PausedFlows } from './paused-flows.ts'
-import type { PausedSenders } from './paused-senders.ts'
+import { flowToPause, type PausedSenders } from './paused-senders.ts'
 
 /** Holds a message's credit until it is settled or enters a bounded queue. */
 export interface Window {
@@ -117,7 +116,7 @@ export class LocalInbound implements Inbound, Lease {
 
   pause(paused: PausedSenders): void {
     const peer = this.#self
-    const flow = flowOf(this.target, this.message.type, urgencyOf(this.message))
+    const flow = flowToPause(this.message, true)
     this.#paused.pause(peer, flow, paused)
     paused.add(this.#paused, flow, () => this.#paused.resume(peer, flow, paused))
   }

@@ -1,6 +1,8 @@
 /** Sender-side backpressure: tracks the flows that receivers have paused, and the sends that wait for them. */
 
-import { flowOf } from '../../../protocols/point-to-point/codec.ts'
+import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
+import { flowOf, senderFlowOf } from '../../../protocols/point-to-point/codec.ts'
+import { senderOf } from '../../../protocols/point-to-point/messages.ts'
 import { attemptAll } from '../../base/attempt-all.ts'
 
 /** Maximum paused flows per peer. Further pauses are ignored, leaving link credit to slow the senders. */
@@ -9,11 +11,15 @@ const MAX_PAUSED = 16_384
 /** The link or local mailbox that requested a pause. */
 type Holder = object
 
-/** Invariant: a flow is paused at a peer until all its holders have resumed it or closed. */
+/**
+ * A pause applies to a whole flow or to one of its senders. Methods that take a message's `attributes` consider both.
+ *
+ * Invariant: a flow is paused at a peer until all its holders have resumed it or closed.
+ */
 export class PausedFlows {
   /** Holders by peer and flow. */
   readonly #paused = new Map<string, Map<string, Set<Holder>>>()
-  /** Waiting sends by flow, oldest first. */
+  /** Waiting sends by flow and sender, oldest first. */
   readonly #waiting = new Map<string, (() => void)[]>()
 
   /** Peers with paused flows. */
@@ -48,11 +54,16 @@ export class PausedFlows {
     for (const flow of [...this.#waiting.keys()]) if (flow.startsWith(flowOf(agent, ''))) this.#wake(flow)
   }
 
-  /** Runs synchronously, so that new sends cannot overtake waiting ones. */
+  /**
+   * Runs synchronously, so that new sends cannot overtake waiting ones. The sender with the fewest goes first, because a
+   * backlog may use up the room again.
+   */
   #wake(flow: string): void {
-    const waiting = this.#waiting.get(flow)
-    this.#waiting.delete(flow)
-    if (waiting !== undefined) attemptAll(waiting, (resume) => resume())
+    const prefix = senderFlowOf(flow, '')
+    const lines = [...this.#waiting].filter(([key]) => key === flow || key.startsWith(prefix))
+    for (const [key] of lines) this.#waiting.delete(key)
+    const waiting = lines.map(([, line]) => line).sort((a, b) => a.length - b.length)
+    attemptAll(waiting.flat(), (resume) => resume())
   }
 
   /** Releases the pauses of a closed link. */
@@ -68,24 +79,30 @@ export class PausedFlows {
   }
 
   /** Returns a test for peers that have paused the flow, or undefined if nothing is paused. */
-  by(flow: string): ((peer: string) => boolean) | undefined {
-    return this.#paused.size === 0 ? undefined : (peer) => this.#paused.get(peer)?.has(flow) === true
+  by(flow: string, attributes?: AttributeSet): ((peer: string) => boolean) | undefined {
+    return this.#paused.size === 0 ? undefined : (peer) => this.has(peer, flow, attributes)
   }
 
   /** The promise form of `wait`. Undefined if the peer has not paused the flow. */
-  waitFor(peer: string, flow: string): Promise<void> | undefined {
-    if (!this.has(peer, flow)) return undefined
-    return new Promise((resolve) => this.wait(flow, resolve))
+  waitFor(peer: string, flow: string, attributes?: AttributeSet): Promise<void> | undefined {
+    if (!this.has(peer, flow, attributes)) return undefined
+    return new Promise((resolve) => this.wait(flow, resolve, attributes))
   }
 
-  has(peer: string, flow: string): boolean {
-    return this.#paused.size > 0 && this.#paused.get(peer)?.has(flow) === true
+  has(peer: string, flow: string, attributes?: AttributeSet): boolean {
+    const flows = this.#paused.size === 0 ? undefined : this.#paused.get(peer)
+    return flows !== undefined && (flows.has(flow) || flows.has(keyOf(flow, attributes)))
   }
 
   /** Calls back when any peer resumes the flow. The caller must then choose a receiver again. */
-  wait(flow: string, resume: () => void): void {
-    const waiting = this.#waiting.get(flow)
-    if (waiting === undefined) this.#waiting.set(flow, [resume])
+  wait(flow: string, resume: () => void, attributes?: AttributeSet): void {
+    const key = keyOf(flow, attributes)
+    const waiting = this.#waiting.get(key)
+    if (waiting === undefined) this.#waiting.set(key, [resume])
     else waiting.push(resume)
   }
+}
+
+function keyOf(flow: string, attributes: AttributeSet | undefined): string {
+  return attributes === undefined ? flow : senderFlowOf(flow, senderOf(attributes))
 }

@@ -6,20 +6,14 @@ import { toRemoteShape } from '../../../protocols/errors.ts'
 import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { supportsRetryAdvice, withAdvice } from '../../../protocols/jobs/retry-advice.ts'
-import {
-  encodeFlow,
-  encodeNak,
-  encodeNumber,
-  flowOf,
-  type ProducerSequence
-} from '../../../protocols/point-to-point/codec.ts'
+import { encodeFlow, encodeNak, encodeNumber, type ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_FLOW_BYTES } from '../../../protocols/point-to-point/constants.ts'
-import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
+import { supportsSenderPauses } from '../../../protocols/point-to-point/messages.ts'
 import type { OrderedMessage } from '../../causality/ordered-message.ts'
 import type { StreamLink } from '../../links/link.ts'
 import type { Inbound, Lease } from './inbound.ts'
 import type { LinkState } from './link-state.ts'
-import type { PausedSenders } from './paused-senders.ts'
+import { flowToPause, type PausedSenders } from './paused-senders.ts'
 
 /** Receives a message when causal ordering releases it. */
 export interface Forwarding {
@@ -186,7 +180,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
 
   pause(paused: PausedSenders): void {
     const link = this.#link
-    const flow = flowOf(this.target, this.message.type, urgencyOf(this.message))
+    const flow = flowToPause(this.message, supportsSenderPauses(link.remote))
     const held = heldBack(link)
     if (!held.has(flow)) {
       const body = encodeFlow(flow)

@@ -15,7 +15,8 @@ export class Flow {
   readonly line = new WaitQueue()
   /** Its workers are the targets. */
   readonly outliers = new OutlierDetector<object>()
-  #tickets = 0
+  /** The ticket of the latest waiter. */
+  tickets = 0
 
   constructor(index: number) {
     this.index = index
@@ -24,7 +25,7 @@ export class Flow {
   /** With `at`, waits for a slot at that target only. */
   wait(at: TargetFlow | undefined, resume: () => void, late: boolean, sender: string): Waiter {
     const line = at === undefined ? this.line : at.line
-    return line.wait(++this.#tickets, resume, late, sender)
+    return line.wait(++this.tickets, resume, late, sender)
   }
 }
 
@@ -39,6 +40,8 @@ export class TargetFlow {
   readonly line = new WaitQueue()
   /** A wake-up is already scheduled. */
   #calling = false
+  /** This target's line and the flow's line choose the next sender alternately. */
+  #isOwnTurn = false
 
   constructor(settings: ThrottleSettings) {
     this.throttle = new Throttle(settings)
@@ -48,28 +51,33 @@ export class TargetFlow {
    * Schedules a wake-up for as many waiters as there are slots. They stay queued until then, so new callers cannot
    * overtake.
    */
-  call({ line: any }: Flow, now: number, defer: Defer): void {
-    if (this.#calling || this.line.length + any.length === 0) return
+  call(flow: Flow, now: number, defer: Defer): void {
+    if (this.#calling || this.line.length + flow.line.length === 0) return
     this.#calling = true
     defer(() => {
       this.#calling = false
-      this.#call(any, now)
+      this.#call(flow, now)
     })
   }
 
-  #call(any: WaitQueue, now: number): void {
+  #call({ line: any, tickets }: Flow, now: number): void {
     const own = this.line
     // Wake each waiter at most once, because one that finds no slot queues again.
-    for (let left = own.length + any.length; left > 0 && this.#hasSlot(own.expected(now) + any.expected(now)); left--) {
-      if (own.first < any.first) own.wake(now)
-      else any.wake(now)
+    while (this.#hasSlot(own.expected(now) + any.expected(now))) {
+      const sender = this.#isOwnTurn
+        ? (own.nextSender(tickets) ?? any.nextSender(tickets))
+        : (any.nextSender(tickets) ?? own.nextSender(tickets))
+      if (sender === undefined) return
+      this.#isOwnTurn = !this.#isOwnTurn
+      if (own.firstOf(sender) < any.firstOf(sender)) own.wake(now, sender)
+      else any.wake(now, sender)
     }
   }
 
   /** With no calls in flight, no completion would wake the waiters later. */
   #hasSlot(expected: number): boolean {
-    const { limit, inFlight } = this.throttle
-    return inFlight === 0 || inFlight + expected < limit
+    const { allowed, inFlight } = this.throttle
+    return inFlight === 0 || inFlight + expected < allowed
   }
 }
 

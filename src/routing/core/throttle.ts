@@ -48,6 +48,11 @@ export class Throttle {
   #limit: number
   /** The current limit, as an integer. */
   limit: number
+  /**
+   * How many calls may be in flight now. It follows a lowered limit by half a call per completion, as in Proportional
+   * Rate Reduction (RFC 6937). A sudden cut would stop every caller until the backlog of the heaviest had drained.
+   */
+  allowed: number
   inFlight = 0
   /** The part of the latency in ms that is known not to be a queue. */
   roundTrip = 0
@@ -59,6 +64,8 @@ export class Throttle {
   #errors = 0
   #time = 0
   #peakInFlight = 0
+  /** The calls that start above a lowered limit. The window waits for them too, so that the next measures the limit. */
+  #surplus = 0
   // Estimates for the target.
   #base = Number.POSITIVE_INFINITY
   #before = 0
@@ -70,11 +77,11 @@ export class Throttle {
 
   constructor(settings: ThrottleSettings = THROTTLE_DEFAULTS) {
     this.#settings = settings
-    this.#limit = this.limit = settings.initial
+    this.#limit = this.limit = this.allowed = settings.initial
   }
 
   get open(): boolean {
-    return this.inFlight < this.limit
+    return this.inFlight < this.allowed
   }
 
   /** `now`: monotonic ms. */
@@ -91,6 +98,7 @@ export class Throttle {
     const took = now - this.#begun[this.#first]!
     this.#first = (this.#first + 1) & (this.#begun.length - 1)
     this.inFlight--
+    if (this.allowed > this.limit) this.allowed -= 0.5
     if (how === 'unknown') return
     if (how === 'overloaded') this.#errors++
     else {
@@ -99,7 +107,7 @@ export class Throttle {
     }
     const { samples, window } = this.#settings
     const ended = this.#succeeded + this.#errors
-    if (ended >= samples && ended >= this.#peakInFlight && now - this.#since >= window) this.#adapt(now)
+    if (ended >= samples && ended >= this.#peakInFlight + this.#surplus && now - this.#since >= window) this.#adapt(now)
   }
 
   #adapt(now: number): void {
@@ -111,8 +119,10 @@ export class Throttle {
       this.#onWindow(this.#time / this.#succeeded, this.#settings.harmlessLatency + this.roundTrip)
     }
     this.#limit = Math.min(most, Math.max(least, this.#limit))
-    const allowed = this.#phase === 'steady' ? this.#limit : Math.max(least, this.#limit / 2)
-    this.limit = Math.round(allowed)
+    const limit = this.#phase === 'steady' ? this.#limit : Math.max(least, this.#limit / 2)
+    this.limit = Math.round(limit)
+    this.allowed = Math.max(this.limit, Math.min(this.allowed, this.inFlight))
+    this.#surplus = this.allowed - this.limit
     this.#since = now
     this.#peakInFlight = this.inFlight
     this.#succeeded = this.#errors = this.#time = 0

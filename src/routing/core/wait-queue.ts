@@ -1,6 +1,6 @@
 /** A round-robin queue of callers that wait for a concurrency slot. */
 
-import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
+import { RoundRobinQueue } from '../../base/core/collections/round-robin-queue.ts'
 
 /** How long a slot is kept for a `late` waiter. It normally claims the slot in the same event-loop iteration. */
 const CLAIM_TIMEOUT_MS = 5
@@ -33,12 +33,15 @@ export class Waiter {
 
 /** Senders are served round robin, and the waiters of one sender keep their order. Woken waiters take precedence over new callers. */
 export class WaitQueue {
-  /** In round-robin order. No queue is empty. */
-  readonly #bySender = new Map<string, RemovableQueue<Waiter>>()
-  length = 0
+  readonly #waiters = new RoundRobinQueue<Waiter>()
+  #lastTicket = 0
   /** Waiters that were woken and have not claimed their slot. */
   #woken = 0
   #wokenAt = 0
+
+  get length(): number {
+    return this.#waiters.length
+  }
 
   /** Whether a caller may choose now: the queue is empty, or it consumes a wake-up. */
   admits(): boolean {
@@ -49,10 +52,8 @@ export class WaitQueue {
 
   wait(ticket: number, resume: () => void, late: boolean, sender: string): Waiter {
     const waiter = new Waiter(this, ticket, resume, late, sender)
-    let queue = this.#bySender.get(sender)
-    if (queue === undefined) this.#bySender.set(sender, (queue = new RemovableQueue()))
-    queue.push(waiter)
-    this.length++
+    this.#waiters.push(waiter)
+    this.#lastTicket = ticket
     return waiter
   }
 
@@ -62,27 +63,22 @@ export class WaitQueue {
     return this.#woken
   }
 
-  /** The next waiter's ticket, or Infinity. */
-  get first(): number {
-    return this.length === 0 ? Number.POSITIVE_INFINITY : this.#next.peek()!.ticket
+  /** The sender whose turn it is, among those that have waited since `ticket` or longer. */
+  nextSender(ticket: number): string | undefined {
+    return this.#waiters.seek((waiter) => waiter.ticket <= ticket)?.sender
   }
 
-  get #next(): RemovableQueue<Waiter> {
-    return this.#bySender.values().next().value!
+  /** The ticket of the sender's oldest waiter, or Infinity. */
+  firstOf(sender: string): number {
+    return this.#waiters.peek(sender)?.ticket ?? Number.POSITIVE_INFINITY
   }
 
-  /** Wakes the next waiter. */
-  wake(now: number): void {
-    if (this.length === 0) return
-    const queue = this.#next
-    const waiter = queue.shift()!
+  /** Wakes the oldest waiter of a sender, by default of the next in turn. */
+  wake(now: number, sender?: string): void {
+    const waiter = this.#waiters.shift(sender)
+    if (waiter === undefined) return
     const before = this.#woken++
     waiter.gone = true
-    this.length--
-    if (queue.length === 0 || this.#bySender.size > 1) {
-      this.#bySender.delete(waiter.sender)
-      if (queue.length > 0) this.#bySender.set(waiter.sender, queue)
-    }
     if (waiter.late) this.#wokenAt = now
     try {
       waiter.resume()
@@ -92,15 +88,14 @@ export class WaitQueue {
     }
   }
 
+  /** Wakes each waiter exactly once, so those that queue again keep their order. */
   wakeAll(now: number): void {
-    for (let left = this.length; left > 0; left--) this.wake(now)
+    const last = this.#lastTicket
+    while (this.nextSender(last) !== undefined) this.wake(now)
   }
 
   /** Called by a waiter that leaves. */
-  left({ sender }: Waiter): void {
-    const queue = this.#bySender.get(sender)!
-    this.length--
-    queue.forget()
-    if (queue.length === 0) this.#bySender.delete(sender)
+  left(waiter: Waiter): void {
+    this.#waiters.forget(waiter)
   }
 }

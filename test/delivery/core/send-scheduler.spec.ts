@@ -7,6 +7,7 @@ import { seededRng } from '../../../src/testing/random.ts'
 class Item implements ScheduledSend {
   readonly ticket: number
   readonly window: string
+  readonly sender = ''
   readonly order: string | undefined
   readonly bytes: number
   admission: ScheduledSend['admission'] = 'fresh'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
+import { FairQueue, Lane } from '../../../src/base/core/flow/fair-queue.ts'
 import type { Node, Rule } from '../../../src/index.ts'
-import { FairQueue, Lane } from '../../../src/jobs/core/fair-queue.ts'
 import { collect, REPLICATED } from '../kit.ts'
 import { limitsMesh, WORKER } from './kit.ts'
 

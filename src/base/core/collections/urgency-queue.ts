@@ -5,7 +5,7 @@ interface Queue<T> {
   shift(): T | undefined
 }
 
-/** A priority queue for one handler: critical, high, usual and then low. Each level is FIFO. */
+/** A priority queue for one handler: critical, high, usual and then low. */
 export class UrgencyQueue<T, Q extends Queue<T>> {
   /** The queue of items without an urgency. */
   readonly usual: Q

@@ -1,4 +1,4 @@
-/** A bounded ring-buffer queue with watermarks, used by mailboxes and subscriptions. */
+/** A bounded ring-buffer queue with watermarks. */
 
 import { type QueueLimits, Watermarks } from './watermarks.ts'
 
@@ -98,28 +98,6 @@ export class BoundedQueue<T> {
     const item = this.#take()
     if (this.#marks.messages === 0 && this.#mask >= MAX_IDLE_CAPACITY) this.#resize(INITIAL_CAPACITY)
     return item
-  }
-
-  /** Removes and returns the items that match, oldest first. */
-  extract(matches: (item: T) => boolean): T[] {
-    const extracted: T[] = []
-    const sizes: number[] = []
-    const { length } = this
-    for (let i = 0; i < length; i++) {
-      const from = (this.#head + i) & this.#mask
-      const to = (from - extracted.length) & this.#mask
-      const item = this.#items[from]!
-      this.#items[from] = undefined
-      if (matches(item)) {
-        extracted.push(item)
-        sizes.push(this.#sizes[from]!)
-      } else {
-        this.#items[to] = item
-        this.#sizes[to] = this.#sizes[from]!
-      }
-    }
-    for (const bytes of sizes) this.#marks.remove(bytes)
-    return extracted
   }
 
   clear(): void {

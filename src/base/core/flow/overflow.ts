@@ -1,7 +1,7 @@
 /**
  * The overflow strategies of mailboxes and subscriptions. Option types, validation, counters and CLI choices derive
- * from this file. A new strategy needs a name and a row here. A new way to drop also needs a case in `BoundedQueue`,
- * and a new destination one each in `Mailbox` and `LocalSubscription`.
+ * from this file. A new strategy needs a name and a row here. A new way to drop also needs a case in `BoundedQueue`
+ * and `Mailbox`, and a new destination one each in `Mailbox` and `LocalSubscription`.
  */
 
 import type { Overflow } from './bounded-queue.ts'

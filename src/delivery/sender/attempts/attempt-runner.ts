@@ -348,7 +348,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const { history, template } = send
     const now = this.#components.links.iteration.monotonic
     history.refusals ??= new RefusedHosts()
-    const open = constraintsFor(this.#components, template.flow, send.wanted)
+    const open = constraintsFor(this.#components, template, send.wanted)
     if (!history.refusals.add(member, template.attributes.type, now, open)) {
       history.refusals = undefined
       return false

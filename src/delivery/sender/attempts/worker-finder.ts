@@ -1,5 +1,6 @@
 /** Finds the worker for an attempt of a message, and lets the message wait until there is one. */
 
+import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Member } from '../../../routing/core/target-group.ts'
 import { codeOf } from '../../core/failure-policy.ts'
@@ -62,7 +63,10 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     const wait =
       this.#owner.blocked?.(send) ??
       (template.ordering === 'causal' && peer !== self ? order.whenWritable() : undefined)
-    if (wait === undefined && (offered !== undefined || !pointToPoint.paused.has(peer, template.flow))) {
+    if (
+      wait === undefined &&
+      (offered !== undefined || !pointToPoint.paused.has(peer, template.flow, template.attributes))
+    ) {
       this.#owner.found(send, member)
       return
     }
@@ -72,17 +76,18 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
 
   #wait(send: S, offered: Member | undefined, wait: Promise<unknown> | undefined): void {
     send.accepted = true
-    if (wait === undefined) this.#components.pointToPoint.paused.wait(send.template.flow, () => this.find(send))
+    const { flow, attributes } = send.template
+    if (wait === undefined) this.#components.pointToPoint.paused.wait(flow, () => this.find(send), attributes)
     else void wait.then(() => (offered === undefined ? this.find(send) : this.dispatch(send, offered)))
   }
 
   #choose(send: S, route: RouteConstraints | undefined): Member | undefined {
     const { router, links } = this.#components
     const { template, setbacks, formerPeer } = send
-    const { name, flow } = template
+    const { name } = template
     const type = limitTypeOf(template)
     const now = links.iteration.monotonic
-    const open = constraintsFor(this.#components, flow, route, setbacks?.refusals)
+    const open = constraintsFor(this.#components, template, route, setbacks?.refusals)
     if (formerPeer !== undefined && (send.wanted?.peer ?? formerPeer) === formerPeer) {
       const former = router.choose(name, type, now, { ...send.wanted, peer: formerPeer })
       if (former !== undefined) return former
@@ -100,6 +105,6 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
       send.accepted ||= codeOf(error) === 'ERR_CIRCUIT_OPEN' || resolver.placed.lacksHost(name, send.constraints)
       if (send.state === 'in-flight') this.#owner.notFound(send, error)
     }
-    resolver.find(name, type, route, () => this.find(send), failed)
+    resolver.find(name, type, route, () => this.find(send), failed, senderOf(send.template.attributes))
   }
 }

@@ -8,6 +8,7 @@ import {
   RESERVATION_INSTANCE,
   type Reservation
 } from '../../../../protocols/jobs/reservation.ts'
+import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import type { OrderMark } from '../../../routing/core/order-mark.ts'
@@ -23,6 +24,9 @@ import { flowKeyOf, hasFailed, limitTypeOf, routeOf, type WaitingItem } from './
 const REVIEW_MS = 250
 /** Reservations opened at a time beyond one for each item, so that one item does not occupy a whole large pool. */
 const SPARE_RESERVATIONS = 16
+/** The senders of one flow that get a backlog of their own. Further senders share one, which bounds the reservations. */
+const MAX_SENDERS = 16
+const OTHER_SENDERS = '*'
 /** A backlog is reported when its oldest item has waited this long. */
 const REPORT_AFTER_MS = 60_000
 
@@ -50,21 +54,22 @@ export interface PoolBacklogsComponents {
 
 /**
  * The sender's side of late binding (`protocols/jobs`). Items are pushed to workers until one is returned. From then on
- * the items of that flow wait here, oldest first, and go to the worker that offers a slot. Pushing resumes when the
- * backlog is empty.
+ * that sender's items of the flow wait here, oldest first, and go to the worker that offers a slot. Pushing resumes when
+ * the backlog is empty.
  */
 export class PoolBacklogs {
   readonly #components: PoolBacklogsComponents
-  readonly #pools = new Map<string, PoolBacklog>()
+  /** By flow and sender. */
+  readonly #pools = new Map<string, Map<string, PoolBacklog>>()
   #tickets = 0
 
   constructor(components: PoolBacklogsComponents) {
     this.#components = components
   }
 
-  /** The number of waiting items of each flow. */
+  /** The number of waiting items of each backlog. */
   backlogs(): [agent: string, items: number][] {
-    return Array.from(this.#pools.values(), (pool) => [pool.agent, pool.size])
+    return Array.from(this.#all(), (pool) => [pool.agent, pool.size])
   }
 
   nextTicket(): number {
@@ -73,18 +78,34 @@ export class PoolBacklogs {
 
   /** Whether an item must wait behind a backlog. An item for one particular worker waits only to keep its order. */
   mustWait(template: Template, constraints: RouteConstraints | undefined): boolean {
-    if (this.#pools.size === 0 || !this.#pools.has(flowKeyOf(template))) return false
+    if (this.#pools.size === 0 || this.#poolOf(template) === undefined) return false
     return template.ordering === 'causal' || !isPinned(constraints)
   }
 
   add<T extends WaitingItem>(item: T, owner: BacklogOwner<T>): void {
-    const key = flowKeyOf(item.template)
-    let pool = this.#pools.get(key)
-    if (pool === undefined) {
-      pool = new PoolBacklog(item.template, this.#components, () => this.#pools.delete(key))
-      this.#pools.set(key, pool)
-    }
+    const pool = this.#poolOf(item.template) ?? this.#open(item.template)
     pool.add(new Entry(item, owner))
+  }
+
+  #poolOf(template: Template): PoolBacklog | undefined {
+    const pools = this.#pools.get(flowKeyOf(template))
+    return pools?.get(backlogKeyOf(template, pools))
+  }
+
+  #open(template: Template): PoolBacklog {
+    const flow = flowKeyOf(template)
+    const pools = this.#pools.get(flow) ?? new Map<string, PoolBacklog>()
+    const key = backlogKeyOf(template, pools)
+    const pool = new PoolBacklog(template, this.#components, () => {
+      pools.delete(key)
+      if (pools.size === 0) this.#pools.delete(flow)
+    })
+    this.#pools.set(flow, pools.set(key, pool))
+    return pool
+  }
+
+  #all(): Iterable<PoolBacklog> {
+    return this.#pools.values().flatMap((pools) => pools.values())
   }
 
   /** Records that an item goes to a member. Returns the argument for `returned`. */
@@ -95,24 +116,32 @@ export class PoolBacklogs {
   /** Records that an attempt has ended in any way. */
   ended(template: Template, ticket: number, member: Member): void {
     if (template.ordering === 'causal') markOf(this.#components.router, member.target, template).ended(ticket)
-    if (this.#pools.size > 0) this.#pools.get(flowKeyOf(template))?.schedule()
+    if (this.#pools.size === 0) return
+    for (const pool of this.#pools.get(flowKeyOf(template))?.values() ?? []) pool.schedule()
   }
 
   /** Records that a member has returned an item unstarted. */
   returned({ template }: WaitingItem, { target }: Member, previous: number): void {
     if (template.ordering !== 'causal') return
     markOf(this.#components.router, target, template).returned(previous)
-    this.#pools.get(flowKeyOf(template))?.cancelReservation(target)
+    this.#poolOf(template)?.cancelReservation(target)
   }
 
   /** An instance of the agent has joined or left. */
   changed(agent: string, peer: string): void {
-    for (const pool of this.#pools.values()) if (pool.agent === agent) pool.changed(peer)
+    for (const pool of this.#all()) if (pool.agent === agent) pool.changed(peer)
   }
 
   stop(error: MeshError): void {
-    for (const pool of this.#pools.values()) pool.stop(error)
+    for (const pool of this.#all()) pool.stop(error)
   }
+}
+
+/** Items whose order spans the node's agents always have their own backlog. */
+function backlogKeyOf({ attributes }: Template, pools: ReadonlyMap<string, PoolBacklog>): string {
+  const sender = senderOf(attributes)
+  const own = pools.size - Number(pools.has(OTHER_SENDERS))
+  return sender === '' || own < MAX_SENDERS || pools.has(sender) ? sender : OTHER_SENDERS
 }
 
 class Entry implements BacklogEntry {
@@ -136,7 +165,7 @@ class Entry implements BacklogEntry {
 
 const UNUSED = new MeshError('ERR_ABORTED', 'The reservation is no longer needed.')
 
-/** The backlog of one flow and its reservations. It exists while the backlog is not empty. */
+/** The backlog of one sender in a flow, and its reservations. It exists while the backlog is not empty. */
 class PoolBacklog {
   readonly agent: string
   readonly #template: Template

@@ -81,11 +81,11 @@ export const NO_OVERRIDES: Readonly<SendOverrides> = {
 /** Adds a preference for nodes that have neither paused the flow nor rejected the message. */
 export function constraintsFor(
   { pointToPoint: { paused } }: Pick<SendingComponents, 'pointToPoint'>,
-  flow: string,
+  { flow, attributes }: Template,
   constraints: RouteConstraints | undefined,
   refusals?: RefusedHosts
 ): RouteConstraints | undefined {
-  const full = paused.by(flow)
+  const full = paused.by(flow, attributes)
   const open = full === undefined ? constraints : { ...constraints, full }
   return refusals === undefined ? open : refusals.narrow(open)
 }

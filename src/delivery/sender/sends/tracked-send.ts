@@ -1,6 +1,7 @@
 /** The sender's state for a message that is durable, deduplicated, keyed or has a caller-supplied id. */
 
 import { formatId } from '../../../../protocols/envelope/message/id.ts'
+import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import type { Draft } from '../../../messaging/outgoing/message-builder.ts'
 import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
@@ -68,6 +69,10 @@ export class TrackedSend extends PendingSend implements ScheduledSend {
     this.window = peer === '' && instance === '' ? template.flow : `${peer}\0${instance}\0${template.flow}`
     // Order is per destination, so one absent instance does not block the other copies of a `to: 'all'` send.
     this.order = key === undefined ? undefined : `${template.name}\0${peer}\0${instance}\0${key}`
+  }
+
+  get sender(): string {
+    return senderOf(this.template.attributes)
   }
 
   get id(): string {

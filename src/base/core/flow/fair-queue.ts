@@ -1,6 +1,6 @@
 /** Weighted fair queueing between owners, and between the tenants of each owner. */
 
-import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
+import { DeadlineHeap, type Due } from '../collections/deadline-heap.ts'
 
 /** One party of a fair queue. `at` is its virtual time: the service that it has had, divided by its weight. */
 class Share implements Due {
