@@ -199,8 +199,17 @@ export class CompanionGroup {
 
   async #follow(replica: Replica): Promise<void> {
     if (this.#nextMembers(replica) === undefined) return
-    // This node may have left the control plane, or may lag behind it.
-    await this.#components.control.client.refresh({ timeout: CALL_TIMEOUT_MS })
+    const { control } = this.#components
+    try {
+      // This node may have left the control plane, or may lag behind it.
+      await control.client.refresh({ timeout: CALL_TIMEOUT_MS })
+    } catch (error) {
+      if (!(error instanceof MeshError) || error.code !== 'ERR_FORBIDDEN') throw error
+      // Without the right to read, only the control plane's leader can confirm its members.
+      const { leader } = control.replica.status()
+      if (leader !== undefined || !control.client.members.voters.includes(control.self)) await replica.transfer(leader)
+      return
+    }
     const next = this.#nextMembers(replica)
     if (next !== undefined) await replica.reconfigure(next)
   }
