@@ -101,8 +101,8 @@ export class Caller {
   #extend(request: OutgoingRequest): boolean {
     const timeout = this.#defaultTimeout(request.template)
     if (timeout <= request.timeout!) return false
+    request.deadline = request.deadline! + timeout - request.timeout!
     request.timeout = timeout
-    request.deadline = request.since + timeout + (request.hostWait ?? 0)
     return true
   }
 

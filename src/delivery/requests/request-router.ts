@@ -111,8 +111,10 @@ export class RequestRouter {
     const timeout = Math.min(left, HOST_WAIT_MS - hostWait)
     await resolver.placed.wait(template.name, { timeout, signal: options.signal })
     const waited = clock.monotonic() - began
+    // The first wait also restores the time that was spent on the lost host.
+    if (options.timeout === undefined && deadline !== undefined)
+      request.deadline = (request.hostWait === undefined ? began + request.timeout! : deadline) + waited
     request.hostWait = hostWait + waited
-    if (options.timeout === undefined && deadline !== undefined) request.deadline = deadline + waited
   }
 
   /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */

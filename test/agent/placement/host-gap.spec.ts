@@ -24,6 +24,7 @@ async function fixture(seed: number, hosts = [HOST, STANDBY]) {
       },
       handle: {
         where: () => i,
+        slow: () => mesh.sleep(4_000).then(() => i),
         async *parts() {
           yield i
         }
@@ -87,7 +88,7 @@ const FAULTS: Record<string, (mesh: Mesh) => Promise<unknown>> = {
 describe('a placed agent between two hosts', () => {
   for (const { seeds, label } of seedTiers([1, 2, 3, 4], 1)) {
     for (const [name, fault] of Object.entries(FAULTS)) {
-      it(`fails no call after ${name} ${label}`, async () => {
+      it(`fails no call after ${name} ${label}${name.includes('host') && seeds.length === 1 ? ' [slow]' : ''}`, async () => {
         for (const seed of seeds) {
           await using world = await fixture(seed)
           const { mesh, caller } = world
@@ -149,13 +150,25 @@ describe('a placed agent between two hosts', () => {
     assert.deepEqual([results[0]!.reply?.data, runs.length], [STANDBY, 4])
   })
 
-  it('waits for a host that starts after the last one has stopped', async () => {
+  it('gives a repeated request its whole default timeout on the next host [slow]', async () => {
+    await using world = await fixture(1)
+    const { mesh, caller } = world
+    await callEveryWay(caller)
+    mesh.crash(HOST, { silent: true })
+    await mesh.advance(1_000)
+    assert.equal((await caller.request('feed', null, { type: 'slow', idempotent: true })).data, STANDBY)
+  })
+
+  it('waits for a host that starts after the last one has stopped [slow]', async () => {
     await using world = await fixture(1, [HOST])
     const { mesh, register } = world
     const early = await mesh.nodes[STANDBY]!.agent('early')
     await mesh.nodes[HOST]!.stop()
     const calls = [callEveryWay(early), callEveryWay(await restartCaller(mesh))]
     await mesh.advance(15_000)
+    // The caller hears from the voters before it hears from the new host.
+    mesh.block(STANDBY, CALLER)
+    void mesh.sleep(2_000).then(() => mesh.heal())
     await register(STANDBY)
     assert.deepEqual(await mesh.run(Promise.all(calls)), [[STANDBY], [STANDBY]])
   })
@@ -176,7 +189,7 @@ describe('a placed agent between two hosts', () => {
     assert.deepEqual(await waiting, [404, 0])
   })
 
-  it('ends the wait when the call is aborted or its node stops', async () => {
+  it('ends the wait when the call is aborted or its node stops [slow]', async () => {
     await using world = await fixture(1, [HOST])
     const { mesh, caller } = world
     await mesh.nodes[HOST]!.stop()
