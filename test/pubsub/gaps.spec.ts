@@ -143,12 +143,17 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     await mesh.advance(10_000)
     const seen = await read(mesh, 0, STREAM, LOG, QUEUE)
     const unaffected = readAll(await open(mesh, 0, STREAM, 'quiet'))
-    await publish(mesh, 1, [0])
-    await publish(mesh, 1, numbers(OVERFLOW), 'other')
-    await publish(mesh, 1, [1])
+    const kinds = [STREAM, LOG, { ...QUEUE, queue: 'rare' }]
+    const rare = await Promise.all(kinds.map(async (kind) => readAll(await open(mesh, 0, kind, 'rare'))))
+    await publish(mesh, 1, [0], 'rare')
+    await publish(mesh, 1, numbers(OVERFLOW))
     mesh.heal()
-    await mesh.advance(30_000)
-    for (const one of seen) assert.deepEqual(one, { data: [1], gaps: ['retention'] })
+    await mesh.advance(60_000)
+    for (const one of rare) assert.deepEqual(one, { data: [0], gaps: [] })
+    for (const { data, gaps } of seen) {
+      assert.deepEqual(gaps, ['retention'])
+      assert.deepEqual(data, numbers(OVERFLOW).slice(-data.length))
+    }
     assert.deepEqual(unaffected.gaps, [])
   })
 

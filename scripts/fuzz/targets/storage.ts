@@ -1,5 +1,6 @@
 import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/outbox/attempt-record.ts'
 import { decodeReference, encodeReference } from '../../../src/delivery/sender/sends/outbox-reference.ts'
+import { decodePack, decodePackIndex, encodePack, encodePackIndex } from '../../../src/pubsub/log/pack-codec.ts'
 import { ArchiveReader, packArchive } from '../../../src/storage/backup/archive.ts'
 import { encodeManifest, parseManifest } from '../../../src/storage/folder/manifest.ts'
 import { classifyTail } from '../../../src/storage/log/torn-write.ts'
@@ -22,6 +23,29 @@ export const storage: readonly Target[] = [
     name: 'outbox reference',
     read: decodeReference,
     inputs: [encodeReference({ accepted: 1_700, keepsDeadline: true, key: 'scheduled/00000000000001/one' })]
+  }),
+  target({
+    name: 'publication pack',
+    read: decodePack,
+    write: encodePack,
+    values: [[{ sequence: 4, time: 1_700, size: 40, topic: 'news', head: Uint8Array.of(1), rest: Uint8Array.of(2) }]]
+  }),
+  target({
+    name: 'publication pack index',
+    read: decodePackIndex,
+    write: encodePackIndex,
+    values: [
+      {
+        version: 1,
+        logId: 7,
+        through: 9,
+        unknownThrough: 2,
+        nextId: 3,
+        history: [{ run: 77, sequence: 9 }],
+        packs: [{ id: 2, last: 4 }],
+        evicted: [['logs', { last: 9, time: 1_700 }]]
+      }
+    ]
   }),
   target({
     name: 'backup archive',

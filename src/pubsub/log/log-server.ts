@@ -49,8 +49,8 @@ interface Reader {
   startsAfter: number | undefined
   /** The end of the log that the latest frame stated. */
   stated: number
-  /** The reader starts by time at the oldest entry, which has yet to be read. */
-  startsAtOldest: boolean
+  /** The reader starts by time, and its first frame has yet to fix its position. */
+  startsByTime: boolean
   granted: { messages: number; bytes: number }
   sent: { messages: number; bytes: number }
   /** A response is due even if no entry matches. */
@@ -139,10 +139,9 @@ export class LogServer {
       sentThrough: diverged ? at : coveredFrom(fetch, log, at),
       stated: 0,
       startsAfter: end instanceof Promise ? log.newest : undefined,
-      startsAtOldest:
-        fetch.beginning === 'time' && at > 0 && at === log.first - 1 && !this.#c.mayBeForgotten(fetch.value),
+      startsByTime: fetch.beginning === 'time' && !this.#c.mayBeForgotten(fetch.value),
       written: at,
-      scan: log.scan(at),
+      scan: log.scan(at, fetch.pattern),
       granted: { messages, bytes },
       sent: { messages: 0, bytes: 0 },
       owed: true,
@@ -188,7 +187,7 @@ export class LogServer {
       reader.busy = false
       if (reader.gone) return
       reader.scan.close()
-      reader.scan = reader.log.scan(at)
+      reader.scan = reader.log.scan(at, reader.fetch.pattern)
       reader.at = reader.sentThrough = reader.written = at
       this.#serve(reader)
     })
@@ -239,13 +238,7 @@ export class LogServer {
   }
 
   #found(reader: Reader, { after, to, entries }: { after: number; to: number; entries: readonly LogEntry[] }): void {
-    const { peer, fetch, log } = reader
-    if (reader.startsAtOldest && entries.length > 0) {
-      reader.startsAtOldest = false
-      const mayHaveMissed =
-        entries[0]!.time >= fetch.value && log.topics?.mayMatch(fetch.pattern, 0, after, fetch.value)
-      if (mayHaveMissed && this.#c.reads(peer, fetch.pattern)) this.#c.missed(peer, fetch.reader, 'retention', 0)
-    }
+    const { fetch, log } = reader
     if (after > reader.at && log.topics?.excludes(fetch.pattern, reader.at, after)) reader.at = after
     if (after > reader.at) {
       // Entries are missing. Report the progress before them first, so that the next frame shows the exact gap.
@@ -278,7 +271,16 @@ export class LogServer {
       this.#queueFrame(reader, writer, reader.at)
   }
 
+  /** A reader that starts by time has no position from which it could tell that its first entries were evicted. */
+  #reportEvicted({ peer, fetch, log }: Reader): void {
+    const lost = log.evicted?.of(fetch.pattern)
+    const mayHaveMissed = lost?.topic !== undefined && lost.time >= fetch.value
+    if (mayHaveMissed && this.#c.reads(peer, fetch.pattern)) this.#c.missed(peer, fetch.reader, 'retention', 0)
+  }
+
   #queueFrame(reader: Reader, writer: EntriesWriter, to: number): void {
+    if (reader.startsByTime) this.#reportEvicted(reader)
+    reader.startsByTime = false
     const body = this.#finish(reader, writer, to)
     const { marked, log, runs, diverged } = reader
     reader.frame = { body: marked ? markEntries(log.history!.slice(-runs), diverged, body) : body, to }
@@ -327,7 +329,7 @@ export class LogServer {
       if (busy || at >= log.last || !log.topics?.excludes(fetch.pattern, at, log.last)) continue
       // A reader without credit has missed nothing if the rest does not match.
       reader.scan.close()
-      reader.scan = log.scan(log.last)
+      reader.scan = log.scan(log.last, fetch.pattern)
       reader.ahead = undefined
       reader.at = log.last
     }
@@ -373,23 +375,35 @@ function check({ sequence, left, reached }: Watch, reader: Reader): void {
 function agreedPrefix({ beginning, epoch }: Fetch, log: ReadableLog, seen: LogHistory): number | undefined {
   if (beginning !== 'position' || epoch !== log.logId || seen.length === 0 || log.history === undefined)
     return undefined
-  // Entries that are no longer retained cannot be compared.
-  return log.history.length === 0 ? log.last : Math.max(log.first - 1, commonPrefix(log.history, seen))
+  if (log.history.length === 0) return log.last
+  const common = commonPrefix(log.history, seen)
+  // A node's own history outlasts its entries. Otherwise, entries that are no longer retained cannot be compared.
+  return common > 0 && log.began !== undefined ? common : Math.max(log.first - 1, common)
 }
 
 /** Returns where the first frame starts. It covers the deleted entries before `at` if none of them matched. */
 function coveredFrom({ beginning, epoch, value, pattern }: Fetch, log: ReadableLog, at: number): number {
-  const position = epoch === log.logId ? value : 0
-  return beginning === 'position' && position < at && log.topics?.excludes(pattern, position, at) ? position : at
+  if (beginning !== 'position' && beginning !== 'sequence') return at
+  const resumed = epoch === log.logId ? value : 0
+  const position = beginning === 'sequence' ? Math.max(0, value - 1) : resumed
+  if (position >= at || log.evicted === undefined) return at
+  return log.evicted.of(pattern).through <= position || log.topics?.excludes(pattern, position, at) ? position : at
 }
 
 /** Returns the sequence number after which the scan starts. */
-function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, divergedAt: number | undefined): number {
+function beginningOf(
+  { beginning, epoch, value, pattern }: Fetch,
+  log: ReadableLog,
+  divergedAt: number | undefined
+): number {
   const start = log.first - 1
   if (beginning === 'now' || beginning === 'digest') return log.last
-  if (beginning === 'time') return Math.max(start, log.before(value))
+  if (beginning === 'time' || beginning === 'start') {
+    // A reader without a position starts where the log is complete for its pattern.
+    return Math.max(start, log.evicted?.of(pattern).certain ?? 0, beginning === 'time' ? log.before(value) : 0)
+  }
   if (beginning === 'sequence') return Math.max(start, value - 1)
-  if (beginning === 'start' || epoch !== log.logId) return start
+  if (epoch !== log.logId) return start
   if (divergedAt !== undefined) return Math.max(start, Math.min(value, divergedAt))
   // Without a history, a position beyond the end is the only sign of a restore.
   if (value > (log.newest ?? log.last)) return Math.max(start, log.began ?? log.last)

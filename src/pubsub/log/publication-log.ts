@@ -3,19 +3,27 @@
 import { type Head, joinedLength } from '../../../protocols/envelope/header/head.ts'
 import { decodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
+import { matches } from '../../base/core/topic-pattern.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
+import { storageError } from '../../storage/errors.ts'
 import { openLog } from '../../storage/log/open-log.ts'
 import { HEADER_BYTES } from '../../storage/log/record.ts'
 import type { SegmentLog } from '../../storage/log/segment-log.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { LogLimits } from '../common/limits.ts'
+import { CompactedScan, logEntryOf } from './compacted-scan.ts'
+import type { EvictedTopics } from './core/evicted-topics.ts'
 import { LogTail } from './core/log-tail.ts'
+import { MemoryCompactor } from './core/memory-compactor.ts'
 import { PublishedTopics } from './core/published-topics.ts'
 import { Retention } from './core/retention.ts'
+import { DiskCompactor } from './disk-compactor.ts'
 import { readLogId } from './log-id.ts'
-import { RecordWriter } from './records.ts'
+import type { PackIndex } from './pack-codec.ts'
+import { PackFiles } from './pack-files.ts'
+import { DefiningRecords, RecordWriter } from './records.ts'
 import { DiskScan, TailScan } from './scan.ts'
-import type { LogScan, ReadableLog } from './types.ts'
+import type { Compactor, LogScan, ReadableLog } from './types.ts'
 
 /** Estimated size of a record's header and topic. */
 const RECORD_OVERHEAD_BYTES = 64
@@ -41,7 +49,7 @@ export interface PublicationLogComponents {
 
 /**
  * Entries are numbered from 1. The tail is in memory; with a data folder, the log is also on disk within
- * `limits.retention`.
+ * `limits.retention`. Older entries of quiet topics outlast a flood in a `CompactedLog`.
  *
  * Invariant: readers never see an entry above `last`, because its number may be reused until it is on disk.
  */
@@ -50,6 +58,8 @@ export class PublicationLog implements ReadableLog {
   readonly #recent: LogTail
   readonly #retention: Retention
   readonly topics = new PublishedTopics()
+  readonly #inMemory: MemoryCompactor
+  #onDisk: DiskCompactor | undefined
   #disk: SegmentLog | undefined
   #records: RecordWriter | undefined
   logId: number
@@ -68,7 +78,6 @@ export class PublicationLog implements ReadableLog {
   #unwritten = 0
   #timer: Timer | undefined
   #due = false
-  #trimming = false
   /** Set while there are readers, so that entries are written without delay. */
   eager = false
 
@@ -77,6 +86,19 @@ export class PublicationLog implements ReadableLog {
     this.logId = components.logId
     this.#recent = new LogTail(components.limits.recent)
     this.#retention = new Retention(components.limits.retention)
+    this.#inMemory = new MemoryCompactor({ ...components.limits.recent, age: components.limits.retention.age })
+    this.#recent.evictor = this.#inMemory
+  }
+
+  /** Returns the compactor, after it has evicted what has expired. */
+  #compactor(): Compactor {
+    const compactor = this.#onDisk ?? this.#inMemory
+    compactor.expire(this.#c.clock.now())
+    return compactor
+  }
+
+  get evicted(): EvictedTopics {
+    return this.#compactor().log.evicted
   }
 
   get durable(): boolean {
@@ -92,30 +114,65 @@ export class PublicationLog implements ReadableLog {
   }
 
   get first(): number {
-    return this.#disk === undefined ? this.#recent.base + 1 : (this.#retention.oldest(this.#c.clock.now()) ?? 1)
+    return this.#compactor().log.first
   }
 
   /** Whether publishers must wait for the disk. */
   get full(): boolean {
-    return this.#unwritten >= this.#c.limits.unwritten
+    return this.#unwritten >= this.#c.limits.unwritten || this.#onDisk?.isBehind === true
   }
 
   /** Opens or creates the log on disk. Rejects with `ERR_STORAGE`. */
   async open(disk: Disk): Promise<void> {
-    const { limits, report, logId } = this.#c
+    const { clock, limits, report, logId, open: progressed } = this.#c
     this.logId = await readLogId(disk, logId)
+    const files = new PackFiles(disk, report)
+    try {
+      let index = await files.readIndex()
+      const segments = await this.#openSegments(disk, index?.through)
+      // The index is of another log, or of a later state than a restored one.
+      if (index !== undefined && (index.logId !== this.logId || index.through > segments.last)) {
+        await files.removeIndex()
+        index = undefined
+      }
+      const retention = this.#retention
+      const compactor = new DiskCompactor({ clock, limits, owner: this, segments, retention, files, progressed })
+      await compactor.open(index, ({ topic, sequence, time }) => this.topics.note(topic, sequence, time))
+      if (index !== undefined) this.#restoreHistory(index)
+      this.#onDisk = compactor
+      compactor.trim()
+    } catch (cause) {
+      throw storageError('the publication log cannot be opened', cause)
+    }
+  }
+
+  /** Adds the runs whose segments are gone, so that their readers do not take the log for a restored one. */
+  #restoreHistory({ history }: PackIndex): void {
+    const [oldest] = this.#history
+    const isEarlier = ({ run, sequence }: LogHistory[number]): boolean =>
+      oldest === undefined || (run !== oldest.run && sequence < oldest.sequence)
+    this.#history.unshift(...history.filter(isEarlier))
+  }
+
+  async #openSegments(disk: Disk, compactedThrough = 0): Promise<SegmentLog> {
+    const { limits, report } = this.#c
+    const defining = new DefiningRecords()
     const log = await openLog(disk, {
       // Trimming drops whole segments, so small ones keep disk use close to the limit.
       segmentBytes: Math.ceil(limits.retention.bytes / 16),
       report,
       visit: ({ index, payload }) => {
-        const { time, topic, run = 0 } = decodeRecord(index, payload)
+        const record = decodeRecord(index, payload)
+        const { time, run = 0 } = record
+        const topic = defining.of(record)?.topic
+        if (topic === undefined) return
+        if (this.last <= compactedThrough && index > compactedThrough) this.#retention.seal()
         // Entries that were deleted or damaged may have had any topic.
         if (index > this.last + 1) this.topics.unknownThrough = index - 1
         this.topics.note(topic, index, time)
         this.#time = Math.max(time, this.#time)
         this.#advance(run, index)
-        this.#retention.add(index, this.#time, HEADER_BYTES + payload.length)
+        this.#retention.add(index, this.#time, topic, HEADER_BYTES + payload.length)
       },
       onWritten: (_segment, _base, last) => this.#written(last),
       onFailed: (last) => this.#lost(last)
@@ -124,7 +181,8 @@ export class PublicationLog implements ReadableLog {
     this.#records = new RecordWriter(log)
     if (log.last > this.last) this.topics.unknownThrough = log.last
     this.#newest = this.last = this.began = this.#recent.base = log.last
-    this.#trim()
+    this.#recent.evictor = undefined
+    return log
   }
 
   /** Makes a run's entries readable up to `sequence`. */
@@ -150,7 +208,7 @@ export class PublicationLog implements ReadableLog {
     }
     const size = this.#records.append(time, run, topic, bytes, head)
     this.#unwritten += joinedLength(head, bytes) + RECORD_OVERHEAD_BYTES
-    if (this.#retention.add(sequence, time, size)) this.#trim()
+    this.#retention.add(sequence, time, topic, size)
     if (this.eager || this.#unwritten >= this.#c.limits.group) this.#schedule()
     else this.#timer ??= this.#c.clock.after(this.#c.limits.writeDelay, () => this.#write())
     return sequence
@@ -199,6 +257,7 @@ export class PublicationLog implements ReadableLog {
     if (last === this.#newest) this.#unwritten = 0
     else this.#unwritten = this.#recent.sizeAbove(last, RECORD_OVERHEAD_BYTES)
     this.#c.grown()
+    this.#onDisk?.trim()
     this.#c.open()
   }
 
@@ -212,19 +271,8 @@ export class PublicationLog implements ReadableLog {
     this.#unwritten = 0
     this.#recent.truncate(last)
     this.#retention.truncate(last)
+    this.#onDisk?.trim()
     this.#c.open()
-  }
-
-  /** Runs one trim at a time. The next trim makes up for a skipped or failed one. */
-  #trim(): void {
-    const oldest = this.#retention.oldest(this.#c.clock.now())
-    if (oldest === undefined || this.#trimming) return
-    this.#trimming = true
-    this.#disk!.dropBefore(oldest)
-      .catch(() => {})
-      .finally(() => {
-        this.#trimming = false
-      })
   }
 
   end(): number | Promise<number> {
@@ -236,7 +284,8 @@ export class PublicationLog implements ReadableLog {
   }
 
   before(time: number): number {
-    return this.#disk === undefined ? this.#recent.base : Math.max(this.first - 1, this.#retention.before(time))
+    const { log } = this.#compactor()
+    return log.before(time) ?? Math.max(log.through, this.#retention.before(time))
   }
 
   /**
@@ -252,18 +301,27 @@ export class PublicationLog implements ReadableLog {
     const { base } = this.#recent
     const all = this.#recent.between(Math.max(after, base), this.#newest, Number.POSITIVE_INFINITY)
     const entries = all.filter(({ time }) => time >= since)
-    return entries.length < all.length
-      ? { entries }
-      : { entries, evictedTopic: this.topics.find(pattern, after, base, since) }
+    if (entries.length < all.length) return { entries }
+    if (this.durable) return { entries, evictedTopic: this.topics.find(pattern, after, base, since) }
+    const lost = this.evicted.of(pattern)
+    const older = this.#inMemory.log.packs
+      .flatMap((pack) => this.#inMemory.read(pack))
+      .filter(({ sequence, time, topic }) => sequence > after && time >= since && matches(pattern, topic))
+    const evictedTopic = lost.through > after && lost.time >= since ? lost.topic : undefined
+    return { entries: [...older.map(logEntryOf), ...entries], evictedTopic }
   }
 
-  scan(after: number): LogScan {
-    const recent = new TailScan(this, this.#recent, after)
-    return this.#disk === undefined ? recent : new DiskScan(this, this.#recent, this.#disk, recent)
+  scan(after: number, pattern = '>'): LogScan {
+    const compactor = this.#compactor()
+    return new CompactedScan(compactor, pattern, after, this.#recent, (at) => {
+      const recent = new TailScan(this, this.#recent, at)
+      return this.#disk === undefined ? recent : new DiskScan(compactor.log, this.#recent, this.#disk, recent)
+    })
   }
 
   async close(): Promise<void> {
     this.#timer?.cancel()
+    await this.#onDisk?.close()
     await this.#disk?.close()
   }
 }

@@ -5,7 +5,10 @@ import { MAX_RECORD_DISTANCE } from '../../../protocols/publish-subscribe/consta
 import { decodeRecord, encodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry, LogRecord } from '../../../protocols/publish-subscribe/messages.ts'
 import { HEADER_BYTES, SHARED_HEADS_FORMAT } from '../../storage/log/record.ts'
+import { scan } from '../../storage/log/scan.ts'
 import type { SegmentLog } from '../../storage/log/segment-log.ts'
+import type { EntryFilter, PackEntry } from './core/compacted-log.ts'
+import type { Span } from './core/retention.ts'
 
 /**
  * Sharing starts once a write holds this many records. A node that publishes more slowly gains little from it, and
@@ -101,6 +104,69 @@ export async function* readEntries(disk: SegmentLog, from: number): AsyncGenerat
     if (shared !== undefined)
       yield { sequence, time: record.time, topic: shared.topic, bytes: join(shared.head, record.bytes) }
   }
+}
+
+/** Finds the record that holds the topic and head of each record. It must be given the records in order. */
+export class DefiningRecords {
+  readonly #ring = new Array<LogRecord | undefined>(MAX_RECORD_DISTANCE + 1)
+
+  /** Returns undefined if that record was damaged. */
+  of(record: LogRecord): LogRecord | undefined {
+    const sequence = record.sequence - (record.distance ?? 0)
+    const slot = sequence % this.#ring.length
+    if (record.distance === undefined) return record
+    this.#ring[record.sequence % this.#ring.length] = record.distance === 0 ? record : undefined
+    return this.#ring[slot]?.sequence === sequence ? this.#ring[slot] : undefined
+  }
+}
+
+/**
+ * The intact entries in `(after, to]` that pass the filter. With `spans`, which must list every entry of their topics,
+ * other records are neither checked nor decoded. No segment may be dropped meanwhile.
+ */
+export async function selectEntries(
+  disk: SegmentLog,
+  after: number,
+  to: number,
+  keeps: EntryFilter,
+  spans: readonly Omit<Span, 'topic'>[] = [{ first: after + 1, last: to }]
+): Promise<PackEntry[]> {
+  const kept: PackEntry[] = []
+  const defining = new DefiningRecords()
+  const heads = new Map<LogRecord, Uint8Array>()
+  const visit = (sequence: number, payload: Uint8Array): void => {
+    const record = decodeRecord(sequence, payload)
+    const source = defining.of(record)
+    const { time, distance, bytes } = record
+    const size = HEADER_BYTES + payload.length
+    if (sequence <= after || source === undefined || !keeps(source.topic, size, sequence, time)) return
+    if (distance !== undefined && !heads.has(source))
+      heads.set(source, source.bytes.subarray(0, headLength(source.bytes)))
+    const head = heads.get(source)
+    kept.push({
+      sequence,
+      time,
+      topic: source.topic,
+      size,
+      head,
+      rest: distance ? bytes : bytes.subarray(head?.length)
+    })
+  }
+  // Earlier records may define the heads.
+  const from = after + 1 - MAX_RECORD_DISTANCE
+  const wanted = new Uint8Array(to - from + 1).fill(1, 0, MAX_RECORD_DISTANCE)
+  for (const { first, last } of spans) wanted.fill(1, first - from, last - from + 1)
+  const segments = [...disk.segments]
+  for (const [i, segment] of segments.entries()) {
+    const last = Math.min(to, (segments[i + 1]?.first ?? Number.POSITIVE_INFINITY) - 1)
+    if (last <= after || last < segment.first) continue
+    const skips = (index: number): boolean => !wanted[index - from] && index !== last
+    for await (const records of scan(segment.file, segment.before(from), () => {}, segment.end, skips)) {
+      for (const { index, payload } of records) if (wanted[index - from] && index <= last) visit(index, payload)
+      if (records.at(-1)!.index >= last) break
+    }
+  }
+  return kept
 }
 
 function remember(definitions: Definitions, { sequence, distance, topic, bytes }: LogRecord): void {

@@ -37,7 +37,7 @@ export class TailScan implements LogScan {
  * dropped segment.
  */
 export class DiskScan implements LogScan {
-  readonly #log: ReadableLog
+  readonly #compacted: { readonly through: number }
   readonly #recent: LogTail
   readonly #disk: SegmentLog
   readonly #memory: TailScan
@@ -46,8 +46,8 @@ export class DiskScan implements LogScan {
   #ahead: LogEntry | undefined
   #closed = false
 
-  constructor(log: ReadableLog, recent: LogTail, disk: SegmentLog, memory: TailScan) {
-    this.#log = log
+  constructor(compacted: { readonly through: number }, recent: LogTail, disk: SegmentLog, memory: TailScan) {
+    this.#compacted = compacted
     this.#recent = recent
     this.#disk = disk
     this.#memory = memory
@@ -71,7 +71,7 @@ export class DiskScan implements LogScan {
   }
 
   async #read(bytes: number): Promise<Chunk> {
-    const after = Math.max(this.#memory.at, this.#log.first - 1)
+    const after = this.#memory.at
     const entries: LogEntry[] = []
     let size = 0
     let to = after
@@ -97,7 +97,7 @@ export class DiskScan implements LogScan {
       this.#records = undefined
       this.#ahead = undefined
       // A read error is expected if retention dropped the segment meanwhile.
-      if (this.#log.first - 1 <= to && entries.length === 0) throw error
+      if (this.#compacted.through <= to && entries.length === 0) throw error
     }
     this.#memory.at = to
     return { after, to, entries }

@@ -24,13 +24,15 @@ export interface Gap {
 /**
  * Yields the intact records of each chunk, starting at offset `from`. Calls `gap` for a damaged range once its end is
  * known. A damaged payload can contain bytes that look like a record, so a record is accepted only if its index
- * increases by no more than the skipped bytes can explain.
+ * increases by no more than the skipped bytes can explain. A record for which `skips` holds may be passed over
+ * without a check, so the caller must count the records that it expects.
  */
 export async function* scan(
   file: DiskFile,
   from: number,
   gap: (gap: Gap) => void,
-  to: number = file.size
+  to: number = file.size,
+  skips?: (index: number) => boolean
 ): AsyncGenerator<ScannedRecord[]> {
   let last = 0
   /** Start of the current damaged range. */
@@ -51,6 +53,11 @@ export async function* scan(
       const length = lengthAt(bytes, used)
       const end = length === undefined ? undefined : used + length
       if (used > 0 && end !== undefined && end > bytes.length && at + end <= to) break
+      if (end !== undefined && lost === undefined && skips?.(last + 1) && indexAt(bytes, used) === last + 1) {
+        last++
+        used = end
+        continue
+      }
       const missing = lost === undefined ? 0 : at + used - lost
       if (end !== undefined && end <= bytes.length && isNext(bytes, used, end, last, missing)) {
         if (lost !== undefined) gap({ offset: lost, bytes: at + used - lost })

@@ -143,6 +143,7 @@ describe('the publication log', () => {
     scans[1]!.close()
     for (let to = 0; to < log.last; ) to = (await next(scans[2])).to
     for (let i = 0; i < 20; i++) await bench.publish(log, 50)
+    await bench.time.advance(1_000)
     assert.ok(log.first > 50)
     assert.equal(bench.open.size, bench.names().length)
   })

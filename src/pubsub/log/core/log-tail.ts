@@ -1,6 +1,7 @@
 /** The in-memory tail of a publication log. */
 
 import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { EntryFilter, PackEntry } from './compacted-log.ts'
 
 /** The bytes that consecutive messages begin with. Heads are compared by identity. */
 interface Head {
@@ -10,6 +11,16 @@ interface Head {
 export interface LogTailLimits {
   messages: number
   bytes: number
+}
+
+export type TailBlock = Pick<Block, 'last' | 'length' | 'select'>
+
+/** Keeps some of the entries that leave a tail, within the same limits. */
+export interface TailEvictor {
+  /** The fraction of the limits that is left for the tail. */
+  readonly room: number
+  /** Called before the first of at least two blocks is dropped. */
+  evict(blocks: readonly TailBlock[], now: number): void
 }
 
 /** The tail is evicted one block at a time, so a full tail holds 15/16 to 16/16 of its limits. */
@@ -113,6 +124,21 @@ class Block {
     return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
   }
 
+  /** Returns copies of the entries that pass the filter. */
+  select(keeps: EntryFilter): PackEntry[] {
+    const kept: PackEntry[] = []
+    for (let i = 0; i < this.length; i++) {
+      const sequence = this.#sequences[i]!
+      const time = this.#times[i]!
+      const topic = this.#topics[i]!
+      const head = this.#heads[i]?.bytes
+      const size = (head?.length ?? 0) + this.#ends[i]! - this.#used(i)
+      if (keeps(topic, size, sequence, time))
+        kept.push({ sequence, time, topic, size, head, rest: this.#bytes.slice(this.#used(i), this.#ends[i]) })
+    }
+    return kept
+  }
+
   /** The index of the first entry above `sequence`. */
   behind(sequence: number): number {
     let low = 0
@@ -141,6 +167,7 @@ export class LogTail {
   /** The total capacity of the blocks. */
   #bytes = 0
   base: number
+  evictor: TailEvictor | undefined
 
   constructor(limits: LogTailLimits, base = 0) {
     this.#limits = limits
@@ -169,9 +196,14 @@ export class LogTail {
       this.#blocks.push((block = this.#fresh((head?.bytes.length ?? 0) + bytes.length)))
     block.add(sequence, time, topic, bytes, head)
     this.#messages++
-    while (this.#blocks.length > 1 && (this.#messages > this.#limits.messages || this.#bytes > this.#limits.bytes)) {
+    while (this.#blocks.length > 1 && this.#exceeds(this.evictor?.room ?? 1)) {
+      this.evictor?.evict(this.#blocks, time)
       this.#drop()
     }
+  }
+
+  #exceeds(room: number): boolean {
+    return this.#messages > this.#limits.messages * room || this.#bytes > this.#limits.bytes * room
   }
 
   #fresh(bytes: number): Block {

@@ -32,7 +32,7 @@ export class PublishedTopics {
     }
     // A failed write makes the log reuse numbers.
     if (sequence > this.#latest.last) this.#latest.last = sequence
-    this.#latest.time = time
+    if (time > this.#latest.time) this.#latest.time = time
   }
 
   #add(topic: string, sequence: number): Occurrence {

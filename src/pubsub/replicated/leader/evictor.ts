@@ -5,7 +5,7 @@ import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/
 import { MAX_FINGERPRINTS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { Command, EvictSection, TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Proposer } from '../../../consensus/paged/proposer.ts'
-import { fairCuts, sumOf } from '../core/fair-cuts.ts'
+import { fairCuts, sumOf } from '../../core/fair-cuts.ts'
 import { diskSizeOf, type StoredBatch } from '../core/topic-log.ts'
 import type { Term } from './types.ts'
 

@@ -3,7 +3,7 @@
 import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
 import type { TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
-import { MAX_COMPARED, sumOf } from '../core/fair-cuts.ts'
+import { MAX_COMPARED, sumOf } from '../../core/fair-cuts.ts'
 import { diskSizeOf, hasWanted, type StoredBatch, selectorOf, splitKey } from '../core/topic-log.ts'
 import type { Consumer, TopicTable } from '../core/topic-table.ts'
 import { positionOf, replayNameOf } from './positions.ts'

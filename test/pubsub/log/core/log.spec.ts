@@ -66,17 +66,20 @@ describe('a log tail', () => {
 describe('retention', () => {
   it('expires the last record too', () => {
     const retention = new Retention({ messages: 1e9, bytes: 1e9, age: 1_000 })
-    for (let i = 1; i <= 3; i++) retention.add(i, i, 100)
-    assert.equal(retention.oldest(1_003), 1)
-    assert.equal(retention.oldest(1_004), 4)
-    retention.add(4, 2_000, 100)
-    assert.equal(retention.oldest(2_000), 4)
+    for (let i = 1; i <= 3; i++) retention.add(i, i, 'a', 100)
+    const expired = (now: number) => retention.expire(now, 4).map(({ last }) => last)
+    assert.deepEqual(expired(1_003), [])
+    assert.deepEqual(expired(1_004), [3])
+    retention.add(4, 2_000, 'a', 100)
+    assert.deepEqual([expired(2_000), retention.before(0)], [[], 3])
   })
 
   const kept = (bounds: Partial<{ messages: number; bytes: number; age: number }>, count: number) => {
     const retention = new Retention({ messages: 1e9, bytes: 1e9, age: 1e9, ...bounds })
-    for (let i = 1; i <= count; i++) retention.add(i, i * 1_000, 100)
-    return { retention, oldest: retention.oldest(count * 1_000)! }
+    for (let i = 1; i <= count; i++) retention.add(i, i * 1_000, 'a', 100)
+    retention.expire(count * 1_000, count)
+    retention.dropThrough(retention.excess(1, count)?.step.last ?? 0)
+    return { retention, oldest: retention.before(0) + 1 }
   }
 
   it('keeps within 1/64 of its limits', () => {
