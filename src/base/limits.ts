@@ -24,8 +24,8 @@ export interface MailboxLimits {
 }
 
 /**
- * How much of its publication log a node keeps for durable and replaying subscriptions. The oldest messages are deleted
- * first, 1/64 of the log at a time. A node without a `dataDir` keeps at most 16,384 messages and 8 MiB in memory.
+ * How much of its publication log a node keeps for durable and replaying subscriptions. The largest topic loses its
+ * oldest messages first. A node without a `dataDir` keeps at most 16,384 messages and 8 MiB in memory.
  */
 export interface RetentionLimits {
   /** Maximum messages. Default 10,000,000. */
