@@ -218,6 +218,17 @@ describe('the compacted part of a publication log', () => {
     assert.equal((await bench.read('quiet')).entries, 1)
   })
 
+  it('makes publishers wait while trimming is far behind', async () => {
+    const bench = await flooded()
+    bench.disk.conditions.readLatency = 10_000
+    await bench.publish(150, () => 'logs', 65_536)
+    assert.deepEqual([bench.log.last, bench.log.full], [2_150, true])
+    bench.disk.conditions.readLatency = 0
+    await bench.time.advance(20_000)
+    assert.equal(bench.log.full, false)
+    assert.deepEqual(await bench.read('quiet'), { entries: 20, gaps: 0 })
+  })
+
   it('does not keep a full disk from being trimmed', async () => {
     const bench = await flooded()
     assert.ok(bench.bytes < 1.25 * LIMITS.bytes, `${bench.bytes} bytes`)
