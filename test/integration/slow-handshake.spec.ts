@@ -18,7 +18,7 @@ describe('a slow handshake', () => {
     const port = Number(String(seed.multiaddrs[0]).split('/')[4])
     // A round trip takes longer than the failure timeout.
     using proxy = await delayProxy(port, 600)
-    const bootstrap = [`/ip4/127.0.0.1/tcp/${proxy.port}`]
+    const bootstrap = [`/ip4/127.0.0.1/tcp/${proxy.port}/p2p/${seed.peerId}`]
     await using joiner = await createNode({ ...options, name: 'joiner', listen, bootstrap })
     const recordings = [seed, joiner].map((node) => record(node.events()))
     let closed = 0
