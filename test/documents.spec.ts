@@ -32,7 +32,7 @@ import { WAITS_KEY } from '../protocols/waits/constants.ts'
 import { PUBLISHING_KEY } from '../src/consensus/control-plane/ordered-readers.ts'
 import { groupEntry } from '../src/consensus/total-order/sequences.ts'
 import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX, VACANCIES_KEY } from '../src/pubsub/interest/interest-view.ts'
-import { candidateKey } from '../src/routing/core/placed-names.ts'
+import { candidateKey, ORPHANS_KEY } from '../src/routing/core/placed-names.ts'
 import { agentKey } from '../src/routing/route-sync.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
 
@@ -92,6 +92,7 @@ describe('the documents', () => {
       agentKey('<name>', '<instance>'),
       DIGEST_KEY,
       candidateKey('<name>'),
+      ORPHANS_KEY,
       NEED_KEY,
       OVERLAY_KEY,
       'load',
