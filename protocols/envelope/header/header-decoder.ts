@@ -178,6 +178,7 @@ function checkExtra(extra: Extra): Extra {
     extensions
   })
   if (extra.sequence !== undefined) checkPlace(extra)
+  checkJob(extra)
   if (traceparent !== undefined && receivedTrace(traceparent) === undefined) delete extra.traceparent
   if (tracestate !== undefined && receivedTrace(SOME_TRACE, tracestate)?.tracestate === undefined) {
     delete extra.tracestate
@@ -190,6 +191,13 @@ function checkPlace({ sequence, settled = 0, series }: Extra): void {
   const placed = isWhole(sequence, 1) && isWhole(settled, 0) && settled < sequence
   if (!placed || (series !== undefined && series !== 'all'))
     throw new MeshError('ERR_MALFORMED', 'invalid total-order sequence fields')
+}
+
+/** Validates the fields that the leader of replicated jobs sets. */
+function checkJob({ wakes, undo = 0, redoneAt = 0, tenant = '' }: Extra): void {
+  const hasValidWakes = wakes === undefined || (Array.isArray(wakes) && isWhole(wakes[0], 0) && isWhole(wakes[1], 0))
+  if (!hasValidWakes || !isWhole(undo, 0) || !isWhole(redoneAt, 0) || typeof tenant !== 'string')
+    throw new MeshError('ERR_MALFORMED', 'invalid wakes, undo, redoneAt or tenant of a replicated job')
 }
 
 function isWhole(value: unknown, least: number): value is number {

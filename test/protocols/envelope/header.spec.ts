@@ -278,6 +278,26 @@ describe('envelope: the binary header', () => {
     assert.throws(() => new StandaloneDecoder().decode(bytes), { code: 'ERR_MALFORMED' })
   })
 
+  it('rejects the members of a replicated job if they have another type', () => {
+    const none = { time: undefined, trace: undefined, code: DataCode.none, data: new Uint8Array(0) }
+    const read = (extra: object) =>
+      new StandaloneDecoder().decode(
+        encodeStandalone({ attributes: attributes(1), id: 'a', ms: 0, counter: 0, extra, ...none })
+      ).extra
+    const valid = { wakes: [0, 0], undo: 0, redoneAt: 1_800_000_000_000, tenant: 'acme' }
+    assert.deepEqual({ ...read(valid) }, valid)
+    assert.equal(read({ steps: true, wakes: undefined, undo: undefined })?.steps, true)
+    for (const extra of [
+      { wakes: null },
+      { wakes: [1] },
+      { wakes: ['1', 1] },
+      { undo: -1 },
+      { redoneAt: {} },
+      { tenant: 7 }
+    ])
+      assert.throws(() => read(extra), { code: 'ERR_MALFORMED' })
+  })
+
   it('refuses garbage with ERR_MALFORMED and nothing else', () => {
     const sets = new Map<number, AttributeSet>()
     fc.assert(
