@@ -20,6 +20,6 @@ function canonical(value: unknown): unknown {
     return { bytes: digestOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)).toString('hex') }
   if ('toJSON' in value && typeof value.toJSON === 'function') return canonical(value.toJSON())
   if (Array.isArray(value) || value instanceof Map || value instanceof Set) return Array.from(value, canonical)
-  const fields = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
-  return Object.fromEntries(fields.map(([key, field]) => [key, canonical(field)]))
+  const fields = new Map(Object.entries(value).map(([key, field]) => [key.toWellFormed(), canonical(field)]))
+  return Object.fromEntries([...fields].sort(([a], [b]) => (a < b ? -1 : 1)))
 }

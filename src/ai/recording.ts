@@ -59,7 +59,7 @@ function isPlainDelta(part: StreamPart | undefined): part is Extract<StreamPart,
 function errorOf(reported: unknown): unknown {
   if (reported instanceof Error) return reported
   const source = propertyOf(reported, 'error') ?? reported
-  const [message = JSON.stringify(reported), type, code, statusCode, isRetryable, data = reported] = [
+  const [message, type, code, statusCode, isRetryable, data = reported] = [
     'message',
     'type',
     'code',
@@ -67,7 +67,8 @@ function errorOf(reported: unknown): unknown {
     'isRetryable',
     'data'
   ].map((key) => propertyOf(source, key))
-  return streamError(String(message), { type, code, statusCode, isRetryable, data })
+  const text = typeof message === 'string' ? message : String(JSON.stringify(reported))
+  return streamError(text, { type, code, statusCode, isRetryable, data })
 }
 
 /** Passes for the SDK's `StreamProviderError`, which its first releases do not export. */

@@ -206,6 +206,7 @@ describe('a replay of AI SDK calls', () => {
     }
     assert.equal(digest('openai.chat', request), 'd6903047f7837b0201f2')
     assert.equal(digest({ a: 1, b: '\ud83c' }), digest({ b: '\ufffd', a: 1 }))
+    assert.equal(digest({ '\ud83c': 1, '\ue000': 2 }), digest({ '\ufffd': 1, '\ue000': 2 }))
     assert.notEqual(digest(new Set([1n])), digest(new Set([2n])))
   })
 })
