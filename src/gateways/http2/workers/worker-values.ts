@@ -1,5 +1,6 @@
 /** Converts data and errors between a worker's JSON and the values that a handler on a node would have. */
 
+import { MAX_DEPTH } from '../../../../protocols/envelope/values/kinds.ts'
 import { propertyOf, toRemoteShape } from '../../../../protocols/errors.ts'
 import type { DataMembers } from '../../../../protocols/http2/commands.ts'
 import { type PARAMETERS, parseTime, type Query } from '../../../../protocols/http2/query.ts'
@@ -35,19 +36,21 @@ export function membersOf(error: unknown, outer: readonly unknown[] = []): objec
 export function describedError(members: Record<string, unknown>, causes: readonly unknown[]): Error {
   const isGroup = causes.length > 1 || Array.isArray(members['errors'])
   const wrapped = causes.length > 0 && (isGroup ? { cause: undefined, errors: causes } : { cause: causes[0] })
-  const { name = 'Error', message } = members
-  const fields = { stack: `${name}: ${message}`, ...(withLowerCaseHeaders(members) as object), ...wrapped }
+  const { name, message } = members
+  const stack = `${typeof name === 'string' ? name : 'Error'}: ${message}`
+  const fields = { stack, ...(withLowerCaseHeaders(members) as object), ...wrapped }
   return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields))
 }
 
 /** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */
-export function withLowerCaseHeaders(error: unknown): unknown {
-  if (!isPlainObject(error)) return error
+export function withLowerCaseHeaders(error: unknown, depth = 0): unknown {
+  if (!isPlainObject(error) || depth > MAX_DEPTH) return error
   const { headers, response, cause } = error
   const lowered = isPlainObject(headers)
     ? Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]))
     : headers
-  return { ...error, headers: lowered, response: withLowerCaseHeaders(response), cause: withLowerCaseHeaders(cause) }
+  const inner = (one: unknown): unknown => withLowerCaseHeaders(one, depth + 1)
+  return { ...error, headers: lowered, response: inner(response), cause: inner(cause) }
 }
 
 function isPlainObject(value: unknown): value is Record<string, unknown> {
