@@ -14,10 +14,21 @@ const RUNS = 250
 const DECODER =
   /(?:^export (?:function|class|const)|^export const \{.*\b(?:decode|read):) ((?:decode|read|parse|open|from[A-Z])\w*|\w*(?:Reader|Decoder))\b/gm
 
+/** Other parsers are known by their parameters, and the tables of calls by their type. */
+const PARSER =
+  /^export function (?!is[A-Z]|encode|write)(\w+)\([^)]*\b(?:body|bytes|headers|json|pathAndQuery|texts?): /gm
+const CALLS = /^export const (\w+): CallProtocol\b/gm
+/** The features that have decoders of their own for what jobs store. */
+const FEATURES = ['src/jobs', 'src/ai', 'src/gateways/http2/workers']
+const FEATURE_DECODER = /^export function ((?:decode|parse)\w*)/gm
+
+const COMMENT = /^\s*(?:\/\/|\/?\*[* ]).*/gm
+
+/** Without comments, so that a mention does not count as a use. */
 function sources(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts') && !/^[^/]+\/index\.ts$/.test(name))
-    .map((name) => readFileSync(join(ROOT, folder, name), 'utf8'))
+    .map((name) => readFileSync(join(ROOT, folder, name), 'utf8').replaceAll(COMMENT, ''))
 }
 
 describe('arbitrary network input', () => {
@@ -51,10 +62,16 @@ describe('arbitrary network input', () => {
     const tried = sources('scripts/fuzz/targets').join('\n')
     const protocols = sources('protocols').join('\n')
     const times = (name: string, text: string): number => text.match(new RegExp(`\\b${name}\\b`, 'g'))?.length ?? 0
-    const decoders = [...protocols.matchAll(DECODER)].map(([, name]) => name!)
-    assert.ok(decoders.length > 50)
     // Do not count the declaration itself.
-    const forgotten = decoders.filter((name) => times(name, tried) === 0 && times(name, protocols) < 2)
+    const forgottenIn = (text: string, pattern: RegExp): string[] =>
+      Array.from(text.matchAll(pattern), ([, name]) => name!).filter(
+        (name) => times(name, tried) === 0 && times(name, text) < 2
+      )
+    assert.ok(protocols.match(DECODER)!.length > 50)
+    const forgotten = [
+      ...[DECODER, PARSER, CALLS].flatMap((pattern) => forgottenIn(protocols, pattern)),
+      ...FEATURES.flatMap(sources).flatMap((file) => forgottenIn(file, FEATURE_DECODER))
+    ]
     assert.deepEqual(forgotten, [])
   })
 })

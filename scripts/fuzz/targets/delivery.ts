@@ -389,7 +389,10 @@ export const delivery: readonly Target[] = [
         name: 'a',
         tags: ['b'],
         instances: 1,
-        operations: [{ type: 'c', kind: 'request', input: { type: 'string' } }]
+        operations: [
+          { type: 'c', kind: 'request', input: { type: 'string' } },
+          { type: 'd', kind: 'message', maxDuration: 9, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
+        ]
       })
     ]
   }),

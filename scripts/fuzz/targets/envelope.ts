@@ -18,8 +18,10 @@ import { createMessage } from '../../../protocols/envelope/message/create.ts'
 import { parseId } from '../../../protocols/envelope/message/id.ts'
 import type { Compression, Format, Message } from '../../../protocols/envelope/message/message.ts'
 import { parseTraceparent, parseTracestate } from '../../../protocols/envelope/message/trace.ts'
+import { shownAttempt } from '../../../protocols/replicated-jobs/messages.ts'
 import { parseDuration, parseNumber, parseSize } from '../../../src/base/units.ts'
 import { decodeText } from '../../../src/system/text-file.ts'
+import { editedTarget } from './edited.ts'
 import { type Target, target } from './target.ts'
 
 const data = {
@@ -31,6 +33,7 @@ const data = {
   vector: Float32Array.of(1.5, -2)
 }
 const security = { principal: 'someone', signature: new Uint8Array(8) }
+const guarantee = { mode: 'at-least-once', maxRetries: 5, retryFor: 60_000, explicit: ['maxRetries'] } as const
 const message: Message = createMessage({
   source: '/agents/a',
   type: 'order.placed',
@@ -38,6 +41,7 @@ const message: Message = createMessage({
   data,
   extensions: { tenant: 'blue' },
   security,
+  guarantee,
   routing: { key: 'k', hops: 1 },
   qos: { deadline: 1_800_000_000_000 }
 })
@@ -56,11 +60,13 @@ export const outgoing: Outgoing = {
   data: Buffer.from('{"a":1}')
 }
 const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
+const ofJob = { replayed: true, steps: true, wakes: [1, 2], undo: 0, redoneAt: 9, tenant: 'acme' } as const
 const sent: readonly Outgoing[] = [
   outgoing,
   { ...outgoing, id: 'own', time: '2024-02-29T23:59:59Z', extra: { key: 'k', sequence: 4, settled: 2 } },
   { ...outgoing, trace: { traceparent, tracestate: 'a=1' }, extra: { deadline: 1, extensions: { tenant: 'blue' } } },
-  { ...outgoing, code: DataCode.bytes | 0x30, data: compress(new Uint8Array(500), 'zstd')! }
+  { ...outgoing, code: DataCode.bytes | 0x30, data: compress(new Uint8Array(500), 'zstd')! },
+  { ...outgoing, attributes: { ...attributes, guarantee }, extra: ofJob }
 ]
 
 /** Reads headers that each have a one-byte length prefix. */
@@ -73,6 +79,14 @@ function readStream(input: Uint8Array): unknown[] {
     at = end
   }
   return found
+}
+
+/** A worker uses these members without further checks. */
+function readJobHeader(extra: object): void {
+  const header = encodeStandalone({ ...outgoing, extra })
+  const { wakes, undo = 0, redoneAt = 0, tenant = '' } = new StandaloneDecoder().decode(header).extra ?? {}
+  if (![shownAttempt(1, wakes), undo, redoneAt].every(Number.isFinite) || typeof tenant !== 'string')
+    throw new Error('a member has the wrong type', { cause: extra })
 }
 
 function stream(...headers: readonly Uint8Array[]): Uint8Array {
@@ -146,6 +160,12 @@ export const envelope: readonly Target[] = [
     read: readStream,
     inputs: [stream(...sent.slice(0, 3).map(encodeStandalone)), stream(encodeStandalone(outgoing))],
     codes: refusals
+  }),
+  editedTarget({
+    name: 'header of a job',
+    read: readJobHeader,
+    samples: [ofJob],
+    codes: ['ERR_MALFORMED', 'ERR_UNREPRESENTABLE']
   }),
   target({ name: 'stamp', read: decodeStamp, inputs: [Uint8Array.of(0, 1, 5)] }),
   ...FORMATS.map((format) =>

@@ -12,17 +12,11 @@ import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { parseCommands } from '../../../protocols/http2/commands.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { gridValidationResponse } from '../../../protocols/http2/event-grid.ts'
 import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
-import {
-  encodeTicket,
-  parseFailure,
-  parsePostponement,
-  parseStepError,
-  parseTicket
-} from '../../../protocols/http2/jobs.ts'
+import { encodeTicket, parseFailure, parsePostponement, parseTicket } from '../../../protocols/http2/jobs.ts'
+import { notificationDataOf, notificationIdOf } from '../../../protocols/http2/notifications.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
 import { fromPlain } from '../../../protocols/http2/plain.ts'
@@ -45,8 +39,7 @@ import { capabilitiesIn } from '../../../src/gateways/mcp/serve/http-sessions.ts
 import { parseTaskMessage } from '../../../src/gateways/mcp/tasks/host.ts'
 import { responseGuard } from '../../../src/gateways/mcp/transports/bounded-input.ts'
 import { messageIn } from '../../../src/gateways/mcp/transports/exact-messages.ts'
-import { parseJobFilter } from '../../../src/jobs/filter-text.ts'
-import { decodeStepError, encodeStepError } from '../../../src/jobs/worker/step-error.ts'
+import { parseJobOptions } from '../../../src/jobs/filter-text.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
@@ -88,6 +81,7 @@ function request(headers: Record<string, string>, body: string): Uint8Array {
 const event = { specversion: '1.0', id: '1', source: '/a', type: 't', time: '2024-02-29T23:59:59Z', data: { a: [1] } }
 const binary = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/a', 'ce-type': 't' }
 const json = 'application/json'
+const form = 'application/x-www-form-urlencoded'
 
 /** `isRead` is true if values round-trip. Lines do not: they are read literally but written with tagged forms. */
 function partsOf(medium: string, isRead: boolean): Target {
@@ -221,7 +215,7 @@ export const gateways: readonly Target[] = [
       return fromPlain(headers, body)
     },
     inputs: [
-      request({ 'content-type': 'application/x-www-form-urlencoded; charset=utf_8' }, ' {"a":1}'),
+      request({ 'content-type': `${form}; charset=utf_8` }, ' {"a":1}'),
       request({ 'content-type': 'text/plain; charset=cp932; a=b/c' }, 'text')
     ]
   }),
@@ -244,7 +238,13 @@ export const gateways: readonly Target[] = [
   target({
     name: 'HTTP path',
     read: (input) => routeOf(text(input)),
-    inputs: [Buffer.from('/agents/a%20b/requests'), Buffer.from('/replicated/jobs/a%2Fb/@../result')]
+    inputs: [
+      '/agents/a%20b/requests',
+      '/jobs/a/commands',
+      '/replicated/jobs/a%2Fb/@../result',
+      '/replicated/jobs/a/b/notify/approve',
+      '/replicated/limits'
+    ].map((path) => Buffer.from(path))
   }),
   target({
     name: 'HTTP query',
@@ -255,29 +255,31 @@ export const gateways: readonly Target[] = [
   target({
     name: 'HTTP job failure',
     read: parseFailure,
-    inputs: [Buffer.from('{"message":"a","retry":false,"delay":5,"step":"ask"}')]
+    inputs: [Buffer.from('{"message":"a","retry":false,"transient":true,"delay":5,"step":"ask"}')]
   }),
   target({
-    name: 'HTTP step error',
-    // The gateway stores every error that it accepts, and reads it back for a later attempt.
-    read: (input) => decodeStepError(encodeStepError(parseStepError(input))),
-    inputs: [Buffer.from('{"name":"Busy","message":"a","status":429,"cause":{"message":"b"},"args":[1,null]}')]
-  }),
-  target({
-    name: 'HTTP job commands',
-    read: parseCommands,
+    name: 'HTTP job notification',
+    read(input) {
+      const { headers, body } = readRequest(input)
+      return [notificationIdOf(String(headers['path']), headers), notificationDataOf(headers, body)]
+    },
     inputs: [
-      { op: 'step', call: 1, name: 'ask', retries: 2, uses: { tokens: 5 }, undo: true },
-      { op: 'child', call: 2, after: 1, name: 'read', agent: 'reader', query: 'type=a', data_base64: 'AA==' },
-      { op: 'wait', call: 3, names: ['approve'], ms: 5, timed: true },
-      { op: 'throw', error: { message: 'a' }, causes: [1], final: true }
-    ].map((one) => Buffer.from(JSON.stringify({ cursor: 'a.1.2.3', first: 0, commands: [{ frame: '0', ...one }] })))
+      request({ path: '/?id=a%20b&other=1', 'content-type': json }, '{"a":1}'),
+      request({ 'idempotency-key': '"caf%C3%A9"', 'content-type': form }, 'a=1&a=2&b=c+%C3%A9'),
+      request({ 'webhook-id': 'a', 'content-type': form }, 'yes')
+    ],
+    codes: ['ERR_MALFORMED', 'ERR_USAGE']
   }),
   target({ name: 'HTTP job postponement', read: parsePostponement, inputs: [Buffer.from('{"delay":5}')] }),
   target({
     name: 'HTTP job id',
     read: (input) => parseTicket(Buffer.from(input).toString('base64url')),
-    inputs: [Buffer.from(encodeTicket({ peer: 'p', nonce: 'n', agent: 'a', types: ['t'], job: 'j' }), 'base64url')]
+    inputs: [
+      Buffer.from(
+        encodeTicket({ peer: 'p', nonce: 'n', agent: 'a', types: ['t'], job: 'j', commands: true }),
+        'base64url'
+      )
+    ]
   }),
   target({
     name: 'HTTP job time',
@@ -287,8 +289,8 @@ export const gateways: readonly Target[] = [
   }),
   target({
     name: 'job filter',
-    read: (input) => parseJobFilter(Object.fromEntries(new URLSearchParams(text(input))), 2 ** 40),
-    inputs: [Buffer.from('state=failed&parentAgent=a&parentId=b&since=1h30m&until=2030-01-31')],
+    read: (input) => parseJobOptions(Object.fromEntries(new URLSearchParams(text(input))), 2 ** 40),
+    inputs: [Buffer.from('state=failed&parentAgent=a&parentId=b&since=1h30m&until=2030-01-31&tenant=c&waitingFor=*')],
     codes: ['ERR_USAGE']
   }),
   target({
@@ -299,7 +301,11 @@ export const gateways: readonly Target[] = [
   target({
     name: 'HTTP schedule',
     read: parseSchedule,
-    inputs: [Buffer.from('{"cron":"0 2 * * *","agent":"a","data":{"b":1},"ttl":5}')]
+    inputs: [
+      Buffer.from(
+        '{"cron":"0 2 * * *","agent":"a","data":{"b":1},"ttl":5,"retryFor":5,"tenant":"c","budget":{"usd":1}}'
+      )
+    ]
   }),
   target({
     name: 'Event Grid validation',

@@ -6,13 +6,14 @@ import { parseAnnouncement } from '../../../protocols/consensus/announcement.ts'
 import * as consensus from '../../../protocols/consensus/codec.ts'
 import { decodeAnnouncement } from '../../../protocols/consensus/inquiry.ts'
 import type { Call } from '../../../protocols/consensus/messages.ts'
-import { parseVoterReport } from '../../../protocols/consensus/voter-report.ts'
+import { parseVoterReport, VOTER_CALLS } from '../../../protocols/consensus/voter-report.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { decodeGossip, encodeGossip } from '../../../protocols/gossip/codec.ts'
 import { BUCKETS } from '../../../protocols/gossip/constants.ts'
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../../protocols/gossip/map-codec.ts'
 import type { GossipMessage, MapChange, Seen } from '../../../protocols/gossip/messages.ts'
 import { BatchWriter, openPacket, packetToSign, readRumours, sealPacket } from '../../../protocols/gossip/packet.ts'
+import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 import * as raft from '../../../protocols/raft/codec.ts'
 import { MAX_BEATS } from '../../../protocols/raft/constants.ts'
 import type { Configuration, GroupMessage } from '../../../protocols/raft/messages.ts'
@@ -188,6 +189,11 @@ export const groups: readonly Target[] = [
     read: (input) => parseAnnouncement(unpack(input)),
     write: (announcement) => pack(announcement),
     values: [{ ...candidate, reports: true, disk: { free: 1, capacity: 2, limit: 3 }, version: 2 }]
+  }),
+  target({
+    name: 'voter call',
+    read: (input) => decodeCall(VOTER_CALLS, input),
+    inputs: [encodeCall({ op: 'report', group: 'jobs' })]
   }),
   target({
     name: 'voter report',

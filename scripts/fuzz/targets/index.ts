@@ -3,9 +3,11 @@ import { delivery } from './delivery.ts'
 import { envelope } from './envelope.ts'
 import { gateways } from './gateways.ts'
 import { groups } from './groups.ts'
+import { httpJobs } from './http-jobs.ts'
 import { jobs } from './jobs.ts'
 import { members } from './members.ts'
 import { monitoring } from './monitoring.ts'
+import { providers } from './providers.ts'
 import { replicas } from './replicas.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { roles } from './roles.ts'
@@ -35,5 +37,7 @@ export const targets: readonly Target[] = [
   ...waits,
   ...jobs,
   ...steps,
+  ...httpJobs,
+  ...providers,
   ...replicatedTopics
 ]

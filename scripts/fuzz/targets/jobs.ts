@@ -23,6 +23,7 @@ import {
   type StepDetails,
   UPDATE_KINDS
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
 import { decodeStep, encodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
@@ -30,6 +31,7 @@ import { readOrFail } from '../../../src/consensus/paged/paged-state.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
 import { readLimits, writeLimits } from '../../../src/jobs/replica/limits-snapshot.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
+import { decodeScheduledJob, encodeScheduledJob } from '../../../src/jobs/schedules/scheduled-job.ts'
 import { Ticks } from '../../../src/jobs/schedules/ticks.ts'
 import { type Target, target } from './target.ts'
 
@@ -39,7 +41,10 @@ const trace = encodeTrace(
   { ...error, stack: 'Error: no\n    at work', status: 429, requestId: 'r', cause: error },
   'plan'
 )
-const history = encodeHistory([{ attempt: 1, worker: 'w', endedAt: 2, outcome: 'failed', error: decodeTrace(trace) }])
+const history = encodeHistory([
+  { attempt: 1, worker: 'w', endedAt: 2, outcome: 'failed', error: decodeTrace(trace), transient: true, step: 'plan' },
+  { attempt: 2, worker: 'w', endedAt: 3, outcome: 'undone' }
+])
 const job = { id: 'a', time: 1, delay: 0, at: 0, ttl: undefined, key: 'k', extra: undefined, ...value }
 const extra = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, extensions: { tenant: 'x' } }
 const batch: Batch = {
@@ -76,6 +81,11 @@ function snapshotAfter(command: Uint8Array): Uint8Array {
   const table = new JobTable()
   table.apply(decodeCommand(command), 1)
   return encodeTable({ table, fragments: [Uint8Array.of(1)] })
+}
+
+/** A voter must be able to restart from the snapshot of any command that it has applied. */
+function checkRestart(command: Uint8Array): void {
+  decodeTable(snapshotAfter(command))
 }
 
 /** Mutations of a whole snapshot seldom reach its last part, so this reads that part alone, into a table with jobs. */
@@ -134,7 +144,7 @@ const details: Partial<StepDetails>[] = [
   { kind: 'reference' },
   { kind: 'race', seen: 2, ordinal: 3 },
   { kind: 'retry', retried: [1, 3], wanted: [1] },
-  { kind: 'timer', dueAt: NEVER },
+  { kind: 'timer', dueAt: NEVER, lateMs: 3 },
   { kind: 'error', usage },
   { kind: 'value', notification: 1, hasUndo: true }
 ]
@@ -148,7 +158,7 @@ const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 },
   {
     kind: 'requeued',
     ...address,
-    setbacks: { dueAt: 99, maxRetries: 5, steps: 2, outage: [3, 9, 99], lastOn: 'w' },
+    setbacks: { dueAt: 99, maxRetries: 5, steps: 2, outage: [3, 9, 99], lastOn: 'w', redoneAt: 7 },
     ...value
   }
 ])
@@ -215,7 +225,7 @@ const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts
 export const jobs: readonly Target[] = [
   target({ name: 'job batch', read: decodeBatch, inputs: [encodeBatch(batch), withTerms] }),
   target({ name: 'job batches', read: (bytes) => splitBatches(bytes, 4), inputs: [Uint8Array.of(1, 7, 2, 8, 9)] }),
-  target({ name: 'job command', read: snapshotAfter, inputs: commands }),
+  target({ name: 'job command', read: checkRestart, inputs: commands }),
   target({
     name: 'job waits',
     read: decodeWaits,
@@ -311,7 +321,7 @@ export const jobs: readonly Target[] = [
         callers: ['x']
       }),
       encodeCall({ op: 'limits', after: 'x' }),
-      encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...estimate }),
+      encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...estimate, isNested: true }),
       encodeCall({ op: 'proceed', agent: 'worker', id: 'a', time: 1, key: 'k' }),
       encodeCall({ op: 'extend', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
       encodeCall({ op: 'pages', pages: [1, 2] })
@@ -336,6 +346,16 @@ export const jobs: readonly Target[] = [
       return out.finish()
     },
     values: [{ name: 's', revision: 1, nextAt: 9, definition, last: { at: 5, agent: 'worker', id: 's@5' } }]
+  }),
+  target({
+    name: 'job of a schedule',
+    read: (bytes) => encodeScheduledJob(decodeScheduledJob(bytes)),
+    inputs: [definition.job, withTerms]
+  }),
+  target({
+    name: 'job origin',
+    read: (bytes) => splitOrigin(Buffer.from(bytes).toString()),
+    inputs: [Buffer.from('eu\0worker')]
   }),
   target({
     name: 'cron expression',

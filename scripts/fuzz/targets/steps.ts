@@ -2,10 +2,9 @@
 
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { RETRY_ADVICE } from '../../../protocols/jobs/retry-advice.ts'
-import { adviceFor } from '../../../src/delivery/transient-error.ts'
 import { decodeStepError, encodeStepError } from '../../../src/jobs/worker/step-error.ts'
 import { decodeStepValue, encodeStepValue } from '../../../src/jobs/worker/step-value.ts'
+import { checkError, providerErrors } from './providers.ts'
 import { type Target, target } from './target.ts'
 
 const bytes = [Buffer.from('a'), Uint8Array.of(1), new ArrayBuffer(2)]
@@ -33,18 +32,6 @@ function errorInputs(): Uint8Array[] {
   return errors.map((error) => encodeStepError(Object.assign(error, { stack: 'at work' })).data)
 }
 
-/** A replayed error is classified again, and the sender must be able to read the advice. */
-function classify(data: Uint8Array): void {
-  const advice = adviceFor(decodeStepError({ code: DataCode.messagepack, data }), {}, 0)
-  if (RETRY_ADVICE.decode(advice) === undefined) throw new Error('the advice is invalid', { cause: advice })
-}
-
-const providerErrors = [
-  { status: 503, headers: { 'x-should-retry': 'true', 'retry-after-ms': '1.5' }, error: { type: 'api_error' } },
-  { lastError: { statusCode: 429, responseHeaders: { 'retry-after': new Date(9_000).toUTCString() } } },
-  { errors: [{ retryAfter: 5 }, { name: 'APIConnectionError', cause: { name: 'TypeError', code: 'EPIPE' } }] }
-].map((error) => encodeStepError(error).data)
-
 export const steps: readonly Target[] = [
   target({ name: 'job step value', read: readValue, inputs: values.map(valueInput), codes: ['ERR_MALFORMED'] }),
   target({
@@ -55,8 +42,9 @@ export const steps: readonly Target[] = [
   }),
   target({
     name: 'transient error',
-    read: classify,
-    inputs: [...errorInputs(), ...providerErrors],
+    // A replayed error is classified again.
+    read: (data) => checkError(decodeStepError({ code: DataCode.messagepack, data })),
+    inputs: [...errorInputs(), ...providerErrors.map((error) => encodeStepError(error).data)],
     codes: ['ERR_MALFORMED']
   })
 ]
