@@ -8,6 +8,8 @@ import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 const SOON = 8
 /** Several times the highest seed that any mutant has needed. */
 const ENOUGH = 1_000
+/** A mutant marked `often` must be detected by this many of the first seeds. */
+const OFTEN = { detections: 4, seeds: 100 }
 
 const guarantees = [...new Set(mutants.map(({ guarantee }) => guarantee))]
 
@@ -39,6 +41,17 @@ describe('mutants of production code', () => {
       // The detecting seed changes with the code, so fall back to a search.
       const caught = replayed ?? (await runMutant(mutant, 1, seeds))
       assert.ok(caught !== undefined && caught.seed <= seeds, `"${mutant.name}" escaped ${seeds} seeds`)
+    })
+  }
+
+  for (const mutant of mutants.filter(({ often }) => often)) {
+    it(`are detected by several seeds: ${mutant.name} [slow]`, async function () {
+      this.timeout(600_000)
+      for (let detections = 0, last = 0; detections < OFTEN.detections; detections++) {
+        const caught = await runMutant(mutant, last + 1, OFTEN.seeds - last)
+        assert.ok(caught, `Only ${detections} of ${OFTEN.seeds} seeds detect it.`)
+        last = caught.seed
+      }
     })
   }
 })

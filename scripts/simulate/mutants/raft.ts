@@ -37,7 +37,7 @@ export const raft: readonly Mutant[] = [
     name: 'an entry of an earlier term is committed by counting',
     guarantee,
     scenario,
-    seed: 6,
+    seed: 1,
     file: 'src/consensus/core/raft/commit.ts',
     find: 'if (index <= state.commit || state.log.term(index) !== state.term) return',
     replace: 'if (index <= state.commit) return'
@@ -73,7 +73,7 @@ export const raft: readonly Mutant[] = [
     name: 'an append is answered before it is on disk',
     guarantee,
     scenario,
-    seed: 3,
+    seed: 1,
     file: 'src/consensus/core/raft/replication.ts',
     find: "state.send(from, { kind: 'append-reply', index: last, rejected: undefined })",
     replace: "state.sendAtOnce(from, { kind: 'append-reply', index: last, rejected: undefined })"
@@ -82,7 +82,7 @@ export const raft: readonly Mutant[] = [
     name: 'a leader counts its own unsynced entries towards a quorum',
     guarantee,
     scenario,
-    seed: 58,
+    seed: 1,
     file: 'src/consensus/core/raft/state.ts',
     find: 'id === this.id ? this.log.writes.stable :',
     replace: 'id === this.id ? this.log.last :'
@@ -91,7 +91,7 @@ export const raft: readonly Mutant[] = [
     name: 'a joint configuration commits with only the new majority',
     guarantee,
     scenario,
-    seed: 1656,
+    often: true,
     file: 'src/consensus/core/raft/quorum.ts',
     find: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, reached))',
     replace: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, () => Infinity))'
@@ -100,7 +100,7 @@ export const raft: readonly Mutant[] = [
     name: 'a joint configuration elects a leader with only the new majority',
     guarantee,
     scenario,
-    seed: 1597,
+    often: true,
     file: 'src/consensus/core/raft/quorum.ts',
     find: 'const results = [majorityVote(configuration.voters, votes), majorityVote(configuration.outgoing, votes)]',
     replace: 'const results = [majorityVote(configuration.voters, votes)]'
@@ -109,7 +109,7 @@ export const raft: readonly Mutant[] = [
     name: 'a membership change skips joint consensus',
     guarantee,
     scenario,
-    seed: 3,
+    seed: 2,
     file: 'src/consensus/core/raft/configuration.ts',
     find: 'outgoing: same ? [] : current.voters',
     replace: 'outgoing: same || current.voters.length > 0 ? [] : current.voters'
@@ -118,7 +118,7 @@ export const raft: readonly Mutant[] = [
     name: 'learners count towards a quorum',
     guarantee,
     scenario,
-    seed: 138,
+    seed: 12,
     file: 'src/consensus/core/raft/quorum.ts',
     find: 'const { voters, outgoing } = configuration',
     replace: 'const { outgoing } = configuration\n  const voters = [...configuration.voters, ...configuration.learners]'
@@ -127,7 +127,7 @@ export const raft: readonly Mutant[] = [
     name: 'truncating the log keeps the truncated configurations',
     guarantee,
     scenario,
-    seed: 27,
+    seed: 2,
     file: 'src/consensus/core/raft/log.ts',
     find: 'this.configurations.truncateFrom(index)',
     replace: ''
@@ -163,7 +163,7 @@ export const raft: readonly Mutant[] = [
     name: 'a candidate with an outdated log gets a vote',
     guarantee,
     scenario,
-    seed: 5,
+    seed: 3,
     file: 'src/consensus/core/raft/log.ts',
     find: 'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.last)',
     replace: 'return lastTerm >= this.lastTerm || lastIndex >= this.last'

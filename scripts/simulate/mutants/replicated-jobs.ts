@@ -61,6 +61,7 @@ const repeats: readonly Mutant[] = [
   {
     ...JOBS,
     name: 'a new leader gives running jobs no lease',
+    often: true,
     file: 'src/jobs/leader/job-dispatcher.ts',
     find: 'now - send.adoptedAt! < Math.max(lease, send.portable?.[1] ?? 0)',
     replace: 'false'

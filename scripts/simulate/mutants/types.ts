@@ -45,6 +45,8 @@ export interface Mutant {
   readonly soon?: boolean
   /** The first seed that detects it, counting from 1. The test suite tries this seed before it searches. */
   readonly seed?: number
+  /** Needs a fault or a check of its own. The test suite requires several seeds to detect it, since one may be luck. */
+  readonly often?: boolean
   /** Path relative to the repository root. */
   readonly file: string
   /** Must occur exactly once in the file, so that an outdated mutant fails the tests. */

@@ -8,6 +8,7 @@ import { History } from './history.ts'
 import { Host, TICK } from './host.ts'
 import { InvariantChecker } from './invariant-checker.ts'
 import { Network } from './network.ts'
+import { QuorumChecker } from './quorum-checker.ts'
 
 /** A simulated Raft group with spare hosts, and clients that may contact any host. */
 export class Cluster {
@@ -27,12 +28,14 @@ export class Cluster {
     const { chance } = sim
     this.chance = chance
     this.auditor = new InvariantChecker(sim)
+    const quorums = new QuorumChecker(sim)
     this.setting = draw(chance)
     const { profile, speeds, options } = this.setting
     const ids = Array.from({ length: this.setting.hosts }, (_, i) => `n${i}`)
     this.network = new Network(ids, this.after.bind(this), chance, (message) => {
       const { kind, from, to, term } = message
       this.trace.push(`${this.#schedule.now} ${from} > ${to}: ${kind} in ${term}`)
+      quorums.delivered(message)
       this.#host(to)?.handle({ kind: 'receive', message })
     })
     const voters = ids.slice(0, this.setting.voters)
@@ -41,6 +44,7 @@ export class Cluster {
       after: this.after.bind(this),
       chance,
       auditor: this.auditor,
+      quorums,
       history: this.history,
       options,
       registerOf: (node: string) => this.#host(node)?.up,

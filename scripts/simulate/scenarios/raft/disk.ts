@@ -19,6 +19,11 @@ export class Disk {
     this.snapshot = snapshot
   }
 
+  /** Whether the entry is durable, in the log or as part of the snapshot. */
+  has(index: number, term: number): boolean {
+    return index <= this.snapshot.index || this.entries.findLast((entry) => entry.index === index)?.term === term
+  }
+
   /** Completes the oldest write. */
   finish(): Pending {
     const pending = this.pending.shift()!

@@ -8,6 +8,7 @@ import type { SeededRandom } from '../../seeded-random.ts'
 import { Disk, type Pending } from './disk.ts'
 import type { History } from './history.ts'
 import type { InvariantChecker } from './invariant-checker.ts'
+import type { QuorumChecker } from './quorum-checker.ts'
 import { Register } from './register.ts'
 
 /** Minimum tick interval in ms. Timers never fire early. */
@@ -16,6 +17,7 @@ export const TICK = 10
 export interface HostEnvironment {
   readonly chance: SeededRandom
   readonly auditor: InvariantChecker
+  readonly quorums: QuorumChecker
   readonly history: History
   readonly options: Partial<RaftOptions>
   /** Returns undefined if the node is down. */
@@ -48,6 +50,7 @@ export class Host {
     this.#speed = speed
     this.#around = around
     this.#disk = new Disk(first)
+    around.quorums.disks.set(id, this.#disk)
     this.register = Register.of(first)
     this.start()
   }
@@ -114,8 +117,10 @@ export class Host {
   #carryOut(): void {
     for (let ready = this.raft?.take(); ready !== undefined; ready = this.raft?.take()) this.#carry(ready)
     if (this.raft === undefined) return
+    const before = this.status
     this.status = this.raft.status()
     this.#around.auditor.stands(this.status, this.#life)
+    if (before !== undefined) this.#around.quorums.stepped(before, this.status)
   }
 
   #carry(ready: Ready): void {

@@ -10,7 +10,7 @@ import { Clients } from './clients.ts'
 import { Cluster } from './cluster.ts'
 import type { Host } from './host.ts'
 import { RandomFaults } from './random-faults.ts'
-import { ScriptedFaults } from './scripted-faults.ts'
+import { ScriptedFaults, splitChange } from './scripted-faults.ts'
 
 /** Virtual time for a group to converge after the faults, in ms: about a hundred elections. */
 const SETTLE_LIMIT_MS = 20_000
@@ -29,6 +29,8 @@ export const raft: Scenario = {
       faults.stop()
       cluster.clear()
       clients.stop()
+      settle(sim, cluster)
+      for (const ms of splitChange(cluster, leader(cluster)!)) cluster.run(ms)
       settle(sim, cluster)
       cluster.history.checkInvariants(sim)
     } finally {

@@ -109,6 +109,27 @@ function* forgottenVote(cluster: Cluster): FaultScript {
   yield chance.between(50, 200)
 }
 
+/**
+ * A partition separates the new voters from the other hosts as a change begins. Both sides then try to commit and to
+ * elect a leader (thesis 4.3). The group must be settled, or the leader refuses the change.
+ */
+export function* splitChange(cluster: Cluster, leader: Host): FaultScript {
+  const { chance, network, hosts } = cluster
+  const voters = chance.shuffled(hosts).slice(0, 1 + chance.below(Math.ceil(hosts.length / 2)))
+  const others = hosts.filter((host) => host !== leader && !voters.includes(host))
+  cluster.faults++
+  network.only([leader, ...voters])
+  for (const a of others) for (const b of others) network.join(a, b)
+  leader.handle({ kind: 'reconfigure', target: { voters: voters.map(({ id }) => id), learners: [] } })
+  yield chance.between(20, 100)
+  leader.crash()
+  leader.start()
+  yield* elected(chance.pick(voters))
+  for (const host of cluster.leaders()) cluster.propose(host)
+  yield chance.between(20, 100)
+  yield* healAll(cluster)
+}
+
 function* healAll({ hosts, network }: Cluster): FaultScript {
   network.heal()
   for (const host of hosts) if (host.raft === undefined) host.start()

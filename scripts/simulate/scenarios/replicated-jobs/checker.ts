@@ -4,7 +4,7 @@
  * - No accepted job is lost, no data, result or progress changes, and every job finishes once the faults end.
  * - No exactly-once commit repeats, and a job that succeeds without a return has the error `ERR_UNFINISHED`.
  * - Progress has no gaps, jobs with one key run in order, and no delayed job starts early.
- * - A change of leader does not repeat a running job whose worker stays reachable.
+ * - A change of leader does not repeat a running job whose worker stays reachable, and costs it no attempt.
  */
 
 import { Violation } from '../../violation.ts'
@@ -136,7 +136,14 @@ function checkRuns(job: JobHistory): void {
   if (runs.length === 0) return
   const dueAt = job.first('submitting')!.at + (job.plan?.delay ?? 0) - CLOCK_TOLERANCE_MS
   job.must(runs[0]!.at >= dueAt || job.first('retrying') !== undefined, 'a delayed job does not start early')
-  job.must(job.plan?.kind !== 'steady' || runs.length === 1, 'a change of leader does not repeat a running job')
+  if (job.plan?.kind !== 'steady') return
+  job.must(runs.length === 1, 'a change of leader does not repeat a running job')
+  // A leader that gives up a run sends the job to the same worker first, which joins it to that run. So only the
+  // record shows the mistake.
+  job.must(
+    job.reads.every(({ attempts = 0 }) => attempts <= runs[0]!.attempt),
+    'a change of leader costs a running job no attempt'
+  )
 }
 
 function checkEnd(job: JobHistory): void {

@@ -202,7 +202,7 @@ function observe(plan: JobPlan, job: JobRecord | undefined, withData: boolean): 
   if (job === undefined) return { state: 'unknown', intact: true }
   const isSameJob = job.id === plan.id && job.type === plan.kind && job.key === plan.key
   const intact = isSameJob && isIntact(plan, job.result) && (!withData || isDeepStrictEqual(job.data, dataOf(plan)))
-  return { state: job.state, run: job.result?.run, code: job.error?.code, intact }
+  return { state: job.state, run: job.result?.run, code: job.error?.code, attempts: job.attempts, intact }
 }
 
 function isIntact(plan: JobPlan, result: JobResult | undefined): boolean {

@@ -11,6 +11,8 @@ export interface Observation {
   readonly run?: string | undefined
   /** The code of the job's error. */
   readonly code?: string | undefined
+  /** The number of attempts in the job's record. */
+  readonly attempts?: number
   /** False if the data or the result had other bytes than planned. */
   readonly intact: boolean
 }
@@ -19,7 +21,7 @@ export type JobEvent =
   | { readonly kind: 'submitting'; readonly plan: JobPlan }
   | { readonly kind: 'accepted'; readonly status: string }
   | { readonly kind: 'cancelling' | 'cancelled' | 'retrying' }
-  | { readonly kind: 'started'; readonly run: string; readonly intact: boolean }
+  | { readonly kind: 'started'; readonly run: string; readonly attempt: number; readonly intact: boolean }
   | { readonly kind: 'committed' | 'returned'; readonly run: string }
   /** The job's counter in a worker's state at the end. */
   | { readonly kind: 'counted'; readonly count: number }

@@ -42,7 +42,7 @@ export class Worker {
 
   async #run(message: Message<JobData>, ctx: Context): Promise<JobResult | undefined> {
     const { id, kind } = message.data.plan
-    const run = this.#begin(message)
+    const run = this.#begin(message, ctx)
     for await (const progress of this.#work(message.data, run)) ctx.progress(progress)
     if (kind === 'flaky' && ctx.attempt === 1) throw new Error('the first attempt fails')
     if (kind === 'rejected' && ctx.attempt === 1) return void ctx.term('the first attempt is rejected')
@@ -54,16 +54,16 @@ export class Worker {
     return this.#end(message.data, run)
   }
 
-  async *#generate(message: Message<JobData>): AsyncGenerator<JobProgress, JobResult> {
-    const run = this.#begin(message)
+  async *#generate(message: Message<JobData>, ctx: Context): AsyncGenerator<JobProgress, JobResult> {
+    const run = this.#begin(message, ctx)
     yield* this.#work(message.data, run)
     return this.#end(message.data, run)
   }
 
-  #begin({ id, data }: Message<JobData>): string {
+  #begin({ id, data }: Message<JobData>, { attempt }: Context): string {
     const run = `${this.#environment.name}/${++this.#runs}`
     const intact = data.plan.id === id && isDeepStrictEqual(data, dataOf(data.plan))
-    this.#environment.record(id, { kind: 'started', run, intact })
+    this.#environment.record(id, { kind: 'started', run, attempt, intact })
     return run
   }
 
