@@ -83,7 +83,7 @@ function readStream(input: Uint8Array): unknown[] {
 
 /** A worker uses these members without further checks. */
 function readJobHeader(extra: object): void {
-  const header = encodeStandalone({ ...outgoing, extra })
+  const header = encodeStandalone({ ...outgoing, extra: { ...extra } })
   const { wakes, undo = 0, redoneAt = 0, tenant = '' } = new StandaloneDecoder().decode(header).extra ?? {}
   if (![shownAttempt(1, wakes), undo, redoneAt].every(Number.isFinite) || typeof tenant !== 'string')
     throw new Error('a member has the wrong type', { cause: extra })
