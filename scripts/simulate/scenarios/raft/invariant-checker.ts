@@ -31,6 +31,8 @@ export class InvariantChecker {
   readonly #entries = new Map<string, string>()
   /** The terms of committed entries. */
   readonly #terms: number[] = [0]
+  /** The earliest term in which a node has known each entry to be committed. */
+  readonly #committedIn: number[] = [0]
   /** The state hash after each entry. */
   readonly #hashes: number[] = []
   /** The commit index at the start of each read. */
@@ -114,6 +116,8 @@ export class InvariantChecker {
     if (known !== undefined) return
     this.#leaders.set(term, leader)
     for (let index = log.start + 1; index <= this.committed; index++) {
+      // A delayed vote can elect a leader after a later term has committed entries.
+      if (this.#committedIn[index]! > term) continue
       const story = { leader, term, index, is: log.terms[index - log.start], committed: this.#terms[index] }
       this.#sim.must(story.is === story.committed, 'leader completeness: a leader has every committed entry', story)
     }
@@ -123,6 +127,7 @@ export class InvariantChecker {
     const term = log.terms[index - log.start]!
     if (this.#terms[index] === undefined) this.#areLed(now, index, term)
     this.#terms[index] ??= term
+    this.#committedIn[index] = Math.min(now, this.#committedIn[index] ?? now)
     const story = { node, index, term, known: this.#terms[index] }
     this.#sim.must(story.known === term, 'state machine safety: one entry is committed at an index', story)
     this.committed = Math.max(this.committed, index)
