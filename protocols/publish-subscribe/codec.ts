@@ -75,11 +75,20 @@ export function decodeAsked(body: Uint8Array): { token: number; batch: Uint8Arra
 /** `span` is `to - from`. */
 const RANGE = { epoch: b.count, channel: b.integer(0, CHANNELS - 1), from: b.count, span: b.integer(0, MAX_REPAIR - 1) }
 
-const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 1) }), {
-  decode: ({ span, rest: [since], ...range }): Repair => {
-    return { ...range, to: range.from + span, ...(since !== undefined && { since }) }
+const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 2) }), {
+  decode: ({ span, rest: [since, joined], ...range }): Repair => {
+    return {
+      ...range,
+      to: range.from + span,
+      ...(since !== undefined && { since }),
+      ...(joined !== undefined && { joined })
+    }
   },
-  encode: ({ to, since, ...range }) => ({ ...range, span: to - range.from, rest: since === undefined ? [] : [since] })
+  encode: ({ to, since, joined, ...range }) => ({
+    ...range,
+    span: to - range.from,
+    rest: [since, joined].filter((time) => time !== undefined)
+  })
 })
 
 const SKIP = b.convert(b.struct({ ...RANGE, lost: b.integer(0, MAX_REPAIR) }), {

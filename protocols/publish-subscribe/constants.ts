@@ -85,6 +85,8 @@ export const MAX_DEPARTED = 1_024
 export const GAP_NOTICES_KEY = 'gap-notices'
 /** The membership entry of nodes that read the field `since` of a repair. */
 export const REPAIR_SINCE_KEY = 'repair-since'
+/** Its value if the node also reads `joined`. */
+export const REPAIR_JOINED_VERSION = 2
 /** The membership entry that lists a publisher's lasting backlogs of at-least-once queue groups. */
 export const BACKLOGS_KEY = 'queue-backlogs'
 /** Topics in one `missed` frame. */
@@ -132,5 +134,8 @@ export const FRAME = {
   /** Follows a wait of backpressure to find a deadlock. Not counted, for the same reason. */
   probe: 0x29,
   /** Answers a probe: lets one waiter publish beyond the window. */
-  pass: 0x2a
+  pass: 0x2a,
+  /** Asks for the receiver's steady time. Not counted, because any delay makes the answer less exact. */
+  clockQuery: 0x2b,
+  clockAnswer: 0x2c
 } as const

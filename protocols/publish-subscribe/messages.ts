@@ -62,10 +62,12 @@ export interface Repair {
   to: number
   /** Also requests the packets for other receivers that were broadcast from this time on, by the publisher's clock. */
   since?: number | undefined
+  /** The same moment in the requester's steady time. It takes precedence. */
+  joined?: number | undefined
 }
 
 /** Ends the answer to a repair. Packets that are still missing will not be sent. */
-export interface Skip extends Omit<Repair, 'since'> {
+export interface Skip extends Omit<Repair, 'since' | 'joined'> {
   /** How many possibly relevant packets the publisher no longer has. */
   lost: number
 }

@@ -35,10 +35,22 @@ export function decodeListing(body: Uint8Array): SignedListing {
   return { ...listing, blob, signed, signature }
 }
 
+/** `remaining` is in ms. */
+export function encodeTimedListing({ remaining, listing }: { remaining: number; listing: SignedListing }): Uint8Array {
+  return new ByteWriter().number(remaining).raw(listing.blob).finish()
+}
+
+/** See `decodeListing`. */
+export function decodeTimedListing(body: Uint8Array): { remaining: number; listing: SignedListing } {
+  const reader = new ByteReader(body)
+  return { remaining: reader.number(), listing: decodeListing(reader.rest()) }
+}
+
 export const encodeListingSummary = b.codecOf(b.repeated(b.count)).encode
 
-/** Throws `ERR_MALFORMED`. */
+/** Returns the fingerprints, and one more number if the sender reads timed listings. Throws `ERR_MALFORMED`. */
 export function decodeListingSummary(body: Uint8Array): number[] {
   const reader = new ByteReader(body)
-  return Array.from({ length: LISTING_BUCKETS }, () => reader.number())
+  const fingerprints = Array.from({ length: LISTING_BUCKETS }, () => reader.number())
+  return reader.done ? fingerprints : [...fingerprints, reader.number()]
 }

@@ -18,5 +18,7 @@ export const LISTING_FRAME = {
   listing: 0x13,
   /** A publisher asks a subscriber to keep it in its view. */
   meet: 0x14,
-  met: 0x15
+  met: 0x15,
+  /** A `listing` with its remaining lifetime, for a peer whose summary asked for that. Counted. */
+  timedListing: 0x16
 } as const

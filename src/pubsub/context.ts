@@ -7,11 +7,13 @@ import { IncidentReporter } from './common/incident-reporter.ts'
 import { DEFAULT_LIMITS } from './common/limits.ts'
 import { PublisherLinks } from './common/publisher-links.ts'
 import { emptyStats } from './common/stats.ts'
+import { SteadyClock } from './common/steady-clock.ts'
 import type { PubSubComponents } from './common/types.ts'
 import { Deadlocks, type DeadlocksComponents } from './deadlocks.ts'
 import { GapNotifier } from './interest/gap-notifier.ts'
 import { InterestAnnouncer } from './interest/interest-announcer.ts'
 import { InterestView } from './interest/interest-view.ts'
+import { PeerClocks } from './interest/peer-clocks.ts'
 import { Rendezvous, type RendezvousComponents } from './interest/rendezvous.ts'
 import { Publisher } from './publisher.ts'
 import { Backpressure } from './subscription/backpressure.ts'
@@ -36,7 +38,8 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const stats = emptyStats()
   const coalescer = new Coalescer(clock)
   const incidents = new IncidentReporter(components, stats, coalescer)
-  const view = new InterestView(membership, clock, limits.patternsPerPeer, admission)
+  const steady = new SteadyClock(clock)
+  const view = new InterestView(membership, steady, limits.patternsPerPeer, admission)
   const routes = new TopicRoutes({ ...ports, view, clock, limits, order })
   const rendezvous = new Rendezvous({
     ...components,
@@ -60,6 +63,8 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     announcer: new InterestAnnouncer(membership, clock, stopped),
     rendezvous,
     outbound,
+    steady,
+    peerClocks: new PeerClocks({ self, clock, steady, view, outbound }),
     sendMissed: (peer, notice) => notifier.sendMissed(peer, notice),
     acknowledgements: new Acknowledgements(clock),
     compactFrames: new CompactFrames(),

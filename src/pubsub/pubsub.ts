@@ -135,6 +135,7 @@ export class PubSub {
         newIncarnation: (peer) => outbound.discard(peer),
         tooMany: (peer) => incidents.refused(peer, 'too-many-patterns')
       },
+      this.context.peerClocks,
       ...this.#ways.flatMap((way) => way.peers ?? []),
       { changed: () => this.#ackTracker.changed() }
     ])
@@ -329,6 +330,7 @@ export class PubSub {
     publisher.stop(error)
     this.#ackTracker.stop()
     this.#isStopped = true
+    this.context.peerClocks.stop()
     this.#stopped.abort(error)
     await this.#subscriptions.close()
     await rendezvous.stop()

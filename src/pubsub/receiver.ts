@@ -11,6 +11,7 @@ import type { FrameHandler, Way, WayContext } from './way.ts'
 export interface PubSubReceiverComponents
   extends Pick<WayContext, 'clock' | 'order' | 'pressure' | 'outbound' | 'compactFrames' | 'acknowledgements'> {
   readonly deadlocks: WayContext['deadlocks']
+  readonly peerClocks: WayContext['peerClocks']
   readonly ways: readonly Way[]
   prefetchKeys(publisher: string): Promise<unknown> | undefined
   /** Answers the sync once the publisher's packets on the broadcast channel are delivered up to `number`. */
@@ -39,6 +40,8 @@ export class PubSubReceiver implements LinkHandler {
         [FRAME.compact]: (link, body) => this.#unwrap(link, body)
       },
       controlFrames: {
+        [FRAME.clockQuery]: ({ peer }, body) => components.peerClocks.onQuery(peer, body),
+        [FRAME.clockAnswer]: ({ peer }, body) => components.peerClocks.onAnswer(peer, body),
         [FRAME.acknowledgement]: ({ peer }, body) => this.#acknowledged(peer, body),
         [FRAME.missed]: ({ peer }, body) => this.#missed(peer, body),
         [FRAME.probe]: ({ peer }, body) => components.deadlocks.onProbe(peer, body),

@@ -13,11 +13,13 @@ import type { IncidentReporter } from './common/incident-reporter.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { PubSubStats } from './common/stats.ts'
+import type { SteadyClock } from './common/steady-clock.ts'
 import type { Memory, PubSubComponents } from './common/types.ts'
 import type { Consumer, RemoteObstacle } from './core/waits.ts'
 import type { Deadlocks } from './deadlocks.ts'
 import type { InterestAnnouncer } from './interest/interest-announcer.ts'
 import type { InterestView, PeerListener } from './interest/interest-view.ts'
+import type { PeerClocks } from './interest/peer-clocks.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
 import type { Publisher } from './publisher.ts'
 import type { Backpressure } from './subscription/backpressure.ts'
@@ -79,6 +81,8 @@ export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   readonly incidents: IncidentReporter
   readonly stopped: AbortSignal
   readonly view: InterestView
+  readonly steady: SteadyClock
+  readonly peerClocks: PeerClocks
   readonly announcer: InterestAnnouncer
   readonly rendezvous: Rendezvous
   readonly outbound: PublisherLinks

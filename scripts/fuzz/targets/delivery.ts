@@ -15,6 +15,7 @@ import * as framing from '../../../protocols/framing/messages.ts'
 import { operationId, parseDurations, parseOperations } from '../../../protocols/jobs/operations.ts'
 import { parseReservation, parseSlots } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
+import { decodeClock, encodeClock } from '../../../protocols/publish-subscribe/clock-codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import { addPieces, joinPieces, piecesOf } from '../../../protocols/publish-subscribe/compact-frame.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
@@ -283,7 +284,8 @@ export const delivery: readonly Target[] = [
     write: pubsub.encodeRepair,
     values: [
       { epoch: 3, channel: 2, from: 4, to: 9 },
-      { epoch: 3, channel: 2, from: 4, to: 9, since: 1_800_000_000_000 }
+      { epoch: 3, channel: 2, from: 4, to: 9, since: 1_800_000_000_000 },
+      { epoch: 3, channel: 2, from: 4, to: 9, since: 5, joined: 6 }
     ]
   }),
   target({
@@ -420,6 +422,13 @@ export const delivery: readonly Target[] = [
     read: decodeMissed,
     write: encodeMissed,
     values: [{ reason: 'stopped', messages: 2, reader: 0, queue: 'pool', publisher: 'p', topics: [['jobs', 7]] }]
+  }),
+  target({ name: 'publish-subscribe clock', read: decodeClock, write: encodeClock, values: [{ token: 1, time: 2 }] }),
+  target({
+    name: 'subscriber listing with lifetime',
+    read: listings.decodeTimedListing,
+    write: listings.encodeTimedListing,
+    inputs: [Uint8Array.of(9, 1, 0x70, 1, 2, 3, 0, 1, 1, 0x3e, 1, 0)]
   }),
   target({
     name: 'subscriber listing',

@@ -27,8 +27,8 @@ export const topicViews: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/pubsub/interest/listing-exchange.ts',
-    find: 'for (const { blob } of this.table.differing(summary)) {',
-    replace: 'for (const { blob } of this.table.differing(this.table.summary)) {'
+    find: 'for (const listing of this.table.differing(summary)) {',
+    replace: 'for (const listing of this.table.differing(this.table.summary)) {'
   },
   {
     name: 'a stream does not fetch what was published before its publisher heard of it',
@@ -42,10 +42,9 @@ export const topicViews: readonly Mutant[] = [
     name: 'a queue group is given its backlog from the log twice',
     guarantee,
     scenario,
-    file: 'src/pubsub/queue/queue-dispatcher.ts',
-    find: 'for (const { topic, bytes } of missed) group.push',
-    replace:
-      'for (const { topic, bytes } of this.#log.recentSince(interest.pattern, 0, interest.since ?? Infinity).entries) group.push'
+    file: 'src/pubsub/queue/queue-catch-up.ts',
+    find: 'const range = this.#unserved.get(queue)?.get(pattern)',
+    replace: 'const range = { after: 0, to: log.newest, served: [] }'
   },
   {
     name: 'the unread entries of a lost publisher are not reported',

@@ -48,8 +48,6 @@ export class Listener {
   readonly #heard: Received[] = []
   /** PeerIds of the publishers for which a gap was reported. */
   readonly #gaps = new Set<string>()
-  /** Incarnations in the membership view when `ready` resolved. They know of the subscription. */
-  #informed = new Set<Node>()
   readonly #since: number
   #readyAt = Number.POSITIVE_INFINITY
 
@@ -72,8 +70,6 @@ export class Listener {
     sim.note(mesh, `subscribe ${what}`)
     const ready = (): void => {
       this.#readyAt = mesh.now
-      const view = new Set([node, ...node.peers()].map(({ peerId }) => peerId.toString()))
-      this.#informed = new Set(mesh.nodes.filter(({ peerId }) => view.has(peerId.toString())))
       sim.note(mesh, `ready ${what}`)
     }
     subscription.ready.then(ready, () => sim.note(mesh, `closed ${what}`))
@@ -157,16 +153,12 @@ export class Listener {
     }
   }
 
-  /**
-   * Checks that everything a live publisher sent after `ready` arrived, or that a gap was reported. A publisher that
-   * started behind a partition is checked only from `since`, when the faults ended.
-   */
-  checkReliable({ name, node, publications }: Publisher, since: number): void {
+  /** Checks that everything a live publisher sent after `ready` arrived, or that a gap was reported. */
+  checkReliable({ name, node, publications }: Publisher): void {
     if (!this.#constraints.reliable || this.#gaps.has(node.peerId.toString())) return
-    const from = Math.max(this.#readyAt, this.#informed.has(node) ? 0 : since)
     const heard = new Set(this.#heard.filter(({ publisher }) => publisher === name).map(({ number }) => number))
     for (const { at, watched, number, topic } of publications) {
-      if (at <= from || !watched.resolved || !this.#wants({ topic, number })) continue
+      if (at <= this.#readyAt || !watched.resolved || !this.#wants({ topic, number })) continue
       const details = { listener: this.what, publisher: name, number, topic }
       this.#sim.must(heard.has(number), 'an at-least-once subscription receives everything or reports a gap', details)
     }

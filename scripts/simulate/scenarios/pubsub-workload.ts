@@ -90,7 +90,7 @@ export class PubsubWorkload {
       for (const publisher of this.#publishers) listener.checkInvariants(publisher)
       if (!listener.lives()) continue
       listener.checkLosses(recent, lost())
-      for (const publisher of living) listener.checkReliable(publisher, since)
+      for (const publisher of living) listener.checkReliable(publisher)
     }
   }
 

@@ -16,6 +16,7 @@ import {
   MAX_BATCH_BYTES,
   MAX_BATCH_MESSAGES,
   MAX_GOSSIP_BYTES,
+  REPAIR_JOINED_VERSION,
   REPAIR_SINCE_KEY
 } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Ask, Repair } from '../../../protocols/publish-subscribe/messages.ts'
@@ -90,7 +91,7 @@ export class BroadcastPublisher implements WaySender<Route> {
     this.#window = new BroadcastWindow(context)
     this.#compact = new CompactSupport(context.membership)
     this.#history = new PacketHistory(context.limits.history)
-    context.membership.set(REPAIR_SINCE_KEY, true)
+    context.membership.set(REPAIR_SINCE_KEY, REPAIR_JOINED_VERSION)
   }
 
   targets(_topic: string, route: Route): Route | undefined {
@@ -218,7 +219,16 @@ export class BroadcastPublisher implements WaySender<Route> {
     const name = channelName(channel)
     const fitsBroadcast = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
     const broadcastAt = fitsBroadcast ? time : undefined
-    this.#history.retain({ channel, number, order: ++this.#packets, sealed, intended: draft.routes, broadcastAt })
+    const sentAt = this.#c.clock.monotonic()
+    this.#history.retain({
+      channel,
+      number,
+      order: ++this.#packets,
+      sealed,
+      intended: draft.routes,
+      broadcastAt,
+      sentAt
+    })
     const all = (route: Route) => route.interested.map(({ peer }) => peer)
     const linked = fitsBroadcast ? (route: Route) => route.linked.peers : all
     const peers = draft.batch.count > 0 ? union(draft.routes, linked) : NO_PEERS
@@ -254,27 +264,41 @@ export class BroadcastPublisher implements WaySender<Route> {
   }
 
   /**
-   * Resends the retained packets that were meant for the peer's current incarnation or broadcast from `repair.since` on,
-   * followed by a `skip` frame.
+   * Resends the retained packets that were meant for the peer's current incarnation or broadcast since it joined
+   * the channel, followed by a `skip` frame.
    */
   repair(peer: string, repair: Repair): void {
-    const { outbound, stats } = this.#c
+    const { outbound, peerClocks } = this.#c
     // Link credit bounds the cost of repair requests. A blocked peer will ask again.
     if (repair.epoch !== this.#epoch || !outbound.ready([peer])) return
     const before = this.#before.get(peer) ?? 0
-    const { since = Number.POSITIVE_INFINITY } = repair
-    const isOwed = ({ order, intended, broadcastAt }: RetainedPacket): boolean =>
-      (order > before && concerns(intended, peer)) || (broadcastAt !== undefined && broadcastAt >= since)
-    let lost = 0
-    for (let number = repair.from; number <= repair.to; number++) {
-      const retained = this.#history.get(repair.channel, number)
-      if (retained === undefined) lost++
-      else if (isOwed(retained)) {
-        stats.repaired++
-        outbound.send([peer], FRAME.packet, retained.sealed)
-      }
+    const { channel, from, to, joined, since = Number.POSITIVE_INFINITY } = repair
+    const retained = (): RetainedPacket[] =>
+      Array.from({ length: to - from + 1 }, (_, i) => this.#history.get(channel, from + i) ?? []).flat()
+    const isIntended = ({ order, intended }: RetainedPacket): boolean => order > before && concerns(intended, peer)
+    const isForOthers = (packet: RetainedPacket): boolean => packet.broadcastAt !== undefined && !isIntended(packet)
+    const finish = (isOwed: (packet: RetainedPacket) => boolean): void => {
+      const packets = retained()
+      this.#resend(peer, packets.filter(isOwed))
+      outbound.send([peer], FRAME.skip, encodeSkip({ ...repair, lost: to - from + 1 - packets.length }))
     }
-    outbound.send([peer], FRAME.skip, encodeSkip({ ...repair, lost }))
+    if (joined === undefined || !retained().some(isForOthers)) {
+      finish((packet) => isIntended(packet) || (packet.broadcastAt ?? -1) >= since)
+      return
+    }
+    this.#resend(peer, retained().filter(isIntended))
+    peerClocks.locate(peer, joined, {
+      sequenceAt: (time) => retained().findLast(({ sentAt }) => sentAt < time)?.number ?? 0,
+      located: (time) => {
+        if (time !== undefined && outbound.ready([peer]))
+          finish((packet) => isForOthers(packet) && packet.sentAt >= time)
+      }
+    })
+  }
+
+  #resend(peer: string, packets: readonly RetainedPacket[]): void {
+    this.#c.stats.repaired += packets.length
+    for (const { sealed } of packets) this.#c.outbound.send([peer], FRAME.packet, sealed)
   }
 
   stop(): void {

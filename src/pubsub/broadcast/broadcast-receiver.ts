@@ -3,8 +3,14 @@
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { encodeRepair, openPacket, readBatch, signatureInput } from '../../../protocols/publish-subscribe/codec.ts'
-import { channelName, FRAME, REPAIR_SINCE_KEY } from '../../../protocols/publish-subscribe/constants.ts'
-import type { SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
+import {
+  channelName,
+  FRAME,
+  REPAIR_JOINED_VERSION,
+  REPAIR_SINCE_KEY
+} from '../../../protocols/publish-subscribe/constants.ts'
+import type { Repair, SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Timer, Verdict } from '../../base/ports.ts'
 import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
 import { PublisherEpoch } from '../core/publisher-epoch.ts'
@@ -38,6 +44,8 @@ interface Publisher {
   channels: Map<number, Slot>
 }
 
+const MAX_EVICTED = 16_384
+
 /** Drives one reorder buffer for each channel of the `limits.publishers` most recently heard publishers. */
 export class BroadcastReceiver {
   readonly replayGuard: ReplayGuard
@@ -45,6 +53,8 @@ export class BroadcastReceiver {
   readonly #channels: BroadcastChannels
   readonly #fallback: () => Fallback
   readonly #publishers = new Map<string, Publisher>()
+  /** When each publisher's streams were evicted, in monotonic ms. Earlier packets may have been delivered. */
+  readonly #evictedAt = new BoundedMap<string, number>(MAX_EVICTED)
   /** The size of the packets whose signatures are being verified. */
   #unverified = 0
 
@@ -59,11 +69,15 @@ export class BroadcastReceiver {
    * With a partial view, a subscription can be ready before the publisher knows it. The publisher would then skip a packet
    * that a later one has overtaken, so the repair asks for every broadcast since this node joined the channel.
    */
-  #since(publisher: string, joinedAt: number | undefined): number | undefined {
-    const { view, membership } = this.#c
-    const isSupported = membership.member(publisher)?.entries.has(REPAIR_SINCE_KEY)
-    if (joinedAt === undefined || !view.partial || !isSupported) return undefined
-    return Math.floor(Math.max(joinedAt, this.replayGuard.earliest))
+  #since({ publisher, channel, joinedAt }: Slot): Pick<Repair, 'since' | 'joined'> {
+    const { view, membership, clock, steady, limits } = this.#c
+    const version = membership.member(publisher)?.entries.get(REPAIR_SINCE_KEY)?.value
+    if (joinedAt === undefined || !view.partial || version === undefined) return {}
+    const since = Math.floor(Math.max(joinedAt, this.replayGuard.earliest))
+    if (typeof version !== 'number' || version < REPAIR_JOINED_VERSION) return { since }
+    const age = Math.min(this.#channels.joinedFor(channel) ?? 0, limits.recency.validity + limits.recency.skew)
+    const joined = Math.max(clock.monotonic() - age, this.#evictedAt.get(publisher) ?? 0)
+    return { since, joined: steady.fromMonotonic(joined) }
   }
 
   /** The publisher has finished a repair. */
@@ -188,6 +202,7 @@ export class BroadcastReceiver {
     if (this.#publishers.size > this.#c.limits.publishers) {
       const [oldest, { time }] = this.#publishers.entries().next().value!
       this.#forget(oldest)
+      this.#evictedAt.touch(oldest, this.#c.clock.monotonic())
       this.replayGuard.forgot(time)
     }
     let slot = publisher.channels.get(channel)
@@ -210,8 +225,7 @@ export class BroadcastReceiver {
       else if (effect.kind === 'duplicate') stats.duplicates++
       else if (effect.kind === 'synced') outbound.acknowledge(publisher, effect.token, 0)
       else if (effect.kind === 'repair') {
-        const since = this.#since(publisher, slot.joinedAt)
-        outbound.signal(publisher, FRAME.repair, encodeRepair({ ...effect, epoch, channel, since }))
+        outbound.signal(publisher, FRAME.repair, encodeRepair({ ...effect, epoch, channel, ...this.#since(slot) }))
       } else if (effect.kind === 'lost') {
         stats.lost += effect.packets
         this.#fallback().lost(publisher, channel)

@@ -12,6 +12,8 @@ export interface RetainedPacket {
   intended: ReadonlySet<Route>
   /** The time in the packet, or undefined if it was sent only over links. */
   broadcastAt: number | undefined
+  /** Monotonic ms. */
+  sentAt: number
 }
 
 export class PacketHistory {

@@ -56,16 +56,19 @@ export interface QueueInterest extends Pick<InterestEntry, 'pattern' | 'delivery
   member: number
   /** When the member was created, in wall-clock ms. Older releases do not announce it. */
   since?: number
+  /** The same in its node's steady time, which takes precedence. */
+  created?: number
 }
 
 /** Returns undefined unless the announced value describes a member of a queue group. */
 export function readQueueInterest(value: unknown): QueueInterest | undefined {
-  const { queue, member, acknowledges, since } = Object(value) as Record<string, unknown>
+  const { queue, member, acknowledges, since, created } = Object(value) as Record<string, unknown>
   if (typeof queue !== 'string' || typeof member !== 'number') return undefined
   const pattern = readInterest(value)?.pattern
   if (pattern === undefined || !Number.isSafeInteger(member) || member < 0) return undefined
   const delivery = acknowledges === true ? 'at-least-once' : 'at-most-once'
-  return { pattern, queue, member, delivery, ...(typeof since === 'number' && { since }) }
+  const steady = Number.isSafeInteger(created) && { created: created as number }
+  return { pattern, queue, member, delivery, ...(typeof since === 'number' && { since }), ...steady }
 }
 
 export function readChannels(value: unknown): ReadonlySet<number> {

@@ -3,13 +3,16 @@
 import { MAX_VALUE_BYTES } from '../../../protocols/overlay/constants.ts'
 import { readInterest } from './interest.ts'
 
-/** A pattern whose last at-least-once member has left. `until` is when collecting ends, in wall-clock ms. */
-export type AnnouncedVacancy = readonly [queue: string, pattern: string, until: number]
+/**
+ * A pattern whose last at-least-once member has left. `until` is when collecting ends, in wall-clock ms. `ends` is the
+ * same in the announcing node's steady time, and takes precedence.
+ */
+export type AnnouncedVacancy = readonly [queue: string, pattern: string, until: number, ends?: number]
 
 const MAX_VACANCIES = 256
 const MAX_QUEUE_LENGTH = 128
 /** The most that MessagePack adds to the two strings of a vacancy. */
-const OVERHEAD_BYTES = 17
+const OVERHEAD_BYTES = 26
 
 /** The first vacancies that fit into one entry. */
 export function fittingVacancies(vacancies: readonly AnnouncedVacancy[]): AnnouncedVacancy[] {
@@ -25,8 +28,8 @@ export function readVacancies(value: unknown): AnnouncedVacancy[] {
   if (!Array.isArray(value)) return []
   return value.slice(0, MAX_VACANCIES).filter((item): item is AnnouncedVacancy => {
     if (!Array.isArray(item)) return false
-    const [queue, pattern, until] = item
+    const [queue, pattern, until, ends = 0] = item
     if (typeof queue !== 'string' || queue.length === 0 || queue.length > MAX_QUEUE_LENGTH) return false
-    return Number.isSafeInteger(until) && readInterest({ pattern, count: 1 }) !== undefined
+    return [until, ends].every(Number.isSafeInteger) && readInterest({ pattern, count: 1 }) !== undefined
   })
 }

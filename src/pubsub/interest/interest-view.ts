@@ -1,8 +1,8 @@
 /** Tracks remote subscriptions by following the membership view. */
 
-import type { Clock } from '../../base/ports.ts'
 import type { Departure, Member } from '../../membership/core/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
+import type { SteadyClock } from '../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import {
   type InterestEntry,
@@ -22,6 +22,9 @@ export const CHANNELS_KEY = 'subscription-channels'
 export const QUEUES_KEY = 'queue-groups'
 /** Lists the queue groups that collect publications while they have no member. */
 export const VACANCIES_KEY = 'queue-vacancies'
+
+/** Announcements that arrive within this time of a new connection may be older than the connection. */
+const EXCHANGE_MS = 10_000
 
 /** Changes of the peers and of their announcements. */
 export interface PeerListener {
@@ -47,7 +50,7 @@ export interface PeerListener {
   unwanted?(peer: string): void
   /** A peer announced a member of a queue group under `key`, or withdrew the announcement under that key. */
   queueMember?(peer: string, key: string, member: QueueInterest | undefined): void
-  queueVacancy?(vacancy: AnnouncedVacancy): void
+  queueVacancy?(peer: string, vacancy: AnnouncedVacancy): void
   /** A peer announced more patterns than this node accepts. */
   tooMany?(peer: string): void
 }
@@ -59,9 +62,9 @@ export class InterestView {
   readonly reliable: InterestTable
   readonly #membership: Membership & Pinning
   readonly #admission: Pick<TopicAuthorizer, 'reads' | 'mayRead'>
-  /** When each live peer joined the view, in wall-clock ms. */
+  /** When each live peer joined the view, in steady time. */
   readonly #peers = new Map<string, number>()
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: SteadyClock
   /** The incarnation of each peer in `reliable`. */
   readonly #incarnations = new Map<string, number>()
   #partial: boolean
@@ -72,7 +75,7 @@ export class InterestView {
 
   constructor(
     membership: Membership & Pinning,
-    clock: Pick<Clock, 'now'>,
+    clock: SteadyClock,
     patternsPerPeer: number,
     admission: Pick<TopicAuthorizer, 'reads' | 'mayRead' | 'onChange'>
   ) {
@@ -133,7 +136,7 @@ export class InterestView {
   }
 
   /**
-   * Whether a subscription between this node and the peer, created at that wall-clock time, may have been ready before
+   * Whether a subscription between this node and the peer, created at that steady time, may have been ready before
    * the publisher heard of it. `ready` waits only for the members that are connected.
    */
   learnsLate(peer: string, created: number): boolean {
@@ -141,6 +144,11 @@ export class InterestView {
     if (this.isMeshCrowded || this.#membership.partial) return true
     const connectedAt = this.#clock.now() - this.#membership.connectedFor(peer)
     return Math.floor(Math.max(connectedAt, this.#peers.get(peer) ?? Number.POSITIVE_INFINITY)) > created
+  }
+
+  /** Like `learnsLate`, for an announcement of unknown age that arrives now. */
+  mayBeLate(peer: string): boolean {
+    return this.learnsLate(peer, this.#clock.now() - EXCHANGE_MS)
   }
 
   /** Returns undefined for an unknown peer. */
@@ -209,7 +217,8 @@ export class InterestView {
     else if (key === VACANCIES_KEY) {
       // Every node repeats the vacancies that it knows, so a peer without the right has done nothing wrong.
       for (const vacancy of readVacancies(value))
-        if (this.#admission.mayRead(peer, vacancy[1])) this.#notify((listener) => listener.queueVacancy?.(vacancy))
+        if (this.#admission.mayRead(peer, vacancy[1]))
+          this.#notify((listener) => listener.queueVacancy?.(peer, vacancy))
     } else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
     else {
       const entry = readInterest(value)

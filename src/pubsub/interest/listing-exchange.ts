@@ -5,11 +5,13 @@ import {
   decodeListing,
   decodeListingId,
   decodeListingSummary,
+  decodeTimedListing,
   encodeListingId,
   encodeListingSummary,
+  encodeTimedListing,
   listingSignatureInput
 } from '../../../protocols/subscriber-listings/codec.ts'
-import { LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
+import { LISTING_BUCKETS, LISTING_FRAME, LISTINGS } from '../../../protocols/subscriber-listings/constants.ts'
 import type { ListingId, SignedListing } from '../../../protocols/subscriber-listings/messages.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { validatePattern } from '../../base/core/topic.ts'
@@ -33,6 +35,8 @@ const FLOOD_TIMEOUT_MS = 3_000
 /** How long a peer that lacks the protocol is left alone. It may restart with a newer release. */
 const UNSUPPORTED_MS = 60_000
 const MAX_UNSUPPORTED = 1_024
+/** Follows the fingerprints of a summary. Older releases ignore it. */
+const READS_TIMED = 1
 const EMPTY = new Uint8Array(0)
 
 /**
@@ -58,7 +62,7 @@ export class ListingExchange {
 
   /** Stores and floods a listing. Resolves when the neighbours have confirmed it or timed out. */
   flood(listing: SignedListing, from?: string): Promise<void> {
-    if (from === undefined) this.table.put(listing)
+    if (from === undefined) this.table.put(listing, this.#c.clock.monotonic() + LISTING_LIFETIME_MS)
     const targets = this.#neighbours().filter((peer) => peer !== from && peer !== listing.peer)
     const awaited = new Set(targets.filter((peer) => this.send(peer, LISTING_FRAME.flood, listing.blob, true)))
     if (awaited.size === 0) return Promise.resolve()
@@ -77,11 +81,11 @@ export class ListingExchange {
   /** Runs one round of anti-entropy. */
   compare(): void {
     const { clock, rng, synced } = this.#c
-    this.table.expire(clock.now())
+    this.table.expire(clock.monotonic())
     const neighbours = this.#neighbours()
     const peer = neighbours[Math.floor(rng.random() * neighbours.length)]
     if (peer === undefined) synced()
-    else this.send(peer, LISTING_FRAME.summary, encodeListingSummary(this.table.summary), false)
+    else this.send(peer, LISTING_FRAME.summary, encodeListingSummary([...this.table.summary, READS_TIMED]), false)
   }
 
   #neighbours(): string[] {
@@ -104,39 +108,47 @@ export class ListingExchange {
   frame(link: Link, kind: number, body: Uint8Array): void {
     if (kind === LISTING_FRAME.summary) void this.#answer(link, decodeListingSummary(body))
     else if (kind === LISTING_FRAME.confirm) this.#confirmed(keyOf(decodeListingId(body)), link.peer)
-    else if (kind === LISTING_FRAME.flood || kind === LISTING_FRAME.listing) {
+    else if (kind === LISTING_FRAME.flood || kind === LISTING_FRAME.listing || kind === LISTING_FRAME.timedListing) {
       const { length } = body
-      const listing = length === 0 && kind === LISTING_FRAME.listing ? undefined : decodeListing(body)
+      const { listing, remaining } = this.#decode(kind, body)
+      const until = this.#c.clock.monotonic() + Math.min(remaining, LISTING_LIFETIME_MS)
       for (const pattern of listing?.patterns ?? []) validatePattern(pattern)
       const check = async (): Promise<void> => {
         if (listing === undefined) this.#c.synced()
-        else await this.#receive(link, listing, kind === LISTING_FRAME.flood)
+        else await this.#receive(link, listing, until, kind === LISTING_FRAME.flood)
         if (!link.closed) link.consumed(length)
       }
       this.#checks.set(link, (this.#checks.get(link) ?? Promise.resolve()).then(check))
     } else throw new MeshError('ERR_PROTOCOL', `Unknown subscriber listing frame kind ${kind}.`)
   }
 
-  async #receive(link: Link, listing: SignedListing, isFlood: boolean): Promise<void> {
-    const isNews = await this.#accept(link, listing)
+  /** A flood is new, whatever the clock of its origin shows. The end of an answer has no listing. */
+  #decode(kind: number, body: Uint8Array): { listing?: SignedListing; remaining: number } {
+    if (kind === LISTING_FRAME.timedListing) return decodeTimedListing(body)
+    if (kind === LISTING_FRAME.flood) return { listing: decodeListing(body), remaining: LISTING_LIFETIME_MS }
+    if (body.length === 0) return { remaining: 0 }
+    const listing = decodeListing(body)
+    return { listing, remaining: listing.expires - this.#c.clock.now() }
+  }
+
+  async #receive(link: Link, listing: SignedListing, until: number, isFlood: boolean): Promise<void> {
+    const isNews = await this.#accept(link, listing, until)
     const handled = isNews ? [this.#c.listed(listing), isFlood ? this.flood(listing, link.peer) : undefined] : []
     if (isFlood) void Promise.all(handled).then(() => reply(link, LISTING_FRAME.confirm, encodeListingId(listing)))
   }
 
   /** Stores the listing if it is new, current and signed by its node. */
-  async #accept(link: Link, listing: SignedListing): Promise<boolean> {
+  async #accept(link: Link, listing: SignedListing, until: number): Promise<boolean> {
     const { host, clock, refused } = this.#c
-    const { peer, expires, signed, signature } = listing
-    const remaining = expires - clock.now()
-    if (link.closed || remaining <= 0 || remaining > 2 * LISTING_LIFETIME_MS || !this.table.isNews(listing))
-      return false
+    const { peer, signed, signature } = listing
+    if (link.closed || until <= clock.monotonic() || !this.table.isNews(listing)) return false
     if (!(await host.verify(peer, listingSignatureInput(signed), signature).catch(() => false))) {
       link.abort(new MeshError('ERR_UNTRUSTED', `The subscriber listing of ${peer} has an invalid signature.`))
       return false
     }
     // Another link may have supplied it during the check.
     if (this.#stopped || !this.table.isNews(listing)) return false
-    if (this.table.put(listing)) return true
+    if (this.table.put(listing, until)) return true
     refused(peer)
     return false
   }
@@ -145,8 +157,12 @@ export class ListingExchange {
     if (this.#answering.has(link.peer)) return
     this.#answering.add(link.peer)
     try {
-      for (const { blob } of this.table.differing(summary)) {
-        if (!link.send(LISTING_FRAME.listing, blob, true)) await link.drained()
+      const isTimed = summary.length > LISTING_BUCKETS
+      const kind = isTimed ? LISTING_FRAME.timedListing : LISTING_FRAME.listing
+      for (const listing of this.table.differing(summary)) {
+        const remaining = Math.max(0, Math.floor(listing.until - this.#c.clock.monotonic()))
+        const body = isTimed ? encodeTimedListing({ remaining, listing }) : listing.blob
+        if (!link.send(kind, body, true)) await link.drained()
       }
       link.send(LISTING_FRAME.listing, EMPTY, true)
     } catch (error) {

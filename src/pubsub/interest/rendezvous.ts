@@ -43,7 +43,7 @@ export class Rendezvous implements LinkHandler {
   readonly protocol = LISTINGS
   readonly lanes = ['normal'] as const
   readonly upkeep = true
-  readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing])
+  readonly counted = new Set<number>([LISTING_FRAME.flood, LISTING_FRAME.listing, LISTING_FRAME.timedListing])
   /** Whether some node's view has been full. */
   active = false
   readonly #c: RendezvousComponents

@@ -5,17 +5,21 @@ import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subs
 import { readHistory, writeHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
+import type { SteadyClock } from '../common/steady-clock.ts'
 import type { Finished } from '../subscription/core/finished-entries.ts'
 import type { LogCheckpoint } from './core/log-reader.ts'
 import type { LogStart } from './log-start.ts'
 
 /** The node's store, or the position that the control plane keeps for a subscription. */
-export type CursorStorage = Pick<Store, 'get' | 'entries' | 'write'>
+export interface CursorStorage extends Pick<Store, 'get' | 'entries' | 'write'> {
+  /** Reads the clock of a storage that several nodes share. Otherwise stored times use this node's wall clock. */
+  time?(): Promise<number>
+}
 
 /** The stored state of a durable subscription. */
 export interface StoredCursor {
   pattern: string
-  /** Creation time in wall-clock ms. */
+  /** Creation time in ms, by the storage's clock. */
   created: number
   from: LogStart
   /** The position in each publisher's log. */
@@ -67,6 +71,19 @@ export class CursorStore {
       positions.set(key.slice(below.length), { ...at, aliveAt, history, hole, stake, head, finished })
     }
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
+  }
+
+  /** Converts a steady time to the storage's clock. Both conversions err towards an earlier time. */
+  async toStored(time: number, steady: SteadyClock): Promise<number> {
+    const now = await this.#store.time?.()
+    return now === undefined ? steady.toWall(time) : Math.max(0, now - (steady.now() - time))
+  }
+
+  async fromStored(time: number, steady: SteadyClock): Promise<number> {
+    const askedAt = steady.now()
+    const age = ((await this.#store.time?.()) ?? steady.toWall(askedAt)) - time
+    // A time in the future shows that the clock was set back, so the subscription may be of any age.
+    return age < 0 ? 0 : Math.max(0, askedAt - age)
   }
 
   /** Builds the record of a new subscription. */

@@ -4,6 +4,7 @@ import type { Entries, Fetch } from '../../../protocols/publish-subscribe/messag
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { GapReason } from '../common/gaps.ts'
+import type { SteadyClock } from '../common/steady-clock.ts'
 import type { FetchCapacity } from '../core/fetch-capacity.ts'
 import { mayHaveReceived } from '../core/may-have-received.ts'
 import type { FetchResult, LogPosition, LogReader } from './core/log-reader.ts'
@@ -13,6 +14,7 @@ import { LogReplica } from './log-replica.ts'
 /** What every reader of a remote log needs. */
 export interface LogAccess {
   clock: Clock
+  steady: SteadyClock
   /** Sends a fetch request. The peer may be this node. */
   ask(peer: string, fetch: Fetch): void
   /** Whether the publisher's role is being fetched from the peer whose replica is about to be read. */
@@ -26,6 +28,8 @@ export interface FollowedLogComponents extends LogAccess {
   others(publisher: string): Iterable<string>
   capacity(): FetchCapacity
   fetched(log: FollowedLog, fetched: FetchResult): void
+  /** The subscription's creation in steady time, if the source is to leave out the entries before it. */
+  created(log: FollowedLog): number | undefined
   /** Called when no peer has further entries. */
   exhausted?(): void
   /** The publisher is gone and no peer holds these entries. `hasLater` is true if a peer holds the ones after them. */
@@ -126,6 +130,8 @@ export class FollowedLog {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#source = source
+    const created = this.#c.created(this)
+    if (created !== undefined) this.#c.ask(source, this.reader.presentCreation(created, this.#c.steady.now()))
     // A gap repair may read stream replicas, which have no history.
     if (this.#c.isFeed) this.#c.ask(source, this.reader.presentHistory())
     this.#c.ask(source, this.#addressed(this.reader.open(this.#c.capacity())))

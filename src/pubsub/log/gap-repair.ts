@@ -15,11 +15,9 @@ export interface LogGap {
   after: number
   /** Undefined to fetch all that peers have of a departed publisher. */
   to: number | undefined
-  /**
-   * When the stream was last complete, in wall-clock ms. A newer subscription gets nothing from before its creation.
-   */
-  known: number
-  /** Starts at this wall-clock time if `after` is 0. Older entries are not missing. */
+  /** When the stream was last complete, in steady time. A newer subscription gets nothing from before its creation. */
+  known?: number
+  /** Starts at the creation if `known` is earlier, or else at this time of the publisher's clock, and not at `after`. */
   since?: number
   /** Leaves out what the stream has delivered: the topics of each pattern, above that sequence number. */
   except?: readonly { pattern: string; above: number }[]
@@ -62,7 +60,7 @@ export class GapRepair {
     this.#c = components
     this.pattern = subscription.pattern
     this.at = gap.after
-    const since = gap.after === 0 ? gap.since : undefined
+    const { since, known = Number.POSITIVE_INFINITY } = gap
     const begin = { beginning: since === undefined ? 'position' : 'time', value: since ?? gap.after } as const
     const at = since === undefined ? { epoch: gap.logId, sequence: gap.after } : undefined
     this.log = register((id) => {
@@ -77,6 +75,7 @@ export class GapRepair {
           if (hasLater) gap.heldAbove?.(to)
         },
         missed: (_log, reason, messages) => subscription.gap(gap.publisher, reason, messages),
+        created: () => (subscription.created > known ? subscription.created : undefined),
         isFeed: false,
         exhausted: () => {
           if (gap.to === undefined) this.#end()
@@ -125,7 +124,7 @@ export class GapRepair {
 
   #deliver({ after, entries, missing, restarted }: FetchResult): void {
     const { subscription, gap } = this.#c
-    const { publisher, logId, known } = gap
+    const { publisher, logId } = gap
     const to = gap.to ?? Number.POSITIVE_INFINITY
     // An empty response does not count as progress.
     if (this.log.reader.received!.sequence > this.at) this.#idlePolls = 0
@@ -142,8 +141,8 @@ export class GapRepair {
     if (missing > 0 && gap.peek === undefined) this.#missing(Math.min(after, to))
     for (const { sequence, time, topic, bytes } of entries) {
       const offset = { publisher, epoch: logId, sequence, time }
-      const isOwed = sequence <= to && (subscription.created <= known || time >= subscription.created)
-      const wanted = isOwed && !gap.except?.some(({ pattern, above }) => sequence > above && matches(pattern, topic))
+      const wanted =
+        sequence <= to && !gap.except?.some(({ pattern, above }) => sequence > above && matches(pattern, topic))
       if (!wanted || !subscription.offerLogged(publisher, topic, bytes, offset, this))
         this.settled(offset, bytes.length)
     }

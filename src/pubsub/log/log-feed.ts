@@ -9,14 +9,13 @@ import { WriteBehind } from '../../storage/store/write-behind.ts'
 import type { LogLimits } from '../common/limits.ts'
 import type { LogOffset, PubSubEvent } from '../common/types.ts'
 import type { FetchCapacity } from '../core/fetch-capacity.ts'
-import { mayHaveReceived } from '../core/may-have-received.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 import { CursorExpiry } from './core/cursor-expiry.ts'
 import { runOf } from './core/log-history.ts'
 import { type FetchResult, type LogCheckpoint, LogReader } from './core/log-reader.ts'
 import type { CursorStore } from './cursor-store.ts'
 import { FollowedLog, type FollowedLogComponents, type LogAccess } from './followed-log.ts'
-import { beginningWith, type LogStart } from './log-start.ts'
+import { beginningWith, type LogStart, startsAtCreation } from './log-start.ts'
 
 export interface LogFeedComponents extends LogAccess {
   limits: LogLimits
@@ -52,10 +51,11 @@ export class LogFeed {
   /** Batches the cursor writes of a durable subscription. */
   readonly #cursorWriter: WriteBehind | undefined
   #from: LogStart
+  /** In steady time. */
   #created: number
   #started = false
-  /** Wall-clock ms when it resumed from stored positions; undefined for a new subscription. */
-  #resumedAt: number | undefined
+  /** Whether it has resumed from stored positions. */
+  #isResumed = false
   /** Peers whose list of departed publishers is awaited. */
   readonly #asked = new Set<string>()
   /** Once set, newly discovered publishers are read from the subscription's creation time. */
@@ -66,7 +66,7 @@ export class LogFeed {
     this.#c = components
     this.pattern = components.pattern
     this.#from = components.from
-    this.#created = Math.floor(components.clock.now())
+    this.#created = components.steady.now()
     this.#departed = new CursorExpiry(components.limits.retention.age)
     const { clock, cursors, limits, members } = components
     this.#logComponents = {
@@ -76,15 +76,21 @@ export class LogFeed {
       capacity: () => this.#creditShare(),
       isFeed: true,
       unavailable: (from, to, log, hasLater) => this.#unavailable(log, from, to, hasLater),
-      missed: ({ publisher, reader }, reason, messages) => {
+      created: (log) => (log.reader.received === undefined && this.#catchesUp(log) ? this.#created : undefined),
+      missed: (log, reason, messages) => {
         // A subscription that asks for the past is owed only what the log still holds.
-        const isOwed = reason !== 'retention' || reader.startsAt(this.#created)
-        if (isOwed) this.#c.subscription.gap(publisher, reason, messages)
+        const isOwed = reason !== 'retention' || this.#catchesUp(log)
+        if (isOwed) this.#c.subscription.gap(log.publisher, reason, messages)
       },
       fetched: (log, fetched) => this.#deliver(log, fetched)
     }
     const write = cursors && ((publishers: readonly string[]) => this.#write(cursors, publishers))
     this.#cursorWriter = write && new WriteBehind({ clock, linger: limits.cursor, retry: RETRY_MS, write })
+  }
+
+  /** Whether the publisher was discovered late, and is read from the subscription's creation. */
+  #catchesUp({ publisher, reader }: FollowedLog): boolean {
+    return reader.startsByTime && startsAtCreation(publisher, this.#from)
   }
 
   unfetched(): number {
@@ -121,7 +127,7 @@ export class LogFeed {
   }
 
   async #resume(): Promise<void> {
-    const { cursors, pattern } = this.#c
+    const { cursors, pattern, steady } = this.#c
     const now = this.#c.clock.now()
     for (const { publisher, epoch, sequence, run = -1 } of this.#from.after ?? []) {
       if (publisher === REPLICATED_LOG) continue
@@ -133,7 +139,8 @@ export class LogFeed {
     const remembered = await cursors.load()
     if (this.#closed) return
     if (remembered === undefined) {
-      await cursors.write([cursors.creation({ pattern, created: this.#created, from: this.#from })])
+      const created = await cursors.toStored(this.#created, steady)
+      if (!this.#closed) await cursors.write([cursors.creation({ pattern, created, from: this.#from })])
       return
     }
     if (remembered.pattern !== pattern) {
@@ -145,8 +152,9 @@ export class LogFeed {
         }
       )
     }
-    this.#created = remembered.created
-    this.#resumedAt = now
+    this.#created = await cursors.fromStored(remembered.created, steady)
+    if (this.#closed) return
+    this.#isResumed = true
     this.#from = remembered.from
     this.#established = true
     const positions = [...remembered.positions].sort(([, a], [, b]) => (a.aliveAt ?? now) - (b.aliveAt ?? now))
@@ -159,7 +167,7 @@ export class LogFeed {
   }
 
   #log(publisher: string, at: LogCheckpoint | undefined): FollowedLog {
-    const begin = beginningWith(publisher, this.#from, this.#created, this.#established)
+    const begin = beginningWith(publisher, this.#from, this.#c.steady.toWall(this.#created), this.#established)
     const log = this.#c.register((id) => {
       const reader = new LogReader(id, publisher, this.pattern, begin, at)
       return new FollowedLog(reader, this.#logComponents)
@@ -184,16 +192,20 @@ export class LogFeed {
     log.up()
     // It may have replicas of departed publishers.
     for (const other of this.#logs.values()) other.seek(began)
-    this.#discover(peer, began)
+    this.#discover(peer)
   }
 
-  /** Asks a peer, running since `began`, for publishers that came and went while this subscription was closed. */
-  #discover(peer: string, began = 0): void {
+  /** Asks a peer for publishers that came and went while this subscription was closed. */
+  #discover(peer: string): void {
+    const { ask, steady } = this.#c
     const { kind } = this.#from
-    if (this.#resumedAt === undefined || !mayHaveReceived(began, this.#resumedAt) || kind === 'sequence') return
-    const since = kind === 'time' ? this.#from.value : this.#created
+    if (!this.#isResumed || kind === 'sequence') return
+    const { reader } = this.#logs.get(peer)!
     this.#asked.add(peer)
-    this.#c.ask(peer, { ...this.#logs.get(peer)!.reader.digest(), publisher: ANY_PUBLISHER, value: since })
+    // No reader has the ID 0, so this closes none.
+    if (kind !== 'time') ask(peer, { ...reader.presentCreation(this.#created, steady.now()), reader: 0 })
+    const since = kind === 'time' ? this.#from.value : steady.toWall(this.#created)
+    ask(peer, { ...reader.digest(), publisher: ANY_PUBLISHER, value: since })
   }
 
   departedSince(since: number): DepartedLog[] {
@@ -216,7 +228,7 @@ export class LogFeed {
   down(peer: string, reason: Departure = 'dead', witnessed = false): void {
     this.#asked.delete(peer)
     const own = this.#logs.get(peer)
-    own?.reader.fixStart(this.#created)
+    own?.reader.fixStart(this.#c.steady.toWall(this.#created))
     if (own?.isLive) {
       const { reader } = own
       const isCurrent = reader.unfetched === 0 || reader.stake === 'unmatched'

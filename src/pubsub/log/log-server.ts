@@ -5,10 +5,12 @@ import { EntriesWriter, markEntries, parseHistory } from '../../../protocols/pub
 import type { Fetch, LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
 import { commonPrefix, headOf } from './core/log-history.ts'
+import { followsCut, type LogCut } from './core/log-timeline.ts'
+import { type Creation, type CreationClocks, locateCreation } from './locate-creation.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { UnloggedEntries } from './unlogged-entries.ts'
 
-export interface LogServerComponents {
+export interface LogServerComponents extends CreationClocks {
   own: ReadableLog
   /** Returns a local replica that is complete for the pattern. */
   replica(publisher: string, pattern: string, logId: number): ReadableLog | undefined
@@ -38,6 +40,8 @@ interface Reader {
   diverged: boolean
   /** How many runs the next frame lists. After the first frame, only the newest run changes. */
   runs: number
+  /** Earlier entries are left out. */
+  cut: LogCut
   scan: LogScan
   /** The last sequence number scanned. */
   at: number
@@ -64,6 +68,13 @@ interface Reader {
   frame: { body: Uint8Array; to: number } | undefined
 }
 
+/** What a peer has sent ahead of the fetch that opens a reader. */
+interface Preamble {
+  readonly reader: number
+  readonly history?: LogHistory
+  readonly creation?: Creation
+}
+
 /** A `publish()` that waits until these readers have been sent its message. */
 interface Watch {
   readonly sequence: number
@@ -82,8 +93,7 @@ const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0 }
 export class LogServer {
   readonly #c: LogServerComponents
   readonly #readers = new Map<string, Map<number, Reader>>()
-  /** Each peer's latest history, which applies to the fetch that follows it. */
-  readonly #histories = new Map<string, { reader: number; history: LogHistory }>()
+  readonly #preambles = new Map<string, Preamble>()
   readonly #unlogged = new UnloggedEntries()
   readonly #watches = new Set<Watch>()
 
@@ -94,16 +104,21 @@ export class LogServer {
   fetch(peer: string, fetch: Fetch): void {
     const readers = this.#readers.get(peer)
     const known = readers?.get(fetch.reader)
-    const presented = this.#histories.get(peer)
-    this.#histories.delete(peer)
-    if (fetch.turn === 0 && fetch.beginning === 'position') {
-      this.#histories.set(peer, { reader: fetch.reader, history: parseHistory(fetch.pattern) })
-    }
+    const preamble = this.takePreamble(peer, fetch.reader)
+    if (fetch.turn === 0 && fetch.beginning === 'position')
+      this.#preambles.set(peer, { ...preamble, history: parseHistory(fetch.pattern) })
+    else if (fetch.turn === 0 && fetch.beginning === 'time')
+      this.#preambles.set(peer, { reader: fetch.reader, creation: { time: fetch.value, age: fetch.epoch } })
     if (fetch.turn === 0) this.#drop(known)
-    else if (fetch.beginning !== 'more')
-      this.#open(peer, fetch, known, presented?.reader === fetch.reader ? presented.history : undefined)
+    else if (fetch.beginning !== 'more') this.#open(peer, fetch, known, preamble)
     else if (known?.fetch.turn === fetch.turn) this.#renew(known, fetch)
     else this.#c.send(peer, FRAME.entries, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
+  }
+
+  takePreamble(peer: string, reader: number): Preamble {
+    const latest = this.#preambles.get(peer)
+    this.#preambles.delete(peer)
+    return latest?.reader === reader ? latest : { reader }
   }
 
   #renew(reader: Reader, { messages, bytes, value }: Fetch): void {
@@ -114,7 +129,10 @@ export class LogServer {
     this.#serve(reader)
   }
 
-  #open(peer: string, fetch: Fetch, known: Reader | undefined, history: LogHistory | undefined): void {
+  #open(peer: string, asked: Fetch, known: Reader | undefined, { history, creation }: Preamble): void {
+    const byTime = asked.beginning === 'time'
+    // The creation replaces the time by the peer's wall clock.
+    const fetch = byTime && creation ? { ...asked, value: 0 } : asked
     const log = fetch.publisher === '' ? this.#c.own : this.#c.replica(fetch.publisher, fetch.pattern, fetch.epoch)
     const digest = fetch.beginning === 'digest'
     if (!digest) this.#drop(known)
@@ -139,7 +157,8 @@ export class LogServer {
       sentThrough: diverged ? at : coveredFrom(fetch, log, at),
       stated: 0,
       startsAfter: end instanceof Promise ? log.newest : undefined,
-      startsByTime: fetch.beginning === 'time' && !this.#c.mayBeForgotten(fetch.value),
+      startsByTime: byTime && !this.#c.mayBeForgotten(creation ? this.#c.clock.now() - creation.age : fetch.value),
+      cut: { after: 0, time: byTime ? fetch.value : 0, timedThrough: Number.POSITIVE_INFINITY },
       written: at,
       scan: log.scan(at, fetch.pattern),
       granted: { messages, bytes },
@@ -160,6 +179,7 @@ export class LogServer {
     this.#c.read(true)
     if (isOwn && fetch.beginning === 'position') this.#reportUnlogged([reader], at)
     if (end instanceof Promise) this.#await(reader, end)
+    else if (creation !== undefined) void this.#locate(reader, creation)
     else this.#serve(reader)
   }
 
@@ -186,11 +206,22 @@ export class LogServer {
       reader.startsAfter = undefined
       reader.busy = false
       if (reader.gone) return
-      reader.scan.close()
-      reader.scan = reader.log.scan(at, reader.fetch.pattern)
-      reader.at = reader.sentThrough = reader.written = at
+      startAfter(reader, at)
       this.#serve(reader)
     })
+  }
+
+  /** Serves the reader once its subscription's creation is found in the log. A dropped reader is reopened by its peer. */
+  async #locate(reader: Reader, creation: Creation): Promise<void> {
+    const { peer, fetch, log } = reader
+    reader.busy = true
+    const cut = await locateCreation(this.#c, log, peer, fetch.pattern, creation)
+    reader.busy = false
+    if (cut === undefined || reader.gone) return this.#drop(reader)
+    reader.cut = cut
+    if (fetch.beginning === 'time')
+      startAfter(reader, Math.max(reader.at, cut.after, Math.min(cut.timedThrough, log.before(cut.time))))
+    this.#serve(reader)
   }
 
   #drop(reader: Reader | undefined): void {
@@ -254,12 +285,12 @@ export class LogServer {
     const { granted, sent, fetch } = reader
     const writer = new EntriesWriter(reader.sentThrough)
     const isAllowed = this.#c.reads(reader.peer, fetch.pattern)
-    const since = fetch.beginning === 'time' ? fetch.value : 0
     let count = 0
     for (const entry of entries) {
       if (sent.messages >= granted.messages || sent.bytes >= granted.bytes || writer.length >= FRAME_BYTES) break
       count++
-      if (!isAllowed || entry.time < since || !matches(fetch.pattern, entry.topic)) continue
+      if (!isAllowed || !followsCut(reader.cut, entry.sequence, entry.time) || !matches(fetch.pattern, entry.topic))
+        continue
       writer.add(entry)
       sent.messages++
       sent.bytes += entry.bytes.length
@@ -272,9 +303,9 @@ export class LogServer {
   }
 
   /** A reader that starts by time has no position from which it could tell that its first entries were evicted. */
-  #reportEvicted({ peer, fetch, log }: Reader): void {
+  #reportEvicted({ peer, fetch, log, cut }: Reader): void {
     const lost = log.evicted?.of(fetch.pattern)
-    const mayHaveMissed = lost?.topic !== undefined && lost.time >= fetch.value
+    const mayHaveMissed = lost?.topic !== undefined && followsCut(cut, lost.through, lost.time)
     if (mayHaveMissed && this.#c.reads(peer, fetch.pattern)) this.#c.missed(peer, fetch.reader, 'retention', 0)
   }
 
@@ -358,13 +389,19 @@ export class LogServer {
 
   /** Drops the peer's readers after a link failure. The peer will reopen them. */
   forget(peer: string): void {
-    this.#histories.delete(peer)
+    this.#preambles.delete(peer)
     for (const reader of [...(this.#readers.get(peer)?.values() ?? [])]) this.#drop(reader)
   }
 
   stop(): void {
     for (const peer of [...this.#readers.keys()]) this.forget(peer)
   }
+}
+
+function startAfter(reader: Reader, sequence: number): void {
+  reader.scan.close()
+  reader.scan = reader.log.scan(sequence, reader.fetch.pattern)
+  reader.at = reader.sentThrough = reader.written = sequence
 }
 
 function check({ sequence, left, reached }: Watch, reader: Reader): void {

@@ -25,17 +25,21 @@ function toMs(time: Date | number): number {
   return Math.max(0, Math.floor(Number(time)))
 }
 
+/** Whether the subscription is owed what the publisher has published since its creation, and nothing older. */
+export function startsAtCreation(publisher: string, from: LogStart): boolean {
+  return from.kind === 'now' || (from.publisher ?? publisher) !== publisher
+}
+
 /**
  * The start position for a publisher without a cursor. One that is discovered `late` is read from the subscription's
- * creation time, subject to clock skew.
+ * creation. Only older releases use the wall-clock time `created` to find it.
  */
 export function beginningWith(
   publisher: string,
-  { kind, value, publisher: only }: LogStart,
+  from: LogStart,
   created: number,
   late: boolean
 ): { beginning: StartPosition; value: number } {
-  const intended = only === undefined || only === publisher ? kind : 'now'
-  if (intended !== 'now') return { beginning: intended, value }
+  if (!startsAtCreation(publisher, from)) return { beginning: from.kind, value: from.value }
   return late ? { beginning: 'time', value: created } : { beginning: 'now', value: 0 }
 }

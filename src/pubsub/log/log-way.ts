@@ -66,6 +66,7 @@ export class LogWay implements Way, WaySender<PublicationLog> {
     })
     this.client = new LogClient({
       clock,
+      steady: components.steady,
       membership,
       limits,
       emit,
@@ -73,6 +74,8 @@ export class LogWay implements Way, WaySender<PublicationLog> {
       awaitsRole: (publisher, source) => components.admission.awaitsRole(publisher, source)
     })
     this.server = new LogServer({
+      clock,
+      peerClocks: components.peerClocks,
       own: this.log,
       replica: (publisher, pattern, logId) =>
         components.streamed(publisher, pattern, logId) ?? this.client.replica(publisher, pattern),
@@ -140,10 +143,19 @@ export class LogWay implements Way, WaySender<PublicationLog> {
     else this.server.fetch(peer, fetch)
   }
 
-  #listDeparted(peer: string, { reader, pattern, value: since }: Fetch): void {
-    const { admission, outbound } = this.#c
-    const logs = admission.reads(peer, pattern) ? this.client.departedSince(pattern, since) : []
-    if (logs.length > 0) outbound.send([peer], FRAME.departed, encodeDeparted({ reader, logs }))
+  #listDeparted(peer: string, { reader, pattern, value }: Fetch): void {
+    const { admission, outbound, clock, peerClocks } = this.#c
+    const creation = this.server.takePreamble(peer, 0).creation
+    if (!admission.reads(peer, pattern) || this.client.departedSince(pattern, 0).length === 0) return
+    const answer = (since: number): void => {
+      const logs = this.client.departedSince(pattern, since)
+      if (logs.length > 0) outbound.send([peer], FRAME.departed, encodeDeparted({ reader, logs }))
+    }
+    const located = (time: number | undefined): void => {
+      if (time !== undefined) answer(time + clock.now() - clock.monotonic())
+    }
+    if (creation !== undefined) peerClocks.locate(peer, creation.time, { located })
+    else answer(value)
   }
 
   #entries(peer: string, kind: number, body: Uint8Array): void {

@@ -14,6 +14,7 @@ import type { LogLimits } from '../common/limits.ts'
 import { CompactedScan, logEntryOf } from './compacted-scan.ts'
 import type { EvictedTopics } from './core/evicted-topics.ts'
 import { LogTail } from './core/log-tail.ts'
+import { cutAfter, type LogCut, LogTimeline } from './core/log-timeline.ts'
 import { MemoryCompactor } from './core/memory-compactor.ts'
 import { PublishedTopics } from './core/published-topics.ts'
 import { Retention } from './core/retention.ts'
@@ -70,6 +71,10 @@ export class PublicationLog implements ReadableLog {
   began = 0
   /** The last entry's timestamp. It never decreases, even if the clock does. */
   #time = 0
+  readonly #timeline = new LogTimeline()
+  /** The wall-clock ms of the timeline's last span. The monotonic clock is read only once in each. */
+  #spanTime: number | undefined
+  readonly #started: { wall: number; monotonic: number }
   #run: number | undefined
   readonly #history: { run: number; sequence: number }[] = []
   /** The number of publications on each topic that wait in `confirm`. */
@@ -84,6 +89,7 @@ export class PublicationLog implements ReadableLog {
   constructor(components: PublicationLogComponents) {
     this.#c = components
     this.logId = components.logId
+    this.#started = { wall: components.clock.now(), monotonic: components.clock.monotonic() }
     this.#recent = new LogTail(components.limits.recent)
     this.#retention = new Retention(components.limits.retention)
     this.#inMemory = new MemoryCompactor({ ...components.limits.recent, age: components.limits.retention.age })
@@ -196,8 +202,13 @@ export class PublicationLog implements ReadableLog {
 
   /** Returns the entry's sequence number. With a `head`, `bytes` are the rest of the message. */
   append(topic: string, bytes: Uint8Array, head?: Head): number {
-    const time = (this.#time = Math.max(this.#time, Math.floor(this.#c.clock.now())))
+    const now = Math.floor(this.#c.clock.now())
+    const time = (this.#time = Math.max(this.#time, now))
     const sequence = ++this.#newest
+    if (now !== this.#spanTime) {
+      this.#spanTime = now
+      this.#timeline.add(sequence, this.#c.clock.monotonic() + 1)
+    }
     const run = (this.#run ??= this.#c.newRun())
     this.#recent.push(sequence, time, topic, bytes, head)
     this.topics.note(topic, sequence, time)
@@ -270,6 +281,8 @@ export class PublicationLog implements ReadableLog {
     this.#newest = last
     this.#unwritten = 0
     this.#recent.truncate(last)
+    this.#timeline.truncate(last)
+    this.#spanTime = undefined
     this.#retention.truncate(last)
     this.#onDisk?.trim()
     this.#c.open()
@@ -281,6 +294,12 @@ export class PublicationLog implements ReadableLog {
     // After a failed write, the lost numbers are reused.
     const reached = () => Math.min(newest, this.last)
     return this.synced().then(reached, reached)
+  }
+
+  cutAt(time: number): LogCut {
+    const { wall, monotonic } = this.#started
+    if (time > monotonic) return cutAfter(this.#timeline.before(time) ?? this.#newest)
+    return { after: 0, time: Math.floor(wall - (monotonic - time)), timedThrough: this.began }
   }
 
   before(time: number): number {

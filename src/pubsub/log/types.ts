@@ -3,6 +3,7 @@
 import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { CompactedLog, Pack, PackEntry } from './core/compacted-log.ts'
 import type { EvictedTopics } from './core/evicted-topics.ts'
+import type { LogCut } from './core/log-timeline.ts'
 import type { PublishedTopics } from './core/published-topics.ts'
 
 /** All entries in `(after, to]` that match the scan's pattern, and perhaps others. */
@@ -39,6 +40,8 @@ export interface ReadableLog {
   end(): number | Promise<number>
   /** Returns a sequence number below all entries published at or after `time` (wall-clock ms). */
   before(time: number): number
+  /** Locates a monotonic time in the log. It may be too early, but is never too late. */
+  cutAt?(time: number): LogCut
   scan(after: number, pattern: string): LogScan
 }
 

@@ -1,12 +1,11 @@
 /** Drives the publisher side of queue groups. */
 
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
-import type { LogEntry, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
-import { matches } from '../../base/core/topic-pattern.ts'
 import type { Timer } from '../../base/ports.ts'
 import { waitingEvent } from '../common/incident-reporter.ts'
 import type { Publication } from '../common/publication.ts'
@@ -21,15 +20,9 @@ import type { WayContext, WaySender } from '../way.ts'
 import { announce, BacklogWitness } from './backlog-witness.ts'
 import type { WorkItem } from './core/queue-backlog.ts'
 import { memberKey, QueueGroup, type QueueMember } from './core/queue-group.ts'
+import { QueueCatchUp, type RecentPublications } from './queue-catch-up.ts'
 import { addLetter } from './queue-letters.ts'
 import { QueueLosses } from './queue-losses.ts'
-
-/** The part of this node's publication log that serves a member of which the node heard late. */
-export interface RecentPublications {
-  readonly newest: number
-  readonly began: number
-  recentSince(pattern: string, after: number, since: number): { entries: LogEntry[]; evictedTopic?: string | undefined }
-}
 
 /** The members on this node, and what this node knows of the others. */
 export interface LocalMembers {
@@ -52,7 +45,7 @@ export class QueueDispatcher implements WaySender<string> {
   readonly name = 'queue'
   readonly blockTimeout: number
   readonly #c: WayContext
-  readonly #log: RecentPublications
+  readonly #catchUp: QueueCatchUp
   readonly #local: LocalMembers
   readonly #witness: BacklogWitness
   readonly #groups = new Map<string, QueueGroup>()
@@ -67,8 +60,8 @@ export class QueueDispatcher implements WaySender<string> {
   /** The drops since the last dispatch, by reason and queue. */
   readonly #drops = new Map<string, { queue: string; reason: QueueDropReason; messages: number }>()
   readonly #losses: QueueLosses
-  /** For each queue, the end of this node's log when a member last left. Earlier publications were in its backlog. */
-  readonly #servedThrough = new BoundedMap<string, number>(MAX_GROUPS)
+  /** The lead of the steady clock over the monotonic one when the vacancies were announced. */
+  #announcedLead = 0
   #vacanciesChanged = false
   #isAnnouncing = false
   #generation = 0
@@ -85,7 +78,13 @@ export class QueueDispatcher implements WaySender<string> {
   constructor(context: WayContext, log: RecentPublications, local: LocalMembers) {
     const { self, limits, sendMissed } = (this.#c = context)
     const members = this.members.bind(this)
-    this.#log = log
+    this.#catchUp = new QueueCatchUp(context, log, {
+      found: (queue, entries) => {
+        const group = this.#touch(this.#group(queue))
+        if (entries.length > 0) group.prepend(entries, context.clock.monotonic())
+      },
+      lost: (queue, topic, reason) => this.lost({ queue, publisher: self, reason, messages: 0, topics: [[topic, 0]] })
+    })
     this.#local = local
     // The members of a group may never read its backlog.
     this.blockTimeout = limits.queue.retention
@@ -105,33 +104,19 @@ export class QueueDispatcher implements WaySender<string> {
     this.#reroute()
     if (before !== undefined) {
       entries.delete(key)
-      this.#servedThrough.touch(before.queue, this.#log.newest)
+      this.#catchUp.left(before.queue)
       this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
     }
     if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
       const group = this.#touch(this.#group(interest.queue))
       entries.set(key, interest)
-      const missed = this.#missedBy(group, peer, interest)
+      const { wanted } = group
       group.join({ ...interest, peer }, now)
-      for (const { topic, bytes } of missed) group.push(topic, bytes, now)
+      this.#catchUp.joined(group, wanted, peer, interest)
       this.#groupOf.set(memberKey(peer, interest.member), group)
     }
     if (entries.size > 0) this.#entries.set(peer, entries)
     else this.#entries.delete(peer)
-  }
-
-  /** The publications that a new member was owed before this node heard of it, and that no other member was given. */
-  #missedBy(group: QueueGroup, peer: string, { queue, pattern, delivery, since }: QueueInterest): LogEntry[] {
-    const { self, view, codec } = this.#c
-    if (since === undefined || group.covers(pattern) || !view.learnsLate(peer, since)) return []
-    const log = this.#log
-    const { entries, evictedTopic } = log.recentSince(pattern, this.#servedThrough.get(queue) ?? log.began, since)
-    if (evictedTopic !== undefined && delivery === 'at-least-once' && !group.wants(evictedTopic)) {
-      this.lost({ queue, publisher: self, reason: 'retention', messages: 0, topics: [[evictedTopic, 0]] })
-    }
-    // Groups read these from the replicated log.
-    const isReplicated = (bytes: Uint8Array): boolean => codec.header(bytes, self).guarantee?.replicated === true
-    return entries.filter(({ topic, bytes }) => matches(pattern, topic) && !group.wants(topic) && !isReplicated(bytes))
   }
 
   /** Records publications that an at-least-once group will not get. One member is told, now or when it joins. */
@@ -151,13 +136,17 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   /** Records a vacancy that another node announces. */
-  vacate([queue, pattern, until]: AnnouncedVacancy): void {
-    const { clock } = this.#c
-    const remaining = until - clock.now()
-    if (remaining < TICK_MS || (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS)) return
-    const now = clock.monotonic()
-    this.#reroute()
-    this.#touch(this.#group(queue)).vacate(pattern, now + remaining, now)
+  vacate(peer: string, [queue, pattern, until, ends]: AnnouncedVacancy): void {
+    const { clock, peerClocks } = this.#c
+    if (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS) return
+    const collect = (end: number | undefined): boolean => {
+      this.#reroute()
+      return this.#touch(this.#group(queue)).vacate(pattern, end, clock.monotonic())
+    }
+    if (ends === undefined) {
+      const remaining = until - clock.now()
+      if (remaining >= TICK_MS) collect(clock.monotonic() + remaining)
+    } else if (collect(undefined)) peerClocks.locate(peer, ends, { located: collect })
   }
 
   down(peer: string, incarnation: number, failed: boolean): void {
@@ -273,7 +262,7 @@ export class QueueDispatcher implements WaySender<string> {
   drain(): number {
     const now = this.#c.clock.monotonic()
     this.#handoverAt ??= now + HANDOVER_DELAY_MS
-    let remaining = 0
+    let remaining = this.#catchUp.pending
     for (const group of this.#groups.values()) {
       remaining += group.waiting > 0 && now < this.#handoverAt ? group.waiting : group.handOver(now, this.#c.self)
     }
@@ -361,11 +350,22 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   #announce(): void {
-    const { clock, membership } = this.#c
+    const { clock, steady, membership } = this.#c
+    this.#announcedLead = steady.fromMonotonic(0)
     this.#vacanciesChanged = false
     const offset = clock.now() - clock.monotonic()
     const vacancies = [...this.#groups].flatMap(([queue, group]) =>
-      group.vacancies().map(([pattern, until]): AnnouncedVacancy => [queue, pattern, Math.floor(until + offset)])
+      group
+        .vacancies()
+        .filter(([, until]) => until > clock.monotonic())
+        .map(
+          ([pattern, until]): AnnouncedVacancy => [
+            queue,
+            pattern,
+            Math.floor(until + offset),
+            steady.fromMonotonic(until)
+          ]
+        )
     )
     if (vacancies.length === 0 && !this.#isAnnouncing) return
     // If this fails, the node still collects, and the other nodes announce the same vacancies.
@@ -393,7 +393,9 @@ export class QueueDispatcher implements WaySender<string> {
     const { clock, self, publisher } = this.#c
     const groups = [...this.#changed]
     this.#changed.clear()
-    for (const group of groups) group.dispatch(clock.monotonic(), this.#handoverAt === undefined ? undefined : self)
+    const now = clock.monotonic()
+    for (const group of groups)
+      if (!this.#catchUp.holds(group, now)) group.dispatch(now, this.#handoverAt === undefined ? undefined : self)
     this.#reportDrops()
     if (this.#checkedLosses !== this.#generation) this.#losses.flush(clock.monotonic())
     this.#checkedLosses = this.#generation
@@ -405,6 +407,8 @@ export class QueueDispatcher implements WaySender<string> {
   #tick(): void {
     this.#timer = undefined
     this.#reroute()
+    // A jump of the clock outdates the announced times.
+    this.#vacanciesChanged ||= this.#c.steady.fromMonotonic(0) - this.#announcedLead > TICK_MS
     for (const [queue, group] of this.#groups) {
       if (group.active) this.#touch(group).tick(this.#c.clock.monotonic())
       if (group.obsolete) this.#groups.delete(queue)

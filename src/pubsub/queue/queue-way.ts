@@ -15,7 +15,8 @@ import { randomId } from '../common/random-id.ts'
 import type { Consumer, RemoteObstacle } from '../core/waits.ts'
 import { type PeerListener, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
-import { type LocalMembers, QueueDispatcher, type RecentPublications } from './queue-dispatcher.ts'
+import type { RecentPublications } from './queue-catch-up.ts'
+import { type LocalMembers, QueueDispatcher } from './queue-dispatcher.ts'
 import { replayTo } from './queue-letters.ts'
 import { type MemberHost, QueueSubscription } from './queue-subscription.ts'
 
@@ -39,7 +40,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
       for (const member of this.#members.values()) member.down(peer, mayReturn)
     },
     queueMember: (peer, key, member) => this.dispatcher.set(peer, key, member),
-    queueVacancy: (vacancy) => this.dispatcher.vacate(vacancy)
+    queueVacancy: (peer, vacancy) => this.dispatcher.vacate(peer, vacancy)
   }
   readonly #c: WayContext
   readonly #members = new Map<number, QueueSubscription>()
@@ -59,6 +60,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     const { pattern, options } = request
     const member = randomId(rng)
     const since = Math.floor(clock.now())
+    const created = this.#c.steady.now()
     const key = `${SUBSCRIPTION_PREFIX}q${member.toString(36)}`
     const closed = (): void => {
       this.#members.delete(member)
@@ -77,7 +79,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
       const signal = AbortSignal.any([subscription.signal, stopped])
       signal.throwIfAborted()
       // A publisher without queue groups reads this entry as a plain subscription.
-      const entry = { pattern, count: 1, linked: true, since, queue, member, acknowledges }
+      const entry = { pattern, count: 1, linked: true, since, created, queue, member, acknowledges }
       await membership.announced(membership.set(key, entry), { signal })
       signal.throwIfAborted()
     }

@@ -3,24 +3,32 @@
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { channelOfPattern } from '../../base/core/topic.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { SteadyClock } from '../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 
 export interface BroadcastFallbackComponents {
   readonly clock: Clock
+  readonly steady: SteadyClock
   readonly local: LocalSubscriptions<ReliableSubscription>
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
   /** Whether the publisher has a stream to this node, or will resume one. */
   hasStream(publisher: string): boolean
 }
 
-interface Broadcaster {
+/** A publisher's latest packet. */
+export interface LastBroadcast {
+  /** By the publisher's wall clock. */
+  time: number
+  /** In this node's steady time. */
+  receivedAt: number
+}
+
+interface Broadcaster extends LastBroadcast {
   /** The publications that wait for a stream to make them unnecessary. Undefined once they were delivered. */
   held: { topic: string; bytes: Uint8Array }[] | undefined
   readonly timer: Timer
-  /** The publisher's wall-clock time of the latest packet. */
-  time: number
 }
 
 /** How long a publisher has to admit this node to its view and open a stream. */
@@ -47,10 +55,16 @@ export class BroadcastFallback {
     if (local.matching(topic).length === 0 || hasStream(publisher)) return 0
     let known = this.#publishers.get(publisher)
     if (known === undefined) {
-      const added: Broadcaster = { held: [], time, timer: clock.after(WAIT_MS, () => this.#release(publisher, added)) }
+      const added: Broadcaster = {
+        held: [],
+        time,
+        receivedAt: 0,
+        timer: clock.after(WAIT_MS, () => this.#release(publisher, added))
+      }
       this.#publishers.set(publisher, (known = added))
     }
     known.time = time
+    known.receivedAt = this.#c.steady.now()
     if (this.#heldBytes + bytes.length > MAX_HELD_BYTES) this.#release(publisher, known)
     if (known.held === undefined) return this.#deliver(publisher, topic, bytes)
     known.held.push({ topic, bytes: new Uint8Array(bytes) })
@@ -76,12 +90,12 @@ export class BroadcastFallback {
     return admission.mayDeliver(publisher, topic, bytes) ? local.deliver(publisher, topic, bytes, true) : 0
   }
 
-  /** A stream takes over. Returns the publisher's wall-clock time up to which broadcasts were delivered, or 0. */
-  end(publisher: string): number {
+  /** A stream takes over. Returns the packet up to which broadcasts were delivered, if any were. */
+  end(publisher: string): LastBroadcast | undefined {
     const known = this.#publishers.get(publisher)
-    if (known === undefined) return 0
+    if (known === undefined) return undefined
     this.#publishers.delete(publisher)
-    const deliveredUntil = known.held === undefined ? known.time : 0
+    const deliveredUntil = known.held === undefined ? known : undefined
     this.#takeHeld(known)
     return deliveredUntil
   }

@@ -12,7 +12,7 @@ export interface Reached {
   epoch: number
   log: number
   sequence: number
-  /** Wall-clock time in ms. */
+  /** In steady time. */
   time: number
 }
 

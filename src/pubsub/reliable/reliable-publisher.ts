@@ -13,9 +13,6 @@ import type { WaySender } from '../way.ts'
 import type { Span } from './core/retained-stream.ts'
 import { ReliableStream, type ReliableStreamComponents } from './reliable-stream.ts'
 
-/** Announcements that arrive within this time of a new connection may be older than the connection. */
-const EXCHANGE_MS = 10_000
-
 /** Delta-encodes the log sequence numbers of a batch. */
 class BatchSpan {
   readonly before: number
@@ -184,8 +181,7 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
 
   /** Handles a subscription announcement. */
   wanted(peer: string, interest: number, first: boolean): void {
-    const { view, clock } = this.#c
-    this.#stream(peer).wanted(interest, first, view.learnsLate(peer, clock.now() - EXCHANGE_MS))
+    this.#stream(peer).wanted(interest, first, this.#c.view.mayBeLate(peer))
   }
 
   /** Handles a peer that returned without restarting. */

@@ -163,8 +163,8 @@ export class ReliableReceiver {
     if (number > inbound.next || this.repair.busy(publisher)) return false
     if (number < inbound.next - 1) return true
     if (inbound.reached === undefined) this.#begin(inbound, numbered)
-    const broadcastUntil = this.fallback.end(publisher)
-    if (interest > inbound.state.interest && !this.repair.catchUp(publisher, inbound, numbered, broadcastUntil))
+    const lastBroadcast = this.fallback.end(publisher)
+    if (interest > inbound.state.interest && !this.repair.catchUp(publisher, inbound, numbered, lastBroadcast))
       return false
     if (!inbound.complete) {
       if (!this.repair.ensureComplete(publisher, inbound, numbered, before)) return false
@@ -186,16 +186,16 @@ export class ReliableReceiver {
   #begin(inbound: ReliableInbound, { epoch, log, before }: NumberedBatch): void {
     inbound.complete = true
     this.#setReplica(inbound, this.#c.createReplica(epoch, before))
-    inbound.reached = { epoch, log, sequence: before, time: this.#c.clock.now() }
+    inbound.reached = { epoch, log, sequence: before, time: this.#c.steady.now() }
   }
 
   #reach({ reached, replica }: ReliableInbound, numbered: NumberedBatch): void {
-    const time = this.#c.clock.now()
+    const { clock, steady } = this.#c
     reached!.epoch = numbered.epoch
     reached!.log = numbered.log
     reached!.sequence = numbered.last
-    reached!.time = time
-    replica?.extend(numbered, time)
+    reached!.time = steady.now()
+    replica?.extend(numbered, clock.now())
   }
 
   #setReplica(inbound: ReliableInbound, replica: StreamReplica | undefined): void {

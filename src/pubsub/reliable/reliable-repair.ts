@@ -4,19 +4,22 @@ import type { NumberedBatch } from '../../../protocols/publish-subscribe/message
 import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Departure } from '../../membership/core/types.ts'
+import type { SteadyClock } from '../common/steady-clock.ts'
 import { mayHaveReceived } from '../core/may-have-received.ts'
 import type { PeerListener } from '../interest/interest-view.ts'
 import type { LogGap } from '../log/gap-repair.ts'
 import { logIdOfIncarnation } from '../log/stream-replica.ts'
 import type { LocalSubscriptions } from '../subscription/local-subscriptions.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
+import type { LastBroadcast } from './broadcast-fallback.ts'
 import type { Reached, ReliableInbound } from './reliable-inbound.ts'
 
 export interface ReliableRepairComponents {
   clock: Clock
+  steady: SteadyClock
   local: LocalSubscriptions<ReliableSubscription>
   inbound(publisher: string): ReliableInbound | undefined
-  /** Whether the publisher may have heard of a subscription, created at that wall-clock time, only after `ready`. */
+  /** Whether the publisher may have heard of a subscription, created at that steady time, only after `ready`. */
   learnsLate(publisher: string, created: number): boolean
   lost(publisher: string, batches: number | undefined): void
   /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
@@ -62,9 +65,9 @@ export class ReliableRepair implements PeerListener {
 
   /**
    * Handles the first frame that serves new subscriptions. Returns whether they have what was published between their
-   * creation and that frame. If not, starts to fetch it. Broadcasts were delivered until `broadcastUntil`.
+   * creation and that frame. If not, starts to fetch it. Broadcasts were delivered up to `broadcast`.
    */
-  catchUp(publisher: string, inbound: ReliableInbound, numbered: NumberedBatch, broadcastUntil: number): boolean {
+  catchUp(publisher: string, inbound: ReliableInbound, numbered: NumberedBatch, broadcast?: LastBroadcast): boolean {
     const { epoch, log, before, interest } = numbered
     const { state } = inbound
     const reached = inbound.reached!
@@ -93,8 +96,13 @@ export class ReliableRepair implements PeerListener {
     }
     void this.#work(publisher, async () => {
       const fetches = lacking.map((one) => {
-        const since = Math.max(one.created, broadcastUntil)
-        return this.#fetch(one, inbound, { publisher, logId: log, after: after(one), to, known: 0, since, except })
+        const gap = { publisher, logId: log, after: after(one), to, except }
+        if (gap.after > 0) return this.#fetch(one, inbound, gap)
+        const hadBroadcasts = broadcast !== undefined && one.created <= broadcast.receivedAt
+        const start = hadBroadcasts
+          ? { since: broadcast.time }
+          : { since: this.#c.steady.toWall(one.created), known: 0 }
+        return this.#fetch(one, inbound, { ...gap, ...start })
       })
       if ((await Promise.all(fetches)).some((end) => end < to)) return
       confirm()
@@ -122,7 +130,7 @@ export class ReliableRepair implements PeerListener {
   ): boolean {
     const reached = inbound.reached!
     const { ahead } = inbound
-    const target = { epoch, log, sequence: to, time: this.#c.clock.now() }
+    const target = { epoch, log, sequence: to, time: this.#c.steady.now() }
     const has = (one: ReliableSubscription) => Math.max(reached.sequence, ahead?.get(one) ?? 0)
     const after = (one: ReliableSubscription) => repairStart(reached, has(one), target, began)
     const lacking = this.#c.local.all().filter((one) => after(one) < to)

@@ -109,6 +109,7 @@ export class ReplicatedTopics {
       }
       const own = this.#own.get(subscription) ?? new OwnPublications(this.publisher.submitter, subscription.signal)
       const parts = {
+        steady: this.#c.steady,
         watch: this.#watch,
         own,
         cursorInterval: limits.log.cursor,

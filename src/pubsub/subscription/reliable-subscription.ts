@@ -10,6 +10,7 @@ import { PROBE_INTERVAL_MS } from '../../routing/core/failure-streak.ts'
 import { missing, missingFor } from '../common/gaps.ts'
 import { isOrdered } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
+import type { SteadyClock } from '../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress } from '../common/types.ts'
 import type { Settled } from '../core/queue-types.ts'
@@ -27,6 +28,7 @@ import { type GapNotice, OpenSubscription, type SubscribeRequest } from './open-
 
 export interface ReliableSubscriptionComponents extends MessageFilterComponents {
   readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
+  readonly steady: SteadyClock
   /** Backpressure that lasts as long as the subscription makes progress. */
   readonly pressure: Backpressure
 }
@@ -85,7 +87,7 @@ interface Loop {
 export class ReliableSubscription extends OpenSubscription<Loop> implements PressureSource {
   readonly paced = true
   readonly acknowledges = true
-  /** Wall-clock time in ms. */
+  /** In steady time. */
   readonly created: number
   /** The announcement number of the pattern, or 0 before it is announced. */
   interest = 0
@@ -116,7 +118,7 @@ export class ReliableSubscription extends OpenSubscription<Loop> implements Pres
 
   constructor(request: SubscribeRequest, components: ReliableSubscriptionComponents) {
     super(request, components)
-    this.created = Math.floor(components.clock.now())
+    this.created = components.steady.now()
     this.#components = components
     this.#queue = new LeaseQueue(request.limits)
     this.#unopened = new PostponedQueue(this.#queue, this.capacity)

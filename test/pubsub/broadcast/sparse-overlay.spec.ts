@@ -60,7 +60,7 @@ describe('a new subscription in a sparse overlay gets every later publication in
     })
 
     it(`from publishers with fast and slow clocks ${label}`, async () => {
-      for (const seed of seeds) await scenario(seed, { skew: 5_000 })
+      for (const seed of seeds) await scenario(seed, { skew: seed % 2 === 0 ? 5_000 : 10_800_000 })
     })
 
     it(`on a node that has just started ${label}`, async () => {

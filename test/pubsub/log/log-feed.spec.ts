@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
 import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
+import { SteadyClock } from '../../../src/pubsub/common/steady-clock.ts'
 import { LogFeed } from '../../../src/pubsub/log/log-feed.ts'
 import type { LogStart } from '../../../src/pubsub/log/log-start.ts'
 import type { ReliableSubscription } from '../../../src/pubsub/subscription/reliable-subscription.ts'
@@ -13,6 +14,7 @@ function feedOf(time: VirtualTime, from: LogStart): { feed: LogFeed; asked: [str
   let id = 0
   const feed = new LogFeed({
     clock: time.clock(),
+    steady: new SteadyClock(time.clock()),
     limits: DEFAULT_LIMITS.log,
     pattern: 'a',
     from,

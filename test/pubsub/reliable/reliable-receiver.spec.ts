@@ -3,6 +3,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
 import type { Link } from '../../../src/links/types.ts'
+import { SteadyClock } from '../../../src/pubsub/common/steady-clock.ts'
 import { ReliableReceiver, type ReliableReceiverComponents } from '../../../src/pubsub/reliable/reliable-receiver.ts'
 import { LocalSubscriptions } from '../../../src/pubsub/subscription/local-subscriptions.ts'
 import type { ReliableSubscription } from '../../../src/pubsub/subscription/reliable-subscription.ts'
@@ -13,6 +14,7 @@ describe('the at-least-once receiver', () => {
     const time = new VirtualTime()
     const receiver = new ReliableReceiver({
       clock: time.clock(),
+      steady: new SteadyClock(time.clock()),
       local: new LocalSubscriptions<ReliableSubscription>(1),
       limits: { publishers: 10 },
       view: { incarnationOf: () => 1 },

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { SteadyClock } from '../../../src/pubsub/common/steady-clock.ts'
 import type { ReliableInbound } from '../../../src/pubsub/reliable/reliable-inbound.ts'
 import { ReliableRepair } from '../../../src/pubsub/reliable/reliable-repair.ts'
 import { LocalSubscriptions } from '../../../src/pubsub/subscription/local-subscriptions.ts'
@@ -20,6 +21,7 @@ describe("the repair of a departed publisher's stream", () => {
     let searches = 0
     const repair = new ReliableRepair({
       clock,
+      steady: new SteadyClock(clock),
       local,
       inbound: () => inbound,
       learnsLate: () => false,

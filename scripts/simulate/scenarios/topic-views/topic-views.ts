@@ -9,6 +9,8 @@ import { History, type Process, type Reader, type ReaderKind } from './history.t
 const TOPICS = ['a.x', 'a.y', 'b.x', 'c']
 const PATTERNS = ['a.x', 'a.*', 'b.>', '*.x', '>', 'c']
 const KINDS: readonly ReaderKind[] = ['stream', 'stream', 'log', 'past', 'queue']
+/** The largest exceeds the lifetime of a listing. At one hour, the directory would refuse the records of new agents. */
+const CLOCK_SKEWS_MS = [0, 120_000, 3_300_000]
 /** Time in which the overlay heals after a crash, and in which every gap is reported, in ms. */
 const HEALING_MS = 12_000
 const SETTLING_MS = 45_000
@@ -24,7 +26,8 @@ export const topicViews: Scenario = {
     const sizes = chance.pick([[2, 3], [3], [3, 4, 512], [512]])
     const nodes = Array.from({ length: 7 + chance.below(3) }, () => ({ limits: { members: chance.pick(sizes) } }))
     const disks = chance.happens(0.5)
-    const mesh = await sim.mesh({ nodes, disks, ready: false, ...sim.network(HEALTHY_LOSS) })
+    const clockSkew = CLOCK_SKEWS_MS[nodes.length % CLOCK_SKEWS_MS.length]!
+    const mesh = await sim.mesh({ nodes, disks, clockSkew, ready: false, ...sim.network(HEALTHY_LOSS) })
     const cluster = new Cluster(sim, mesh, disks)
     await cluster.start(nodes.length - 2)
     const faults = [() => cluster.stopOne(), () => cluster.crashOne()]

@@ -9,9 +9,14 @@ import { fingerprint, withMember, withoutMember } from '../../../base/core/finge
 const MAX_BYTES = 16 * 2 ** 20
 const OVERHEAD_BYTES = 256
 
+interface HeldListing extends SignedListing {
+  /** When it expires, in monotonic ms. */
+  readonly until: number
+}
+
 /** Holds the latest listing of each node. A withdrawal stays until it expires, so that it outranks older copies. */
 export class ListingTable {
-  readonly #listings = new Map<string, SignedListing>()
+  readonly #listings = new Map<string, HeldListing>()
   readonly #patterns = new PatternTrie<{ pattern: string; peers: Set<string> }>()
   /** The fingerprint of each bucket. */
   readonly summary: number[] = new Array(LISTING_BUCKETS).fill(0)
@@ -29,11 +34,11 @@ export class ListingTable {
   }
 
   /** Replaces the peer's listing. Returns false if the table is full. */
-  put(listing: SignedListing): boolean {
+  put(listing: SignedListing, until: number): boolean {
     const { peer } = listing
     if (this.#bytes - sizeOf(this.#listings.get(peer)) + sizeOf(listing) > MAX_BYTES) return false
     this.#remove(peer)
-    this.#listings.set(peer, listing)
+    this.#listings.set(peer, { ...listing, until })
     this.#count(listing, withMember, 1)
     for (const pattern of listing.patterns) {
       const peers = this.#patterns.get(pattern)?.peers ?? new Set<string>()
@@ -61,9 +66,9 @@ export class ListingTable {
     this.generation++
   }
 
-  /** `now` is wall-clock ms. */
+  /** `now` is monotonic ms. */
   expire(now: number): void {
-    for (const { peer, expires } of this.#listings.values()) if (expires <= now) this.#remove(peer)
+    for (const { peer, until } of this.#listings.values()) if (until <= now) this.#remove(peer)
   }
 
   /** Yields each listed pattern that matches the topic, with its node. */
@@ -72,7 +77,7 @@ export class ListingTable {
   }
 
   /** The listings in the buckets in which another node's summary differs. */
-  differing(summary: readonly number[]): SignedListing[] {
+  differing(summary: readonly number[]): HeldListing[] {
     const differs = this.summary.map((own, bucket) => own !== summary[bucket])
     return differs.includes(true) ? [...this.#listings.values()].filter(({ peer }) => differs[bucketOf(peer)]) : []
   }

@@ -123,9 +123,8 @@ export class LogReader {
     if (this.#begin.beginning === 'now') this.#begin = { beginning: 'time', value: time }
   }
 
-  /** Whether the reader starts at this wall-clock time, and not at a stored position. */
-  startsAt(time: number): boolean {
-    return this.#begin.beginning === 'time' && this.#begin.value === time
+  get startsByTime(): boolean {
+    return this.#begin.beginning === 'time'
   }
 
   get received(): LogPosition | undefined {
@@ -187,6 +186,11 @@ export class LogReader {
   /** The fetch that carries the history and precedes `open`. Version 0.1.0 reads it as a close. */
   presentHistory(): Fetch {
     return { ...this.#fetch('position'), turn: 0, pattern: formatHistory(this.history) }
+  }
+
+  /** The fetch that carries the subscription's creation and age, and precedes `open`. Older releases read it as a close. */
+  presentCreation(created: number, now: number): Fetch {
+    return { ...this.#fetch('time'), turn: 0, value: created, epoch: Math.max(0, now - created) }
   }
 
   #restart(at: LogPosition): void {

@@ -4,7 +4,7 @@ import type { RetryAdvice } from '../../../../protocols/errors.ts'
 import { MAX_BATCH_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../../protocols/publish-subscribe/messages.ts'
 import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
-import { covers, matches } from '../../../base/core/topic-pattern.ts'
+import { matches } from '../../../base/core/topic-pattern.ts'
 import { Charges, type Outcome, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
 import { PROBE_INTERVAL_MS, PROBE_POLL_MS, type ProbeCandidate } from '../../../routing/core/failure-streak.ts'
 import { OutlierDetector } from '../../../routing/core/outlier-detector.ts'
@@ -73,6 +73,8 @@ interface MemberState extends QueueMember {
 /** A pattern that has lost its last member. */
 interface Vacancy {
   readonly until: number
+  /** The reporting node's clock is still being read. Announcing a guess would prolong the vacancy at other nodes. */
+  readonly isProvisional?: boolean
   /** The member was at least once, so new publications wait for its successor. */
   readonly collects: boolean
   /** This node knew the member. Otherwise another node has reported the vacancy. */
@@ -188,9 +190,9 @@ export class QueueGroup implements Consumer {
     return this.serves(topic) || this.#collecting().some(([pattern]) => matches(pattern, topic))
   }
 
-  /** Whether publications of every topic that the pattern matches belong in the backlog. */
-  covers(pattern: string): boolean {
-    return [...this.#patterns, ...this.vacancies().map(([vacant]) => vacant)].some((own) => covers(own, pattern))
+  /** The patterns whose publications belong in the backlog. */
+  get wanted(): string[] {
+    return [...this.#patterns, ...this.#collecting().map(([vacant]) => vacant)]
   }
 
   /** Whether the group counts as a subscription. A publisher that has never seen a member does not rely on one. */
@@ -199,9 +201,12 @@ export class QueueGroup implements Consumer {
     return this.#collecting().some(([pattern, { isFirstHand }]) => isFirstHand && matches(pattern, topic))
   }
 
-  /** The patterns that collect publications without a member. */
+  /** The patterns that collect publications without a member, once their end is known. */
   vacancies(): [pattern: string, until: number][] {
-    return Array.from(this.#collecting(), ([pattern, { until }]) => [pattern, until])
+    return Array.from(
+      this.#collecting().filter(([, { isProvisional }]) => !isProvisional),
+      ([pattern, { until }]) => [pattern, until]
+    )
   }
 
   #collecting(): IteratorObject<[string, Vacancy]> {
@@ -268,6 +273,13 @@ export class QueueGroup implements Consumer {
     this.#enqueue(item, 'back', now)
   }
 
+  /** Adds publications that are older than the waiting ones. */
+  prepend(publications: readonly { topic: string; bytes: Uint8Array }[], now: number): void {
+    const later = this.#backlog.clear()
+    for (const { topic, bytes } of publications) this.push(topic, bytes, now)
+    for (const item of later) this.#enqueue(item, 'back', now)
+  }
+
   join(member: QueueMember, now: number): void {
     const key = memberKey(member.peer, member.member)
     this.acknowledges ||= member.delivery === 'at-least-once'
@@ -327,13 +339,19 @@ export class QueueGroup implements Consumer {
     inFlight?.clear()
   }
 
-  /** Another node reports that the pattern has lost its last member, and collects publications until then. */
-  vacate(pattern: string, until: number, now: number): void {
-    if (this.#vacant.has(pattern) || this.#patterns.includes(pattern)) return
+  /**
+   * Another node reports that the pattern has lost its last member, and collects publications until then. Without
+   * `until`, a second call may supply it. Returns whether the report was news.
+   */
+  vacate(pattern: string, until: number | undefined, now: number): boolean {
+    const known = this.#vacant.get(pattern)
+    const isProvisional = until === undefined
+    if ((known && (isProvisional || !known.isProvisional)) || this.#patterns.includes(pattern)) return false
     this.acknowledges = true
-    const bounded = Math.min(until, now + this.#limits.retention)
-    this.#vacant.set(pattern, { until: bounded, collects: true, isFirstHand: false })
+    const bounded = Math.min(until ?? NEVER, now + this.#limits.retention)
+    this.#vacant.set(pattern, { until: bounded, collects: true, isFirstHand: false, isProvisional })
     this.#ports.vacanciesChanged()
+    return true
   }
 
   /**

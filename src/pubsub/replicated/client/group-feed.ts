@@ -14,6 +14,7 @@ import { CompletionCursor } from '../../../consensus/total-order/core/completion
 import { WriteBehind } from '../../../storage/store/write-behind.ts'
 import { WRITE_RETRY_MS } from '../../../storage/write-retry.ts'
 import { replicatedGapError } from '../../common/gaps.ts'
+import type { SteadyClock } from '../../common/steady-clock.ts'
 import type { TopicAuthorizer } from '../../common/topic-authorizer.ts'
 import type { LogOffset, LogProgress, PubSubEvent } from '../../common/types.ts'
 import type { CursorStore } from '../../log/cursor-store.ts'
@@ -29,6 +30,7 @@ import type { TopicClient } from './topic-client.ts'
 
 export interface GroupFeedComponents {
   readonly clock: Clock
+  readonly steady: SteadyClock
   readonly client: TopicClient
   readonly watch: IdleWatch
   readonly own: OwnPublications
@@ -76,19 +78,20 @@ export class GroupFeed implements ReplicatedFeed, IdleReader {
   }
 
   async #start(): Promise<void> {
-    const { clock, client, subscription, stored, own, consumer } = this.#c
+    const { steady, client, subscription, stored, own, consumer } = this.#c
     const locate: Locate = (call) => client.insist(call, { signal: subscription.signal })
     try {
       const known = stored && (await stored.cursors.load(REPLICATED_LOG))
       this.#finished = new FinishedEntries(known?.finished)
       if (known !== undefined)
         return this.#begin({ after: known.position, run: known.mark?.index ?? 0, since: known.mark?.checksum })
-      const { from = this.#c.from, created = subscription.created } = (stored && (await stored.record.load())) ?? {}
-      const located = locateFrom(from, locate)
+      const record = await stored?.record.load()
+      const created = record ? await stored!.record.fromStored(record.created, steady) : subscription.created
+      const located = locateFrom(record?.from ?? this.#c.from, locate)
       const since = Math.min(created, subscription.created)
       // A subscription with a replicated position may have waited long for the group before this feed began.
-      const isOwed = since < subscription.created || clock.now() - since >= READY_TIMEOUT_MS
-      const age = (): number | undefined => (this.#isLate || isOwed ? clock.now() - since : undefined)
+      const isOwed = since < subscription.created || steady.now() - since >= READY_TIMEOUT_MS
+      const age = (): number | undefined => (this.#isLate || isOwed ? steady.now() - since : undefined)
       const start = await (located ?? locateEnd(locate, age))
       this.#begin(located === undefined ? { after: Math.min(start.after, own.after), run: start.run } : start)
       if (consumer !== undefined) client.countSkipped(consumer, this.#cursor.after, subscription.signal)

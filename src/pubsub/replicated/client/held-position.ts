@@ -3,7 +3,7 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import { decodeEntries, encodeEntries } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { POLL_MS } from '../../../../protocols/replicated-topics/constants.ts'
-import type { HoldReply, MemberCall } from '../../../../protocols/replicated-topics/messages.ts'
+import type { HoldReply, LocateReply, MemberCall } from '../../../../protocols/replicated-topics/messages.ts'
 import type { Change } from '../../../base/core/change.ts'
 import { withDeadline } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
@@ -61,6 +61,12 @@ export class HeldPosition implements CursorStorage {
       this.#writes.abort()
       failed(error as MeshError)
     }
+  }
+
+  /** The time of the group's log, which is the same for every node that takes the position. */
+  async time(): Promise<number> {
+    const { client, signal } = this.#c
+    return (await client.insist<LocateReply>({ op: 'locate' }, { signal })).time
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
