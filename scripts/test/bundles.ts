@@ -48,10 +48,10 @@ const keepModuleUrls: Plugin = {
  * Returns a folder in which each bundle has its entry's repository path. The folder is named after its contents, so
  * concurrent runs do not disturb each other, and the compile cache stays valid while the source is unchanged.
  */
-export async function bundle(): Promise<string> {
+export async function bundle(entries: string[] = ENTRIES, plugins: Plugin[] = []): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: ROOT,
-    entryPoints: globSync(ENTRIES, { cwd: ROOT, exclude: ['**/node_modules'] }).sort(),
+    entryPoints: globSync(entries, { cwd: ROOT, exclude: ['**/node_modules'] }).sort(),
     outdir: CACHE,
     outbase: ROOT,
     write: false,
@@ -64,7 +64,7 @@ export async function bundle(): Promise<string> {
     platform: 'node',
     target: 'node24',
     external: EXTERNAL,
-    plugins: [keepModuleUrls],
+    plugins: [...plugins, keepModuleUrls],
     logLevel: 'warning',
     banner: { js: "import { createRequire as _ } from 'node:module'; const require = _(import.meta.url);" }
   })
