@@ -39,7 +39,7 @@ const MAX_DRAINED = 1_024
 export class MemberRecords {
   readonly #components: MemberRecordsComponents
   readonly #leave: (() => void)[]
-  /** When each recorded member was first missed, in monotonic ms. */
+  /** When each recorded member was first missed, in monotonic ms. Only the leader fills and empties it. */
   readonly #absent = new Map<string, number>()
   /** The members that left after withdrawing as candidates. Followers note them too, in case they are elected. */
   readonly #drained = new BoundedSet<string>(MAX_DRAINED)
@@ -63,7 +63,7 @@ export class MemberRecords {
         const { peer } = event.member.record
         // An observed departure needs no grace period.
         const gone = event.kind === 'member-down' && (event.reason === 'left' || event.reason === 'dead')
-        if (gone) this.#absent.set(peer, Number.NEGATIVE_INFINITY)
+        if (gone && this.#leads) this.#absent.set(peer, Number.NEGATIVE_INFINITY)
         else this.#absent.delete(peer)
         if (gone && event.reason === 'left' && !isCandidate(event.member)) this.#drained.add(peer)
         else this.#drained.delete(peer)
