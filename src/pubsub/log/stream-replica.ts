@@ -74,7 +74,13 @@ export class StreamReplica {
 
   /** Records that entries above `base` reflect all announcements up to number `interest`. */
   knows(interest: number, base: number): void {
-    if (interest > (this.#interests.at(-1)?.interest ?? 0)) this.#interests.push({ interest, base })
+    const interests = this.#interests
+    const latest = interests.at(-1)
+    if (interest <= (latest?.interest ?? 0)) return
+    // `read` falls back to the next record. That is always safe, and loses nothing unless its range starts later.
+    while (interests.length > 1 && interests[1]!.base <= this.base) interests.shift()
+    if (latest?.base === base || interests.length > this.#limits.messages) interests.pop()
+    interests.push({ interest, base })
   }
 
   /** Returns the range that is complete for an announcement, or undefined if the publisher may not have seen it. */

@@ -5,6 +5,7 @@ import { LogReplica } from '../../../src/pubsub/log/log-replica.ts'
 import { LogReplicas } from '../../../src/pubsub/log/log-replicas.ts'
 import { StreamReplica } from '../../../src/pubsub/log/stream-replica.ts'
 import type { Chunk } from '../../../src/pubsub/log/types.ts'
+import { privateEntries } from '../../kit/private-entries.ts'
 
 const LIMITS = { messages: 64, bytes: 65_536 }
 /** The memory that a replica with a few entries counts for. */
@@ -38,6 +39,21 @@ describe('the replica of a reliable stream', () => {
       numbered.batch.fill(0)
     }
     assert.deepEqual(contentOf(replica), { after: 0, bytes: [1, 2, 8] })
+  })
+
+  it('stays bounded while subscriptions come and go', async () => {
+    const replica = create(new LogReplicas())
+    for (let i = 1; i <= 1_000; i++) {
+      replica.extend(batchOf(i - 1, 1), 0)
+      replica.knows(i + 1, i)
+    }
+    // The publisher now sends only probes, while its other topics advance the log.
+    for (let i = 1_001; i <= 2_000; i++) replica.knows(i + 1, i)
+    assert.deepEqual(
+      [1, 937, 938, 2_001, 2_002].map((interest) => replica.read(interest)?.first),
+      [937, 937, 938, 2_001, undefined]
+    )
+    assert.ok((await privateEntries(replica)) <= 2 * LIMITS.messages + 2)
   })
 
   it('shares one memory limit with the replicas of durable subscriptions', () => {
