@@ -330,7 +330,9 @@ export class JobWorker implements RunHost {
     else run.steps?.store.refuse(error)
   }
 
+  /** A dropped run is not reported, and is forgotten when it ends. One that has ended must wait for its verdict instead. */
   #drop(run: JobRun, hasMoved = true): void {
+    if (run.phase === 'ended') return
     run.hasMoved = hasMoved
     run.dropped = true
     this.#claims.delete(run)

@@ -45,6 +45,28 @@ describe('the undo of a step', () => {
     assert.deepEqual([kit.calls, (await kit.record()).undo], [['seat', 'charge', 'charge'], undefined])
   })
 
+  it('runs when a step outlasts the cancellation, while other jobs delay the reports of its worker', async () => {
+    await using kit = await waitsMesh()
+    const flood = Promise.withResolvers<void>()
+    let waiting = 0
+    const work = () => {
+      waiting++
+      return flood.promise.then(() => new Uint8Array(300_000))
+    }
+    const busy = await kit.mesh.nodes[1]!.agent('busy', { receive: { work: [work, { concurrency: 8 }] } })
+    for (let i = 0; i < 8; i++) await busy.send('busy', null, { type: 'work', durable: 'replicated' })
+    await kit.start(async (ctx) => {
+      await booking(kit, ctx, 'seat')
+      const late = ({ signal }) => kit.pay('hotel').then(() => hang(signal).catch(() => {}))
+      await ctx.step('hotel', late, { undo: () => kit.pay('-hotel') })
+    })
+    await kit.until(() => waiting === 8 && kit.calls.includes('hotel'))
+    flood.resolve()
+    await kit.cancel()
+    await kit.mesh.advance(60_000)
+    assert.deepEqual([(await kit.record()).state, kit.calls], ['cancelled', ['seat', 'hotel', '-hotel', '-seat']])
+  })
+
   const places = {
     waits: (ctx) => ctx.waitFor('approve'),
     sleeps: (ctx) => ctx.sleep('nap', HOUR),
