@@ -43,7 +43,11 @@ export function relayServer({ reservations, connectionBytes, connectionTime }: R
       server.reservations.get(peer)?.signal.clear()
       server.reservations.delete(peer)
     })
-    return server
+    // libp2p does not cancel the reservations' timers, which would keep a stopped node in memory.
+    const beforeStop = (): void => {
+      for (const { signal } of server.reservations.values()) signal.clear()
+    }
+    return Object.assign(server, { beforeStop })
   }
 }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import type { CircuitRelayService } from '@libp2p/circuit-relay-v2'
 import type { PeerId } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -75,6 +76,16 @@ describe('libp2p state of departed peers', () => {
     const held = [remotePeer.toMultihash().digest, remotePeer.publicKey!.raw, ...(await storedValues(node, '/peers'))]
     assert.equal(String(multiaddr(remoteAddr.bytes)), String(remoteAddr))
     for (const bytes of [...held, remoteAddr.bytes]) assert.equal(bytes.buffer.byteLength, bytes.length)
+  })
+
+  it('has no reservation timer once the relay has stopped', async () => {
+    const [relay, visitor] = [await loopback.start(LOOPBACK), await loopback.start([])]
+    const { reservations } = relay.libp2p.services['relay'] as CircuitRelayService
+    await visitor.host.dial(relay.host.addresses()[0]!)
+    await until(() => reservations.has(visitor.peerId))
+    const clear = mock.method(reservations.get(visitor.peerId)!.signal, 'clear')
+    await relay.host.stop()
+    assert.ok(clear.mock.callCount() > 0)
   })
 
   it('does not use up relay reservations', async () => {
