@@ -101,10 +101,16 @@ export class Intake {
   /** Beyond the limit, the agents with the most ids lose their oldest. In version 1 the table drops the oldest of all. */
   #forgotten(): Section[] {
     const [authors, { log }] = [this.#authors, this.#term.state.table]
+    const hasExpired = (fingerprint: string): boolean =>
+      !log.fingerprints.has(fingerprint) && !this.#proposed.has(fingerprint)
+    for (const oldest of authors.keys()) {
+      if (!hasExpired(oldest)) break
+      authors.delete(oldest)
+    }
     if (authors.size < FORGET_AT || log.version === 1) return []
     const counts = new Map<string, number>()
     for (const [fingerprint, author] of authors) {
-      if (!log.fingerprints.has(fingerprint) && !this.#proposed.has(fingerprint)) authors.delete(fingerprint)
+      if (hasExpired(fingerprint)) authors.delete(fingerprint)
       else counts.set(author, (counts.get(author) ?? 0) + 1)
     }
     const cuts = fairCuts([...counts], authors.size - MAX_FINGERPRINTS)
