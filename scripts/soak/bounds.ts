@@ -10,6 +10,7 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'node_modules/@libp2p/kad-dht/dist/src/routing-table/index.js': { PREFIX_LENGTH: 0 },
   'protocols/gossip/constants.ts': { MAX_LIVES: 16, MAX_WRITERS: 24 },
   'protocols/replicated-topics/constants.ts': { MAX_PRODUCERS: 16 },
+  'src/base/core/flow/keyed-buckets.ts': { SOFT_MAX_KEYS: 16 },
   'src/causality/core/causal-buffer.ts': { MAX_ENDED: 16 },
   'src/causality/driver.ts': { MAX_GONE: 16 },
   'src/consensus/core/state/sessions.ts': { MAX_SESSIONS: 16 },
@@ -31,10 +32,12 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'src/pubsub/log/core/published-topics.ts': { MAX_TOPICS: 32 },
   'src/routing/core/router.ts': { MAX_ANNOUNCED: 64, MAX_DEPARTED: 16 },
   'src/routing/route-sync.ts': { MAX_LAST_PEERS: 64 },
+  'src/security/keys/certificate-archive.ts': { expired: 32 },
   'src/security/keys/certificate-cache.ts': { MAX_CERTIFICATES: 32 },
   // These have an entry for each message.
   'src/agent/handlers/run-history.ts': { MAX_REMEMBERED: 32 },
   'src/consensus/replica/types.ts': { snapshotEntries: 100, trailingEntries: 50 },
+  'src/messaging/outgoing/sent-log.ts': { CAPACITY: 64 },
   'src/pubsub/common/limits.ts': { 'recent: { messages': 128, 'replica: { messages': 32, topics: 32, publishers: 16 },
   'src/telemetry/node-tracer.ts': { CAPACITY: 32 }
 }

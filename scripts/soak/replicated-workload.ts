@@ -104,7 +104,7 @@ export class Client {
     return this.#submit('approval', {}, async (id) => {
       await sleep(PARKED_MS)
       await jobs.cancel(POOL, id, { timeout: FINISH_MS })
-      for await (const _ of jobs.watch(POOL, id, { signal: AbortSignal.timeout(FINISH_MS) }));
+      for await (const _ of jobs.watch(POOL, id, { timeout: FINISH_MS }));
       assert.equal((await jobs.get(POOL, id, { timeout: FINISH_MS }))?.state, 'cancelled')
     })
   }
