@@ -113,6 +113,21 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       assertAll(second, [0, 1])
     })
 
+    it("is found in a peer's replica of a stream", async () => {
+      await using mesh = await meshOf(3, SUBSCRIBER)
+      await subscribe(mesh, [{ delivery }], 2)
+      const first = await subscribe(mesh, [{ delivery }])
+      await publish(mesh, 'first')
+      await isolate(mesh, SUBSCRIBER)
+      await publish(mesh, 'old')
+      const seen = await subscribe(mesh, [{ delivery }], SUBSCRIBER, 'second')
+      await publish(mesh, 0, 1)
+      mesh.crash(PUBLISHER)
+      await heal(mesh)
+      assertAll(first, ['first', 'old', 0, 1])
+      assertAll(seen, [0, 1])
+    })
+
     it('covers a publisher that came and went while it was closed', async () => {
       await using mesh = await meshOf(3, 2)
       await isolate(mesh)

@@ -4,6 +4,7 @@ import { ByteReader } from '../../../protocols/envelope/bytes/bytes.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import type { LogEntry, NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { LogTailLimits } from './core/log-tail.ts'
+import { cutAfter } from './core/log-timeline.ts'
 import type { LogReplicas } from './log-replicas.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
@@ -11,6 +12,8 @@ interface ReplicaBatch {
   readonly numbered: NumberedBatch
   /** Arrival time in wall-clock ms. */
   readonly time: number
+  /** The same in monotonic ms. */
+  readonly receivedAt: number
 }
 
 /**
@@ -46,9 +49,9 @@ export class StreamReplica {
   }
 
   /** Appends a copy of the next batch. */
-  extend(numbered: NumberedBatch, time: number): void {
+  extend(numbered: NumberedBatch, time: number, receivedAt: number): void {
     const batch = numbered.batch.slice()
-    this.#batches.push({ numbered: { ...numbered, numbers: numbered.numbers.slice(), batch }, time })
+    this.#batches.push({ numbered: { ...numbered, numbers: numbered.numbers.slice(), batch }, time, receivedAt })
     this.bytes += batch.length
     this.last = numbered.last
     while (this.bytes > this.#limits.bytes || this.#batches.length > this.#limits.messages) this.#drop()
@@ -98,6 +101,7 @@ export class StreamReplica {
       },
       end: () => replica.last,
       before: () => Math.max(replica.base, known.base),
+      cutAt: (time) => cutAfter(this.#batches.findLast(({ receivedAt }) => receivedAt < time)?.numbered.last ?? 0),
       scan: (after) => new BatchScan(replica, after)
     }
   }

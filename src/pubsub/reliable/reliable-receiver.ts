@@ -195,7 +195,7 @@ export class ReliableReceiver {
     reached!.log = numbered.log
     reached!.sequence = numbered.last
     reached!.time = steady.now()
-    replica?.extend(numbered, clock.now())
+    replica?.extend(numbered, clock.now(), clock.monotonic())
   }
 
   #setReplica(inbound: ReliableInbound, replica: StreamReplica | undefined): void {

@@ -35,7 +35,7 @@ describe('the replica of a reliable stream', () => {
   it('keeps copies of its batches across entries of other topics', () => {
     const replica = create(new LogReplicas())
     for (const numbered of [batchOf(0, 2), batchOf(7, 1)]) {
-      replica.extend(numbered, 0)
+      replica.extend(numbered, 0, 0)
       numbered.batch.fill(0)
     }
     assert.deepEqual(contentOf(replica), { after: 0, bytes: [1, 2, 8] })
@@ -44,7 +44,7 @@ describe('the replica of a reliable stream', () => {
   it('stays bounded while subscriptions come and go', async () => {
     const replica = create(new LogReplicas())
     for (let i = 1; i <= 1_000; i++) {
-      replica.extend(batchOf(i - 1, 1), 0)
+      replica.extend(batchOf(i - 1, 1), 0, 0)
       replica.knows(i + 1, i)
     }
     // The publisher now sends only probes, while its other topics advance the log.
@@ -59,7 +59,7 @@ describe('the replica of a reliable stream', () => {
   it('shares one memory limit with the replicas of durable subscriptions', () => {
     const replicas = new LogReplicas(BLOCK_BYTES)
     const streamed = create(replicas)
-    streamed.extend(batchOf(0, 2), 0)
+    streamed.extend(batchOf(0, 2), 0, 0)
     const fetched = new LogReplica(LIMITS)
     fetched.extend(1, 0, 1, [{ sequence: 1, time: 0, topic: 'a', bytes: Uint8Array.of(1) }])
     replicas.extended(fetched)
