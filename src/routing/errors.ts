@@ -1,4 +1,4 @@
-/** The error for an agent name that cannot be routed. */
+/** The errors for an agent name that cannot be routed. */
 
 import { MeshError } from '../../protocols/errors.ts'
 
@@ -17,4 +17,12 @@ export function noHostError(name: string): MeshError {
   return new MeshError('ERR_NO_RESPONDERS', `The placed agent "${name}" has no reachable host. ${advice}`, {
     details: { agent: name, placed: true }
   })
+}
+
+export function circuitOpenError(name: string): MeshError {
+  return new MeshError(
+    'ERR_CIRCUIT_OPEN',
+    `The circuit breaker is open for every matching instance of agent "${name}". Retry later.`,
+    { details: { agent: name } }
+  )
 }

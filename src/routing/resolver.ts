@@ -1,6 +1,6 @@
 /** The slow path of routing: waits for capacity or looks up a name when the router has no available instance. */
 
-import { MeshError, wasThrown } from '../../protocols/errors.ts'
+import { type MeshError, wasThrown } from '../../protocols/errors.ts'
 import { type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
@@ -10,7 +10,7 @@ import type { Membership } from '../membership/types.ts'
 import { fits, type RouteConstraints } from './core/route-constraints.ts'
 import type { Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
-import { noAgentError, noHostError } from './errors.ts'
+import { circuitOpenError, noAgentError, noHostError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
 import type { PlacedHosts } from './placed-hosts.ts'
 import type { Claims } from './route-sync.ts'
@@ -266,14 +266,6 @@ export class Resolver {
     const { clock, claims } = this.#components
     return claims.mayHost(name, peer) && !this.#refused.get(`${peer}/${name}`, clock.monotonic())
   }
-}
-
-function circuitOpenError(name: string): MeshError {
-  return new MeshError(
-    'ERR_CIRCUIT_OPEN',
-    `The circuit breaker is open for every matching instance of agent "${name}". Retry later.`,
-    { details: { agent: name } }
-  )
 }
 
 const ABSENCES = new Set<string | undefined>(['ERR_NO_RESPONDERS', 'ERR_PEER_UNREACHABLE', 'ERR_UNSUPPORTED'])

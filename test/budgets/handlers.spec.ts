@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import type { Agent, HandlerOptions, SendOptions } from '../../src/index.ts'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import type { Agent, HandlerOptions, RequestHandler, SendOptions } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { settlementOf } from '../agent/fixtures.ts'
 
@@ -113,6 +115,49 @@ describe('a light caller of a slow handler', () => {
 
   it('gets its turn while its node lowers the concurrency limit [slow]', () =>
     contest({ heavy: CALLS['at-least-once messages'], place: [1, 1], rounds: 200 }))
+
+  // The worker returns large requests, and then offers slots for them. Small ones wait for the concurrency limit.
+  for (const bytes of [0, 60_000]) {
+    it(`is served while requests of ${bytes} bytes time out and lower the concurrency limit`, async () => {
+      await using mesh = await meshOf(2)
+      const run: RequestHandler = (_, { signal }) => Promise.race([mesh.sleep(2 * RUN_MS), once(signal, 'abort')])
+      const worker = await mesh.nodes[0]!.agent('worker')
+      worker.handle(type, run, { concurrency: 32 })
+      const [heavy, light] = [await mesh.nodes[1]!.agent('heavy'), await mesh.nodes[1]!.agent('light')]
+      await mesh.advance(500)
+      const padding = randomBytes(bytes)
+      const ask = (from: Agent, data: unknown) =>
+        settlementOf(from.request('worker', data, { type, timeout: 5 * RUN_MS }))
+      const heavyCalls = []
+      const lightCalls = []
+      for (const _ of range(40)) {
+        heavyCalls.push(...range(24).map(() => ask(heavy, padding)))
+        lightCalls.push(ask(light, null))
+        await mesh.advance(RUN_MS)
+      }
+      await mesh.advance(5 * RUN_MS)
+      assert.deepEqual(new Set(lightCalls.map(({ code, status }) => code ?? status)), new Set(['fulfilled']))
+      const codes = new Set(heavyCalls.map(({ code }) => code))
+      assert.ok(codes.has('ERR_TIMEOUT') && !codes.has('ERR_NO_RESPONDERS'), [...codes].join())
+    })
+  }
+
+  it('gets its turn while offered slots keep its node above the concurrency limit [slow]', async () => {
+    await using mesh = await createMesh({ nodes: 2, seed: 1 })
+    const worker = await mesh.nodes[0]!.agent('worker')
+    worker.handle(type, (_, { signal }) => Promise.race([mesh.sleep(2_000), once(signal, 'abort')]))
+    const [heavy, light] = [await mesh.nodes[1]!.agent('heavy'), await mesh.nodes[1]!.agent('light')]
+    await mesh.advance(1_000)
+    const padding = randomBytes(60_000)
+    const end = mesh.now + 13_000
+    const keepAsking = async (): Promise<void> => {
+      while (mesh.now < end) await heavy.request('worker', padding, { type }).catch(() => mesh.sleep(3_000))
+    }
+    for (const _ of range(600)) void keepAsking()
+    await mesh.advance(8_000)
+    await light.request('worker', null, { type })
+    await mesh.advance(end - mesh.now)
+  })
 
   it('can send when a local agent has used up the local window [slow]', () =>
     contest({ heavy: CALLS['at-most-once messages'], place: [0, 0], count: 33_000 }))

@@ -346,7 +346,8 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
 
   /** Whether a request would wait long here and keep its client's requests for other handlers from arriving. */
   #wouldBlockLink(item: J): boolean {
-    return isCall(item) && item.blocksLink === true && this.prefetch.limit === 0 && !this.full && isMovable(item)
+    if (!isCall(item) || item.blocksLink !== true) return false
+    return this.length >= TRIM_FACTOR * this.prefetch.limit && !this.full && isMovable(item)
   }
 
   /** Returns the movable items beyond the prefetch limit. */

@@ -8,6 +8,7 @@ import type { Template } from '../../messaging/options/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { TimedCall } from '../../routing/core/timeout-circuits.ts'
+import { circuitOpenError } from '../../routing/errors.ts'
 import { HOST_WAIT_MS } from '../../routing/placed-hosts.ts'
 import { STALL_LIMIT_MS } from '../core/failure-policy.ts'
 import { hasCode } from '../failures.ts'
@@ -182,8 +183,9 @@ export class RequestRouter {
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.
-      if (member === undefined && !lacksHost() && !router.throttled(name, type, clock.monotonic(), route))
-        throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
+      if (member !== undefined || lacksHost() || router.throttled(name, type, clock.monotonic(), route)) continue
+      if (router.hosts(name, route)) throw circuitOpenError(name)
+      throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
     }
     return member
   }

@@ -84,6 +84,14 @@ export class Throttle {
     return this.inFlight < this.allowed
   }
 
+  /**
+   * The target has asked for calls, which raise the number in flight to `inFlight` regardless of the limit. Unless they
+   * are allowed too, no completion would free a slot for the callers that wait.
+   */
+  allow(inFlight: number): void {
+    this.allowed = Math.max(this.allowed, inFlight)
+  }
+
   /** `now`: monotonic ms. */
   began(now: number): void {
     if (this.inFlight === this.#begun.length) this.#grow()

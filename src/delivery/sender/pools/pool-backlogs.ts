@@ -15,6 +15,7 @@ import type { OrderMark } from '../../../routing/core/order-mark.ts'
 import { allows, isPinned, type RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Router } from '../../../routing/core/router.ts'
 import { admits, flowAt, type Member, type Target } from '../../../routing/core/target-group.ts'
+import type { Throttle } from '../../../routing/core/throttle.ts'
 import type { Resolver } from '../../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
@@ -322,15 +323,18 @@ class PoolBacklog {
     return markOf(this.#components.router, target, this.#template)
   }
 
+  #throttle(target: Target): Throttle {
+    const flow = target.group.flows.of(limitTypeOf(this.#template))
+    return flowAt(target, flow, this.#components.router.settings).throttle
+  }
+
   #isPushOnly(target: Target): boolean {
     return target.locality.foreign === true || this.#pushOnly.has(target)
   }
 
   /** Keeps a worker that makes no offers as busy as the busiest worker that does. */
   #push(target: Target, targets: readonly Target[]): void {
-    const { settings } = this.#components.router
-    const flow = target.group.flows.of(limitTypeOf(this.#template))
-    const inFlight = (at: Target): number => flowAt(at, flow, settings).throttle.inFlight
+    const inFlight = (at: Target): number => this.#throttle(at).inFlight
     const offering = targets.filter((other) => !this.#isPushOnly(other))
     const limit = offering.length === 0 ? MAX_SLOTS : Math.max(1, ...offering.map(inFlight))
     this.#send(target, limit - inFlight(target))
@@ -358,7 +362,11 @@ class PoolBacklog {
       if (this.#reservations.get(target) !== call) return
       const slots = parseSlots(offer.value?.data)
       this.#reservations.delete(target)
-      if (this.#send(target, slots) < slots) call.cancel(UNUSED)
+      const throttle = this.#throttle(target)
+      const { inFlight } = throttle
+      const used = this.#send(target, slots)
+      throttle.allow(inFlight + used)
+      if (used < slots) call.cancel(UNUSED)
     } catch (error) {
       if (this.#reservations.get(target) !== call) return
       this.cancelReservation(target)
