@@ -107,9 +107,9 @@ export class Lifecycle {
 
   /** Whether stopping now would fail a job: one that runs here, or one that this node or a gateway's client awaits. */
   get hasRunningJobs(): boolean {
-    const { registry, pubsub, caller, delivery, jobs, platform } = this.#services
+    const { agents, pubsub, caller, delivery, jobs, platform } = this.#services
     return (
-      [...registry].some(({ inbox }) => inbox.active > 0) ||
+      agents.inboxes().some((inbox) => inbox.active > 0) ||
       pubsub.busy ||
       caller.outstanding > 0 ||
       delivery.awaitsHandler ||
@@ -143,13 +143,13 @@ export class Lifecycle {
   }
 
   async #idle(): Promise<void> {
-    const { links, order, sequencer, caller, registry, requests, jobs, clock } = this.#services
+    const { links, order, sequencer, caller, agents, requests, jobs, clock } = this.#services
     const busy = (): boolean =>
       links.waiting ||
       requests.moving ||
       jobs.busy ||
       order.waiting + sequencer.waiting + caller.outstanding > 0 ||
-      [...registry].some(({ inbox }) => inbox.busy)
+      agents.inboxes().some((inbox) => inbox.busy)
     links.flush()
     while (!this.#closing && busy()) await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
   }

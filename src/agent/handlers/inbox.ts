@@ -353,7 +353,7 @@ export class Inbox {
     for (const queue of this.#receiverQueues()) queue.resume()
   }
 
-  /** Whether a message or a job is being handled. */
+  /** Whether a message or a job is being handled. Requests do not count: they are not held, and may never end. */
   get isReceiving(): boolean {
     for (const queue of this.#receiverQueues()) if (queue.running > 0) return true
     return this.#responders.values().some((queue) => queue.runsJob)
@@ -364,14 +364,21 @@ export class Inbox {
     this.handBack(new MeshError('ERR_NO_RESPONDERS', 'the agent is closed'))
   }
 
-  /** Rejects queued items so that their senders try another instance. Running handlers continue. */
-  handBack(reason: MeshError): void {
+  /**
+   * Rejects queued items so that their senders try another instance. Running handlers continue. No sender repeats an
+   * at-most-once message, so those are either dropped or run here.
+   */
+  handBack(reason: MeshError, atMostOnce: 'drop' | 'run' = 'drop'): void {
     this.#start()
     for (const item of this.#takeEarly()) {
       if (isCall(item)) item.fail(reason)
       else reject(this.#host, item, reason)
     }
-    for (const queue of this.#queues()) queue.close(reason)
+    for (const queue of this.#queues()) {
+      if (atMostOnce === 'drop' || queue.takesCalls) queue.close(reason)
+      else queue.returnAcknowledged(reason)
+    }
+    if (atMostOnce === 'run') this.resume()
   }
 
   *#queues(): Iterable<ReceiverQueue | ResponderQueue> {

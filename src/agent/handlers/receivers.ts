@@ -164,17 +164,31 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   /** Returns or rejects all queued messages. */
   close(reason: MeshError): void {
     this.returnQueued()
+    this.#rejectTaken(reason, () => true)
+    for (const mailbox of this.#mailboxes.all()) mailbox.close(reason)
+  }
+
+  /** Like `close`, but keeps the at-most-once messages, of which their senders have no copy. */
+  returnAcknowledged(reason: MeshError): void {
+    const isAcknowledged = (inbound: Inbound): boolean => inbound.timeout !== undefined
+    this.returnQueued()
+    this.#rejectTaken(reason, isAcknowledged)
+    for (const inbound of this.extract(isAcknowledged)) inbound.refuse(reason)
+  }
+
+  /** Rejects the matching messages that have left the mailboxes and have not started. */
+  #rejectTaken(reason: MeshError, matches: (inbound: Inbound) => boolean): void {
     if (this.#preparing) {
       this.#preparing = false
       this.#next.push(this.#exclusive!)
       this.#exclusive = undefined
     }
-    for (const inbound of this.#byKey.extract(() => true)) reject(this.#host, inbound, reason)
+    for (const inbound of this.#byKey.extract(matches)) reject(this.#host, inbound, reason)
     for (const inbound of this.#next.splice(0)) {
-      this.#nextForKey(inbound.message.routing?.key)
-      reject(this.#host, inbound, reason)
+      const holder = matches(inbound) ? this.#nextForKey(inbound.message.routing?.key) : inbound
+      if (holder !== undefined) this.#next.push(holder)
+      if (holder !== inbound) reject(this.#host, inbound, reason)
     }
-    for (const mailbox of this.#mailboxes.all()) mailbox.close(reason)
   }
 
   protected startQueued(): void {

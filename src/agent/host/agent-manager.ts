@@ -277,6 +277,7 @@ export class AgentManager {
         registry.add(local)
         return this.#announce(local, {})
       },
+      unannounce: () => this.#confirmed(this.#unannounce(local)),
       down: () => void this.#withdraw(local),
       changed: (change, from) => this.#components.emit({ kind: 'placement-changed', agent: name, change, from }),
       recorded: (isPlaced) => this.#offer(local, isPlaced),
@@ -329,17 +330,23 @@ export class AgentManager {
   }
 
   async #leave(agents: readonly Hosted[]): Promise<void> {
-    const { membership, directory } = this.#components
     let version: number | undefined
-    for (const { name, instance, inbox, placed } of agents) {
+    for (const local of agents) {
+      const { inbox, placed } = local
       inbox.leave()
-      this.#unlist(instance, inbox)
-      directory.withdraw(name)
-      version = membership.delete(agentKey(name, instance))
+      version = this.#unannounce(local)
       // The messages that could not be returned run here.
       if (placed !== undefined) inbox.resume()
     }
     await this.#confirmed(version)
+  }
+
+  /** Returns the version of the change. */
+  #unannounce({ name, instance, inbox }: Hosted): number {
+    const { membership, directory } = this.#components
+    this.#unlist(instance, inbox)
+    directory.withdraw(name)
+    return membership.delete(agentKey(name, instance))
   }
 
   async #confirmed(version: number | undefined): Promise<void> {
@@ -357,6 +364,14 @@ export class AgentManager {
       .filter(({ state, record }) => state === 'alive' && this.mayHave(name, record.peer))
       .sort((a, b) => b.record.incarnation - a.record.incarnation)
     return standbys[index % standbys.length]?.record.peer
+  }
+
+  /** The inboxes that may have work. A placed agent that has moved away finishes its work outside the registry. */
+  *inboxes(): Generator<Inbox> {
+    for (const { inbox } of this.#components.registry) yield inbox
+    for (const { name, inbox, placed } of this.#local.values()) {
+      if (placed !== undefined && !this.#components.registry.has(name)) yield inbox
+    }
   }
 
   /** Closes all agents. Peers already know that the node is leaving. */

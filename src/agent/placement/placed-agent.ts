@@ -15,6 +15,8 @@ export interface PlacedAgentComponents {
   readonly inbox: Pick<Inbox, 'hold' | 'resume' | 'isReceiving' | 'leave' | 'handBack'>
   /** Activates the agent and resolves once it is announced. Throws `ERR_LIMIT`. */
   up(): Promise<void>
+  /** Stops other nodes from routing to the agent, and resolves when they know. It still receives. */
+  unannounce(): Promise<void>
   /** Withdraws the agent. */
   down(): void
   /** Reports that the agent became active here, or that its move from another node began or ended. */
@@ -44,7 +46,8 @@ const LEAVE_TIMEOUT_MS = 2_000
 
 /**
  * To move an agent, the old node stops starting messages, waits for running handlers and commits the move. It returns
- * its queued messages once it sees the agent on the new node. If the old node is gone, the new one commits the move.
+ * its queued messages once it sees the agent on the new node, and runs the at-most-once ones itself. If the old node is
+ * gone, the new one commits the move.
  *
  * Exactly-once effects rely on delivery locks and state versions, not on this hand-over. Even while both nodes consider
  * themselves active, only one can commit a given message.
@@ -203,13 +206,14 @@ export class PlacedAgent {
     await announced
   }
 
-  #deactivate(): void {
+  #deactivate(atMostOnce: 'drop' | 'run' = 'drop'): void {
     if (!this.#active) return
     this.#active = false
     const { name, inbox, down } = this.#components
     down()
     inbox.handBack(
-      new MeshError('ERR_NO_RESPONDERS', `Agent "${name}" has moved to another node.`, { details: { agent: name } })
+      new MeshError('ERR_NO_RESPONDERS', `Agent "${name}" has moved to another node.`, { details: { agent: name } }),
+      atMostOnce
     )
   }
 
@@ -226,7 +230,9 @@ export class PlacedAgent {
     if (this.#record !== record || this.#closed) return
     await client.propose(MEMBERS, { move: name, from, to }, { timeout: GROUP_TIMEOUT_MS })
     await this.#waitWhile(() => !isUp(to) && !this.#closed, HANDOVER_TIMEOUT_MS)
-    this.#deactivate()
+    // An at-most-once message that is still in flight would find no receiver.
+    if (!this.#closed) await this.#components.unannounce()
+    this.#deactivate('run')
     await this.#changedFrom(record)
   }
 

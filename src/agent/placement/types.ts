@@ -46,7 +46,8 @@ export interface Placement {
   place(agent: string, peer: PeerId | string, options?: PlacementOptions): Promise<Placed>
   /**
    * Moves an agent and its state to another node. The old node stops starting messages, waits up to 10 s for running
-   * handlers and returns queued messages to their senders. If the old node is gone, the new one takes over.
+   * messages and jobs, and returns queued messages to their senders. It finishes running requests and queued
+   * at-most-once messages itself. If the old node is gone, the new one takes over.
    * Exactly-once messages in flight still take effect once.
    *
    * Resolves once the move is committed and this node routes to the new host only. Rejects with:

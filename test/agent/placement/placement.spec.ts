@@ -146,6 +146,39 @@ describe('placement', () => {
     }
   })
 
+  for (const stops of [false, true]) {
+    it(`loses no at-most-once message in a move${stops ? ' that a stop follows' : ''}`, async () => {
+      await using mesh = await createMesh({ nodes: 3, seed: 8, latency: [5, 5], controlPlane: { voters: [0] } })
+      const handled: number[] = []
+      const receive: Receiver = ({ data }) => mesh.sleep(50).then(() => void handled.push(data))
+      for (const host of [1, 2]) await mesh.nodes[host]!.agent('feed', { placed: true, receive })
+      const { placement } = mesh.nodes[0]!
+      await placement.place('feed', peer(mesh, 1))
+      const sender = await mesh.nodes[0]!.agent('sender')
+      await sender.send('feed', 0)
+      const send = (n: number) => sender.send('feed', n, { delivery: 'at-most-once', key: `${n % 3}` })
+      await Promise.all([1, 2, 3].map(send))
+      const acknowledged = sender.send('feed', 4, { key: '1' })
+      const moved = placement.move('feed', peer(mesh, 2))
+      for (let n = 5; n < 100; n++) await Promise.all([send(n), mesh.sleep(2)])
+      await moved
+      if (stops) await mesh.nodes[1]!.stop()
+      await mesh.advance(8_000)
+      assert.deepEqual([handled.length, new Set(handled).size], [100, 100])
+      assert.equal(((await acknowledged) as { peer: string }).peer, peer(mesh, 2))
+    })
+  }
+
+  it('lets a request handler move its own agent', async () => {
+    await using mesh = await createMesh({ nodes: 2, seed: 8, controlPlane: { voters: [0] } })
+    const { placement } = mesh.nodes[0]!
+    const move = async (): Promise<string> => (await placement.move('feed', peer(mesh, 1))).peer
+    for (const node of mesh.nodes) await node.agent('feed', { placed: true, handle: { move } })
+    await placement.place('feed', peer(mesh, 0))
+    const caller = await mesh.nodes[0]!.agent('caller')
+    assert.equal((await caller.request('feed', null, { type: 'move' })).data, peer(mesh, 1))
+  })
+
   it('waits for running handlers before committing a move', async () => {
     let begun = false
     const { mesh, ledgers, placement, sender } = await fixture((_host, mesh) => async (message, ctx) => {
