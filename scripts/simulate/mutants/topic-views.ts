@@ -43,8 +43,8 @@ export const topicViews: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/pubsub/queue/queue-catch-up.ts',
-    find: 'const range = this.#unserved.get(queue)?.get(pattern)',
-    replace: 'const range = { after: 0, to: log.newest, served: [] }'
+    find: 'if (isFirst) {',
+    replace: 'if (!isFirst) this.#supply(member, { after: 0, to: log.newest, served: [] }, 0, 0); else {'
   },
   {
     name: 'the unread entries of a lost publisher are not reported',
