@@ -128,6 +128,26 @@ for (const skew of [HOURS, -HOURS, 2 * MINUTE, -2 * MINUTE]) {
       assertAll(seen, [0, 1])
     })
 
+    for (const crashes of [true, false]) {
+      it(`is found before the first frame of a publisher that then ${crashes ? 'crashes' : 'returns'}`, async () => {
+        await using mesh = await meshOf(3, SUBSCRIBER)
+        await subscribe(mesh, [{ delivery }], 2)
+        await publish(mesh, 'old')
+        const seen = await subscribe(mesh, [{ delivery }])
+        await isolate(mesh, SUBSCRIBER)
+        await publish(mesh, 0, 1)
+        mesh.heal()
+        if (crashes) mesh.crash(PUBLISHER)
+        else await isolate(mesh)
+        await mesh.advance(40_000)
+        assertAll(seen, [0, 1])
+        if (crashes) return
+        await heal(mesh)
+        await publish(mesh, 2)
+        assertAll(seen, [0, 1, 2])
+      })
+    }
+
     it('covers a publisher that came and went while it was closed', async () => {
       await using mesh = await meshOf(3, 2)
       await isolate(mesh)

@@ -2,7 +2,7 @@
 
 import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Link } from '../../links/types.ts'
-import type { PublisherEpoch } from '../core/publisher-epoch.ts'
+import { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { StreamReplica } from '../log/stream-replica.ts'
 import type { ReliableSubscription } from '../subscription/reliable-subscription.ts'
 
@@ -56,4 +56,27 @@ export interface ReliableInbound {
   ahead: Map<ReliableSubscription, number> | undefined
   /** Recent batches, kept for other subscribers. */
   replica: StreamReplica | undefined
+}
+
+/** In place of a stream's number, until the publisher's first frame. */
+export const NO_STREAM = -1
+
+export function newPublisherState(): PublisherState {
+  return { interest: 0, served: [], fetched: new WeakMap(), owed: new WeakMap(), stoppedEpoch: undefined }
+}
+
+export function newInbound(epoch: number): ReliableInbound {
+  return {
+    state: newPublisherState(),
+    currentEpoch: new PublisherEpoch(),
+    epoch,
+    stream: NO_STREAM,
+    next: 1,
+    taken: 0,
+    link: undefined,
+    complete: false,
+    reached: undefined,
+    ahead: undefined,
+    replica: undefined
+  }
 }

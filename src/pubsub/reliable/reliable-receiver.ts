@@ -22,7 +22,7 @@ import type { ReliableSubscription } from '../subscription/reliable-subscription
 import type { WayContext } from '../way.ts'
 import { BroadcastFallback } from './broadcast-fallback.ts'
 import { lastSequences } from './last-sequences.ts'
-import type { ReliableInbound } from './reliable-inbound.ts'
+import { NO_STREAM, newInbound, newPublisherState, type ReliableInbound } from './reliable-inbound.ts'
 import { ReliableRepair } from './reliable-repair.ts'
 
 export interface ReliableReceiverComponents extends Omit<WayContext, 'local'> {
@@ -111,6 +111,15 @@ export class ReliableReceiver {
     }
   }
 
+  /** A publisher can die before its first frame arrives here. Other subscribers may still hold its publications. */
+  leaving(publisher: string, epoch: number, failed: boolean): void {
+    const { local, limits, view } = this.#c
+    if (!failed || view.partial || local.size === 0 || this.#inbound.size >= limits.publishers) return
+    if (this.#inbound.has(publisher) || this.#dormant.has(publisher)) return
+    if (local.all().some((one) => one.hasReceivedFrom(publisher))) return
+    this.#inbound.set(publisher, { ...newInbound(epoch), reached: { epoch, log: 0, sequence: 0, time: -Infinity } })
+  }
+
   closed(link: Link): void {
     const inbound = this.#inbound.get(link.peer)
     if (inbound?.link === link) inbound.link = undefined
@@ -120,6 +129,11 @@ export class ReliableReceiver {
   #stream(link: Link, { epoch, stream, lowest }: NumberedBatch): ReliableInbound | undefined {
     const { peer } = link
     let known = this.#inbound.get(peer) ?? this.#dormant.get(peer)
+    if (known?.stream === NO_STREAM) {
+      // The publisher repeats its frame. Its stream then starts afresh, apart from what the replicas have supplied.
+      if (this.repair.busy(peer)) return undefined
+      known = known.epoch === epoch ? { ...known, reached: undefined } : undefined
+    }
     const incarnation = this.#c.view.incarnationOf(peer)
     const { currentEpoch } = known ?? { currentEpoch: new PublisherEpoch() }
     if (currentEpoch.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
@@ -127,25 +141,8 @@ export class ReliableReceiver {
     if (known === undefined || known.epoch !== epoch || known.stream !== stream) {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
       if (known !== undefined) this.#setReplica(known, undefined)
-      known = {
-        state: known?.state ?? {
-          interest: 0,
-          served: [],
-          fetched: new WeakMap(),
-          owed: new WeakMap(),
-          stoppedEpoch: undefined
-        },
-        currentEpoch,
-        epoch,
-        stream,
-        next: lowest,
-        taken: lowest - 1,
-        link,
-        complete: false,
-        reached,
-        ahead,
-        replica: undefined
-      }
+      const state = known?.state ?? newPublisherState()
+      known = { ...newInbound(epoch), state, currentEpoch, stream, next: lowest, taken: lowest - 1, reached, ahead }
     } else if (lowest > known.next) {
       known.next = lowest
       known.complete = false

@@ -16,8 +16,15 @@ export type ReliableWay = ReturnType<typeof createReliableWay>
 /** Gaps in a stream are filled from `logs`. */
 export function createReliableWay(context: WayContext, logs: LogWay, channels: Channels) {
   const { membership, clock, limits, reliableLocal: local, emit } = context
-  const epoch = membership.self.incarnation
-  const publisher = new ReliablePublisher({ ...context, epoch, log: logs.log })
+  let epoch: number | undefined
+  const publisher = new ReliablePublisher({
+    ...context,
+    log: logs.log,
+    // The incarnation changes while the node starts. Subscribers without a stream know only the later one.
+    get epoch(): number {
+      return (epoch ??= membership.self.incarnation)
+    }
+  })
   // This backpressure affects only the streams, and lasts for as long as the subscriptions make progress.
   const pressure = new Backpressure(clock, limits.retention, emit, () => {
     receiver.relieved()
@@ -49,7 +56,7 @@ export function createReliableWay(context: WayContext, logs: LogWay, channels: C
     senders: [publisher],
     frames: { [FRAME.numbered]: (link, body) => receiver.frame(link, body) },
     controlFrames: { [FRAME.taken]: ({ peer }, body) => publisher.acknowledged(peer, decodeStreamAck(body)) },
-    peers: [receiver.repair, publisher],
+    peers: [receiver, receiver.repair, publisher],
     missed(peer, notice) {
       if (notice.reader === 0 && notice.queue === '') receiver.missed(peer, notice)
     },
