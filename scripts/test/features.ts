@@ -9,7 +9,16 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   storage: ['disk', 'data-faults', 'folder', 'restore', 'spill', 'upgrade/data', 'cli/data', 'rollback'],
   network: ['connection', 'nat', 'quic\\b', 'integration/relay', 'transports', 'network', 'garbage', 'attacks/streams'],
   links: ['framing', 'flow', 'lanes', 'long-links'],
-  membership: ['membership', 'joining', 'liveness', 'partial-views', 'large-mesh', 'sybils', 'protocols/overlay'],
+  membership: [
+    'slow-handshake',
+    'membership',
+    'joining',
+    'liveness',
+    'partial-views',
+    'large-mesh',
+    'sybils',
+    'protocols/overlay'
+  ],
   overlay: ['overlay', 'hyparview', 'plumtree', 'papers', 'broadcast'],
   directory: ['directory', 'hash-table', 'resolver'],
   selection: ['transport-ch', 'detour'],
