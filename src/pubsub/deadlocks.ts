@@ -8,7 +8,7 @@ import { authorOf } from '../messaging/source.ts'
 import type { Handling } from '../messaging/trace-context.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import { WaitGraph } from './core/wait-graph.ts'
-import type { Consumer, Obstacle, Origin, RemoteObstacle } from './core/waits.ts'
+import type { Consumer, Obstacle, RemoteObstacle } from './core/waits.ts'
 import { type BlockedPublication, PublishWaiter } from './publish-waiter.ts'
 
 export interface DeadlocksComponents {
@@ -55,10 +55,12 @@ export class Deadlocks {
   waiterOf(source: string, run: Handling | undefined): PublishWaiter {
     const handler = run?.inbound?.subscription
     const sources = handler === undefined ? [source, run?.message.source ?? source] : []
-    const origin: Origin = { handler, agents: sources.map(authorOf) }
     const key = handler ?? sources.join(' ')
     let waiter = this.#waiters.get(key)
-    if (waiter === undefined) this.#waiters.set(key, (waiter = new PublishWaiter(++this.#serial, origin)))
+    if (waiter === undefined) {
+      waiter = new PublishWaiter(++this.#serial, { handler, agents: sources.map(authorOf) })
+      this.#waiters.set(key, waiter)
+    }
     this.#scheduleRepeat()
     return waiter
   }
