@@ -6,7 +6,7 @@
  *   npm run soak -- [--minutes 60] [--real-bounds]
  *
  * Bounded tables have the small sizes in scripts/soak/bounds.ts, unless --real-bounds is given. They fill during the
- * first 15 minutes, so a much shorter run, or one with real bounds, is expected to fail. To find a leak, send SIGUSR2
+ * first 30 minutes, so a much shorter run, or one with real bounds, is expected to fail. To find a leak, send SIGUSR2
  * to a node's process twice and compare the heap snapshots that it writes to the current directory.
  */
 import { type ChildProcess, fork } from 'node:child_process'

@@ -7,7 +7,8 @@ export interface Sample {
   operations: Record<string, { succeeded: number; failed: number }>
 }
 
-const MAX_BYTES_PER_MINUTE = 100_000
+/** A voter's memory swings by about 1 MB, which moves the slope of an hour's run by about 10,000. */
+const MAX_BYTES_PER_MINUTE = 50_000
 /** Operations may time out on a loaded machine. If many fail, flat memory proves nothing. */
 const MAX_FAILED_SHARE = 0.1
 

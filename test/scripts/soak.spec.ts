@@ -21,8 +21,8 @@ describe('the verdict of the soak test', () => {
   })
 
   it('adds the growth of heap and buffers', () => {
-    const problems = problemsWith((minute) => ({ heap: 60_000 * minute, buffers: 60_000 * minute }))
-    assert.deepEqual(problems, ['memory grew by 0.120 MB a minute'])
+    const problems = problemsWith((minute) => ({ heap: 30_000 * minute, buffers: 30_000 * minute }))
+    assert.deepEqual(problems, ['memory grew by 0.060 MB a minute'])
   })
 
   it('fails a workload that stalls or keeps failing', () => {
