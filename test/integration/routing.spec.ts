@@ -79,7 +79,8 @@ describe('routing between nodes', () => {
     const ask = async () => (await caller.request('worker', 0, { ...who, timeout: 20_000 })).data
     const isBusy = (): boolean =>
       Array.from({ length: 64 }, () => client.explain({ data: 1 }, 'worker')).every((why) => {
-        return why.member?.peer === idle.peerId
+        // Before the load is reported, a lower round-trip time alone can favour the idle node until the next sample.
+        return why.member?.peer === idle.peerId && why.runnersUp.some(({ load }) => load >= 0.8)
       })
     await busy.call('burn', true)
     await until('its load to be known', isBusy, 20_000)
