@@ -24,6 +24,7 @@ import { erlang } from './erlang.ts'
 import { floodCases } from './floods.ts'
 import { formatCases } from './formats.ts'
 import { gossip, gossipMap } from './gossip.ts'
+import { httpWorkers } from './http-workers.ts'
 import { http1Requests, http2Bulk, http2Requests } from './http2.ts'
 import { largeMeshes } from './large-mesh.ts'
 import { local, localRequests, localStream, pipeline } from './local.ts'
@@ -105,6 +106,7 @@ export const cases: readonly Case[] = [
   ...replicatedSteps,
   ...replicatedWaits,
   ...replicatedLimits,
+  ...httpWorkers,
   replicatedTopics,
   ...largeMeshes,
   ...erlang,

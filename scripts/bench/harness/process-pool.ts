@@ -9,8 +9,9 @@ const idle = new Map<string, Forked<unknown>[]>()
 export function acquireProcess<Calls>(entry: URL, { used, released }: Job, deadline?: number): Forked<Calls> {
   if (released) {
     // Installs the release, if necessary, before a deadline starts. The child's own children inherit its arguments.
-    baselineRoot()
-    return new Forked<Calls>(entry, deadline, { execArgv: ['--import', import.meta.resolve('./use-release.ts')] })
+    const root = baselineRoot(released === true ? undefined : released)
+    const hook = `${import.meta.resolve('./use-release.ts')}?${new URLSearchParams({ root })}`
+    return new Forked<Calls>(entry, deadline, { execArgv: ['--import', hook] })
   }
   const known = used ? idle.get(entry.href)?.pop() : undefined
   known?.hold(true)

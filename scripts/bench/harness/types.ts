@@ -58,8 +58,8 @@ export interface Job {
   /** The implementation under test: a baseline, `ours`, or a named configuration of the mesh. */
   contender: string
   pattern: Pattern
-  /** The latest release runs in place of the working tree. */
-  released?: boolean
+  /** The latest release, or the one with this commit id, runs in place of the working tree. */
+  released?: boolean | string
   /** The sender reuses one buffer, and the handler borrows its bytes. */
   reuses?: boolean
   /** Messages sent before the clock starts, so that every contender is compiled and connected. */
@@ -79,7 +79,7 @@ export interface Job {
   copies?: number
   /** Requests or unacknowledged messages outstanding at once; records of one fdatasync. */
   inFlight: number
-  /** Number of nodes, agents, subscriptions, consensus groups or steps, depending on the pattern. */
+  /** Number of nodes, agents, subscriptions, consensus groups, steps or slots, depending on the pattern. */
   size: number
   /** Jobs that stay queued during the measurement. */
   backlog?: number

@@ -1,10 +1,9 @@
-/** Preloaded into the processes of a `released` job. It resolves the working tree's modules to the latest release's. */
+/** Preloaded into the processes of a `released` job. It resolves the working tree's modules to those in `?root=`. */
 import { registerHooks } from 'node:module'
 import { pathToFileURL } from 'node:url'
-import { baselineRoot } from './baseline.ts'
 
 const current = new URL('../../../', import.meta.url).href
-const released = `${pathToFileURL(baselineRoot())}/`
+const released = `${pathToFileURL(new URL(import.meta.url).searchParams.get('root')!)}/`
 
 registerHooks({
   resolve(specifier, context, next) {

@@ -48,7 +48,7 @@ export const withSteps: Contender = contenderOf((count, { size }) => async ({ da
   count(value)
 })
 
-async function haveAllSucceeded(node: Node): Promise<boolean> {
+export async function haveAllSucceeded(node: Node): Promise<boolean> {
   const counts = await node.jobs.counts()
   if (counts.some(({ failed }) => failed > 0)) throw new Error(`Jobs have failed: ${JSON.stringify(counts)}`)
   return counts.every(({ scheduled, waiting, running }) => scheduled + waiting + running === 0)

@@ -1,0 +1,35 @@
+/** Benchmark cases for replicated jobs that HTTP workers run. */
+
+import { RELEASE_0_2 } from '../../release.ts'
+import { measureInSlices, measurePair } from '../harness/pair.ts'
+import type { Job } from '../harness/types.ts'
+import { missingPython } from '../ours/http-workers/python.ts'
+import { timed } from './peers.ts'
+import { type Case, rate } from './types.ts'
+
+const SLOTS = 64
+
+const load = (contender: string, seconds: NonNullable<Job['seconds']>): Job =>
+  timed(contender, 'replicated-jobs', { inFlight: 256, size: SLOTS, messages: 256, warmUp: 256, seconds })
+const common = { runs: 3, unit: 'jobs/s', measure: measurePair, value: rate }
+const plain = load('http-worker', { warmUp: 6, measured: 2 })
+
+export const httpWorkers: readonly Case[] = [
+  {
+    ...common,
+    name: 'http-workers-plain',
+    // A smoke test of its own would have to install the release.
+    kind: 'ours one-way',
+    measureBoth: measureInSlices,
+    ours: plain,
+    // The last release whose gateways did not wait for the voters.
+    against: [{ name: '0.2.0', job: { ...plain, released: RELEASE_0_2 }, atLeast: 1 }]
+  },
+  {
+    ...common,
+    name: 'http-workers-python',
+    lacks: missingPython(),
+    ours: load('python-worker', { warmUp: 3, measured: 2 }),
+    against: [{ name: '200-per-s', limit: 200, atLeast: 1 }]
+  }
+]
