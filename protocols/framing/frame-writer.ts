@@ -13,6 +13,10 @@ const NOTHING = Buffer.alloc(0)
 export class FrameWriter {
   /** The current slab. Encode a body here, starting at the offset that `begin` returns. */
   buffer: Buffer = NOTHING
+  /** Bytes in the batch being built. */
+  size = 0
+  /** The slab's `ArrayBuffer`. In unoptimised code, reading it from `buffer` is a native call. */
+  #memory: ArrayBufferLike = NOTHING.buffer
   readonly #slabBytes: number
   readonly #left: (slab: Uint8Array) => void
   readonly #allocate: (bytes: number) => Buffer
@@ -34,11 +38,6 @@ export class FrameWriter {
     this.#slabBytes = slabBytes
     this.#left = left
     this.#allocate = allocate
-  }
-
-  /** Bytes in the batch being built. */
-  get size(): number {
-    return this.#end - this.#start
   }
 
   /** Starts a frame with a body of at most `bound` bytes. Returns the body's offset in `buffer`. */
@@ -65,14 +64,16 @@ export class FrameWriter {
       buffer[at + 3] = length >>> 21
     }
     this.#end = end
+    this.size = end - this.#start
     return length - 1
   }
 
   /** Takes the batch built so far. */
   seal(): Uint8Array {
-    const batch = this.buffer.subarray(this.#start, this.#end)
+    const batch = new Uint8Array(this.#memory, this.#start, this.size)
     this.#slab = Math.min(this.#slabBytes, Math.max(MIN_SLAB, batch.length * 4, this.#slab >> 1))
     this.#start = this.#end
+    this.size = 0
     return batch
   }
 
@@ -83,22 +84,24 @@ export class FrameWriter {
 
   /** Returns whether the writer has finished with the slab of this batch. Releases an oversized slab if possible. */
   leave({ buffer }: Uint8Array): boolean {
-    if (buffer !== this.buffer.buffer) return true
+    if (buffer !== this.#memory) return true
     if (this.size > 0 || this.buffer.length <= this.#slabBytes) return false
     this.buffer = NOTHING
+    this.#memory = NOTHING.buffer
     this.#start = this.#end = 0
     return true
   }
 
   /** Moves unsealed frames to a new slab. Slab sizes track batch sizes, so that idle links use little memory. */
   #grow(needed: number): void {
-    const pending = this.#end - this.#start
+    const pending = this.size
     this.#slab = Math.min(this.#slabBytes, Math.max(this.#slab, pending * 2))
     // Keep doubling while the batch cannot be sent. Otherwise each frame would copy all earlier ones.
     const slab = this.#allocate(Math.max(this.#slab, 2 * pending + needed))
     const former = this.buffer
     former.copy(slab, 0, this.#start, this.#end)
     this.buffer = slab
+    this.#memory = slab.buffer
     this.#start = 0
     this.#end = pending
     if (former.length > 0) this.#left(former)

@@ -13,10 +13,14 @@ interface Batch {
   expansion: number
   /** Hashes of its messages, on a signed link. */
   evidence: Uint8Array | undefined
+  successor: Batch | undefined
 }
 
+/** A linked list, because an array that becomes empty after each batch would reallocate its storage each time. */
 export class BatchQueue {
-  readonly #batches: Batch[] = []
+  /** The first batch. */
+  next: Readonly<Batch> | undefined
+  #last: Batch | undefined
   /** Where the next slice of the first batch begins. */
   #at = 0
   /** Unsent bytes. */
@@ -30,13 +34,11 @@ export class BatchQueue {
     return this.#at > 0
   }
 
-  /** The first batch. */
-  get next(): Readonly<Batch> | undefined {
-    return this.#batches[0]
-  }
-
   add(bytes: Uint8Array, frames: number, counted: number, evidence: Uint8Array | undefined, expansion = 0): void {
-    this.#batches.push({ bytes, frames, counted, expansion, evidence })
+    const batch: Batch = { bytes, frames, counted, expansion, evidence, successor: undefined }
+    if (this.#last === undefined) this.next = batch
+    else this.#last.successor = batch
+    this.#last = batch
     this.bytes += bytes.length
     this.frames += frames
     this.counted += counted
@@ -44,7 +46,7 @@ export class BatchQueue {
 
   /** The next slice of the first batch. */
   slice(): Uint8Array {
-    const batch = this.#batches[0]!
+    const batch = this.next!
     if (this.#at === 0) {
       this.frames -= batch.frames
       this.counted -= batch.counted
@@ -55,19 +57,22 @@ export class BatchQueue {
     this.bytes -= end - from
     this.#at = end
     if (end === bytes.length) {
-      this.#batches.shift()
+      this.next = batch.successor
+      if (this.next === undefined) this.#last = undefined
       this.#at = 0
     }
     return from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end)
   }
 
   /** Whether a queued batch uses this slab. A slab's batches are adjacent, so checking both ends is enough. */
-  holds({ buffer }: Uint8Array): boolean {
-    return this.#batches[0]?.bytes.buffer === buffer || this.#batches.at(-1)?.bytes.buffer === buffer
+  holds(slab: Uint8Array): boolean {
+    if (this.next === undefined) return false
+    const { buffer } = slab
+    return this.next.bytes.buffer === buffer || this.#last!.bytes.buffer === buffer
   }
 
   clear(): void {
-    this.#batches.length = 0
+    this.next = this.#last = undefined
     this.bytes = this.frames = this.counted = this.#at = 0
   }
 }
