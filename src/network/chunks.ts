@@ -20,6 +20,12 @@ export function readDirectly(stream: MessageStream, onChunk: OnChunk): void {
   if ('onChunk' in stream) stream.onChunk = onChunk
 }
 
+/** A stream that reads faster if it may reuse the memory of its chunks. */
+export interface LendingSource {
+  /** A chunk is valid only until `onChunk` returns. Chunks that are not lent still reach the stream's other readers. */
+  lendChunks(onChunk: OnChunk): void
+}
+
 /** Sent bytes that the stream still refers to, if it reports them. At 0, the sender may reuse their memory. */
 export function bufferedBytes(stream: MessageStream): number | undefined {
   return (stream as { buffered?: number }).buffered

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { mock } from 'node:test'
 import { type NoiseComponents, noise } from '@chainsafe/libp2p-noise'
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import { AbstractMessageStream, byteStream, type SendResult } from '@libp2p/utils'
@@ -8,7 +9,8 @@ import { Uint8ArrayList } from 'uint8arraylist'
 import { LARGE_MESSAGES } from '../../protocols/large-messages/constants.ts'
 import { cipher } from '../../src/network/crypto/cipher.ts'
 import { loadIdentity } from '../../src/network/crypto/identity.ts'
-import { CipherState } from '../../src/network/noise/cipher-state.ts'
+import { loadSodium } from '../../src/network/crypto/sodium.ts'
+import { CipherState, MESSAGES_BEFORE_SODIUM } from '../../src/network/noise/cipher-state.ts'
 import { NoiseEncrypter } from '../../src/network/noise/encrypter.ts'
 import { MAX_MESSAGE_BYTES, NoiseMessageReader } from '../../src/network/noise/message-reader.ts'
 import { withNullLogger } from '../../src/network/null-logger.ts'
@@ -117,6 +119,33 @@ describe('CipherState', () => {
     const chunk = new Uint8Array(65_536)
     chunk.set(encrypt(new CipherState(key), randomBytes(100)))
     assert.equal(new CipherState(key).decrypt(chunk.subarray(0, 116)).buffer.byteLength, 100)
+  })
+
+  it('moves to libsodium, with the same messages and the same checks', () => {
+    const [sending, receiving] = [new CipherState(key), new CipherState(key)]
+    const native = mock.method(loadSodium(), 'crypto_aead_chacha20poly1305_ietf_encrypt').mock
+    try {
+      for (let n = 0; n < MESSAGES_BEFORE_SODIUM; n++) receiving.decrypt(encrypt(sending, randomBytes(1)))
+      assert.equal(native.callCount(), 0)
+      for (const [i, size] of [0, 1, 100, 8_192, 8_193].entries()) {
+        const plain = randomBytes(size)
+        const message = encrypt(sending, plain)
+        const expected = defaultCrypto.chaCha20Poly1305Encrypt(
+          plain,
+          nonceOf(MESSAGES_BEFORE_SODIUM + i),
+          new Uint8Array(0),
+          key
+        )
+        assert.deepEqual(Buffer.from(message), Buffer.from(expected.subarray()))
+        for (const bad of [message.with(0, message[0]! ^ 1), message.slice(0, -1), new Uint8Array(0)])
+          assert.throws(() => receiving.decrypt(bad), { code: 'ERR_MALFORMED' })
+        assert.deepEqual(Buffer.from(receiving.decrypt(message).buffer), plain)
+        assert.throws(() => receiving.decrypt(message), { code: 'ERR_MALFORMED' })
+      }
+      assert.equal(native.callCount(), 4)
+    } finally {
+      native.restore()
+    }
   })
 
   it('rejects an altered, truncated or replayed message', () => {

@@ -2,7 +2,7 @@
 
 import { createPrivateKey, sign } from 'node:crypto'
 import type { Ed25519PrivateKey, PublicKey } from '@libp2p/interface'
-import { loadSodium, type Sodium } from './sodium.ts'
+import { type Sodium, sodiumIfInstalled } from './sodium.ts'
 
 /** Loading libsodium takes as long as it saves in about this many verifications, which a small mesh never reaches. */
 const VERIFICATIONS_BEFORE_SODIUM = 200
@@ -27,12 +27,4 @@ export async function verifySignature(key: PublicKey, bytes: Uint8Array, signatu
   if (++verifications === VERIFICATIONS_BEFORE_SODIUM) sodium = sodiumIfInstalled()
   const isEd25519 = key.type === 'Ed25519' && signature.length === 64
   return (isEd25519 && sodium?.crypto_sign_verify_detached(signature, bytes, key.raw)) || key.verify(bytes, signature)
-}
-
-function sodiumIfInstalled(): Sodium | undefined {
-  try {
-    return loadSodium()
-  } catch {
-    return undefined
-  }
 }

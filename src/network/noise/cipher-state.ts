@@ -3,10 +3,13 @@ import { ChaCha20Poly1305, newInstance } from '@chainsafe/as-chacha20poly1305'
 import { MeshError } from '../../../protocols/errors.ts'
 import { releaseBuffer } from '../../base/release-buffer.ts'
 import { ALGORITHM, MIN_NATIVE_BYTES, OPTIONS, TAG_BYTES } from '../crypto/cipher.ts'
+import { type Sodium, sodiumIfInstalled } from '../crypto/sodium.ts'
 
 const NO_DATA = new Uint8Array(0)
-/** A small message is decrypted in place only if its plaintext then keeps no more than this alive. */
-const MAX_SHARED_BYTES = 1_024
+/** libsodium takes milliseconds to load, which a short-lived process would not regain. */
+export const MESSAGES_BEFORE_SODIUM = 256
+/** libsodium has the lowest cost for each message, and node:crypto for each byte. */
+const MAX_SODIUM_BYTES = 8_192
 
 const webAssembly = new ChaCha20Poly1305(newInstance())
 
@@ -16,6 +19,8 @@ export class CipherState {
   /** Four zero bytes and the counter as 64 bits, little-endian. No connection lasts long enough to exhaust it. */
   readonly #nonce = new Uint8Array(new ArrayBuffer(12))
   #keyObject: KeyObject | undefined
+  #sodium: Sodium | undefined
+  #untilSodium = MESSAGES_BEFORE_SODIUM
 
   constructor(key: Uint8Array) {
     this.#key = key
@@ -24,25 +29,38 @@ export class CipherState {
   /** Encrypts in place. `message` holds the plaintext, followed by room for the tag. */
   encrypt(message: Uint8Array): void {
     const plaintext = message.subarray(0, message.length - TAG_BYTES)
-    if (plaintext.length < MIN_NATIVE_BYTES) webAssembly.seal(this.#key, this.#nonce, plaintext, NO_DATA, message)
+    if (this.#sodium !== undefined && plaintext.length <= MAX_SODIUM_BYTES)
+      this.#sodium.crypto_aead_chacha20poly1305_ietf_encrypt(message, plaintext, null, null, this.#nonce, this.#key)
+    else if (plaintext.length < MIN_NATIVE_BYTES) webAssembly.seal(this.#key, this.#nonce, plaintext, NO_DATA, message)
     else this.#encryptNatively(plaintext, message)
     this.#advance()
   }
 
-  /** May overwrite `message`. Throws `ERR_MALFORMED` unless it is authentic. */
+  /** Returns the plaintext in a buffer of its own. Throws `ERR_MALFORMED` unless the message is authentic. */
   decrypt(message: Uint8Array): Uint8Array {
-    const size = message.length - TAG_BYTES
-    const plaintext = size < MIN_NATIVE_BYTES ? this.#decryptSmall(message, size) : this.#decryptNatively(message, size)
+    const plaintext = this.#open(message, message.length - TAG_BYTES)
     if (plaintext === null)
       throw new MeshError('ERR_MALFORMED', `A Noise message of ${message.length} bytes failed authentication.`)
     this.#advance()
     return plaintext
   }
 
-  #decryptSmall(message: Uint8Array, size: number): Uint8Array | null {
+  #open(message: Uint8Array, size: number): Uint8Array | null {
     if (size < 0) return null
-    const target = message.buffer.byteLength <= MAX_SHARED_BYTES ? message.subarray(0, size) : undefined
-    return webAssembly.open(this.#key, this.#nonce, message, NO_DATA, target)
+    if (this.#sodium !== undefined && size <= MAX_SODIUM_BYTES)
+      return this.#decryptWithSodium(this.#sodium, message, size)
+    if (size < MIN_NATIVE_BYTES) return webAssembly.open(this.#key, this.#nonce, message, NO_DATA)
+    return this.#decryptNatively(message, size)
+  }
+
+  #decryptWithSodium(sodium: Sodium, message: Uint8Array, size: number): Uint8Array | null {
+    const plaintext = new Uint8Array(new ArrayBuffer(size))
+    try {
+      sodium.crypto_aead_chacha20poly1305_ietf_decrypt(plaintext, null, message, null, this.#nonce, this.#key)
+    } catch {
+      return null
+    }
+    return plaintext
   }
 
   #encryptNatively(plaintext: Uint8Array, message: Uint8Array): void {
@@ -74,5 +92,6 @@ export class CipherState {
   #advance(): void {
     const nonce = this.#nonce
     for (let i = 4; ++nonce[i]! === 256; i++);
+    if (this.#untilSodium > 0 && --this.#untilSodium === 0) this.#sodium = sodiumIfInstalled()
   }
 }

@@ -3,7 +3,15 @@ import type { SendResult } from '@libp2p/utils'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { paceCollector } from '../../base/collector-pacing.ts'
 import { releaseBuffer } from '../../base/release-buffer.ts'
-import { bufferedBytes, type DirectSource, isFlowing, type OnChunk, readDirectly, sendDisposable } from '../chunks.ts'
+import {
+  bufferedBytes,
+  type DirectSource,
+  isFlowing,
+  type LendingSource,
+  type OnChunk,
+  readDirectly,
+  sendDisposable
+} from '../chunks.ts'
 import { TAG_BYTES } from '../crypto/cipher.ts'
 import { LayeredStream } from '../layered-stream.ts'
 import { CipherState } from './cipher-state.ts'
@@ -24,12 +32,13 @@ export class NoiseStream extends LayeredStream implements DirectSource {
   readonly #receiving: CipherState
   readonly #reader: NoiseMessageReader
 
-  constructor(connection: MessageStream, sendKey: Uint8Array, receiveKey: Uint8Array) {
+  constructor(connection: MessageStream & Partial<LendingSource>, sendKey: Uint8Array, receiveKey: Uint8Array) {
     super(connection)
     this.#sending = new CipherState(sendKey)
     this.#receiving = new CipherState(receiveKey)
     this.#reader = new NoiseMessageReader((message) => this.#decrypt(message))
     readDirectly(connection, (chunk) => this.receive(chunk))
+    connection.lendChunks?.((chunk) => this.#read(chunk))
   }
 
   /**
@@ -70,9 +79,13 @@ export class NoiseStream extends LayeredStream implements DirectSource {
   }
 
   protected receive(chunk: Uint8Array): void {
+    this.#read(chunk)
+    releaseBuffer(chunk)
+  }
+
+  #read(chunk: Uint8Array): void {
     try {
       this.#reader.push(chunk)
-      releaseBuffer(chunk)
     } catch (error) {
       this.abort(error as Error)
     }

@@ -2,9 +2,10 @@ import { Server, type Socket } from 'node:net'
 import type { Listener, Transport } from '@libp2p/interface'
 import { type TCPComponents, tcp } from '@libp2p/tcp'
 import type { AbstractMultiaddrConnection } from '@libp2p/utils'
-import { type DirectSource, isFlowing } from '../chunks.ts'
+import { type DirectSource, isFlowing, type LendingSource } from '../chunks.ts'
 import { beforeUpgrades } from '../upgrades.ts'
 import { guardError } from './guard-error.ts'
+import { readIntoSharedBuffer } from './shared-read-buffer.ts'
 
 /**
  * libp2p's TCP transport with coalesced writes. `@libp2p/tcp` queues each message and writes its parts separately.
@@ -58,7 +59,7 @@ function sharePorts(transport: Transport): void {
   }
 }
 
-type SocketConnection = AbstractMultiaddrConnection & DirectSource & { readonly socket: Socket }
+type SocketConnection = AbstractMultiaddrConnection & DirectSource & LendingSource & { readonly socket: Socket }
 
 /** Sends each message with one write, and leaves buffering to the socket. Passes reads to `onChunk` if it is set. */
 function useSocket(connection: SocketConnection): void {
@@ -79,6 +80,8 @@ function useSocket(connection: SocketConnection): void {
     // Requests the next chunk now. The socket would schedule a tick for that, at 4% of the cost of a lone request.
     socket.read(0)
   }
+  connection.lendChunks = (onChunk) =>
+    readIntoSharedBuffer(socket, (chunk) => (isFlowing(connection) ? onChunk(chunk) : onData(chunk.slice())))
 }
 
 function bytesInSocket(this: SocketConnection): number {
