@@ -16,9 +16,14 @@ export function encodeChecksums(checksums: ReadonlyMap<number, number>): Uint8Ar
   return out.view()
 }
 
+/** False for the first fragment of a command. */
+export function isChecksums(fragment: Uint8Array | undefined): fragment is Uint8Array {
+  return fragment?.[0] === MARKER
+}
+
 /** Returns undefined for the fragment of a command. Throws `ERR_MALFORMED`. */
 export function decodeChecksums(fragment: Uint8Array | undefined): Map<number, number> | undefined {
-  if (fragment?.[0] !== MARKER) return undefined
+  if (!isChecksums(fragment)) return undefined
   const input = new ByteReader(fragment.subarray(1))
   const checksums = new Map<number, number>()
   for (let page = 0; !input.done; ) checksums.set((page += input.number()), input.number(2 ** 32 - 1) | 0)

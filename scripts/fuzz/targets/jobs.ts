@@ -29,6 +29,8 @@ import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/
 import { decodeStep, encodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { readOrFail } from '../../../src/consensus/paged/paged-state.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
+import { BLOCK_SLOTS } from '../../../src/jobs/core/prefix-block.ts'
+import { PrefixIndex } from '../../../src/jobs/core/prefix-index.ts'
 import { readLimits, writeLimits } from '../../../src/jobs/replica/limits-snapshot.ts'
 import { decodeTable, encodeTable } from '../../../src/jobs/replica/table-snapshot.ts'
 import { decodeScheduledJob, encodeScheduledJob } from '../../../src/jobs/schedules/scheduled-job.ts'
@@ -105,6 +107,23 @@ function writeSnapshotEnd(table: JobTable): Uint8Array {
     Int32Array.from({ length: table.rows.size }, (_, row) => row)
   )
   return out.finish()
+}
+
+function smallPrefixIndex(): PrefixIndex {
+  const index = new PrefixIndex(BLOCK_SLOTS)
+  index.put(BLOCK_SLOTS, ['order-1', 'order-12', '', 'order-2/payment', 'größe'])
+  index.add('newest')
+  index.delete(2)
+  return index
+}
+
+/** An accepted index must also survive a search and a compaction. */
+function usePrefixIndex(bytes: Uint8Array): Uint8Array {
+  const index = PrefixIndex.decode(bytes)
+  const mayMatch = index.search('order')
+  for (let sequence = Math.min(5, index.sequence); sequence > 0; sequence--)
+    if (mayMatch(sequence)) index.delete(sequence)
+  return index.encode()
 }
 
 /** An accepted expression must move forward, also across a change of the clocks. */
@@ -231,6 +250,7 @@ export const jobs: readonly Target[] = [
     read: decodeWaits,
     inputs: [encodeWaits([{ ...address, after: 1, seen: 'running', caller: 'x' }])]
   }),
+  target({ name: 'job prefix index', read: usePrefixIndex, inputs: [smallPrefixIndex().encode()] }),
   target({ name: 'page checksums', read: decodeChecksums, inputs: [encodeChecksums(new Map([[7, -1]]))] }),
   target({
     name: 'job snapshot',

@@ -3,6 +3,7 @@
 import { NONE, type Rows } from './rows.ts'
 
 const INITIAL_SLOTS = 512
+export const ALIAS_PREFIX = 'unreadable'
 const ALIAS = /^unreadable-([0-9a-f]{8})([0-9a-f]{8})([0-9a-f]{8})$/
 
 /** The fingerprint that `fingerprint` computed last. */
@@ -35,7 +36,7 @@ export function fingerprint(agent: string, text: string): Int32Array {
 /** Stands in for the id of a job that cannot be read. It spells out the job's fingerprint. */
 export function aliasOf({ hash }: Rows, row: number): string {
   const parts = Array.from(hash.subarray(3 * row, 3 * row + 3), (part) => (part >>> 0).toString(16).padStart(8, '0'))
-  return `unreadable-${parts.join('')}`
+  return `${ALIAS_PREFIX}-${parts.join('')}`
 }
 
 /** The fingerprint in an alias. Undefined for any other id. */

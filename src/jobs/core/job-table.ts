@@ -28,6 +28,7 @@ import { KeyRivals } from './key-rivals.ts'
 import { LimitTable, type Subject } from './limit-table.ts'
 import { Owners } from './owners.ts'
 import { PauseTable } from './pause-table.ts'
+import { PrefixIndex } from './prefix-index.ts'
 import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
@@ -118,6 +119,7 @@ function partOverhead(item: number): number {
 export class JobTable {
   readonly rows = new Rows()
   readonly ids = new IdIndex(this.rows)
+  prefixes: PrefixIndex = new PrefixIndex()
   readonly due = new DueHeap(this.rows)
   readonly owners = new Owners()
   /** The number 0 stands for no tenant. */
@@ -300,6 +302,7 @@ export class JobTable {
     const dueAt = Math.min(job.at > 0 ? job.at : time + job.delay, deadline)
     for (let i = 0; i < 3; i++) rows.hash[3 * row + i] = hash[i]!
     rows.sequence[row] = ++this.sequence
+    this.prefixes.add(job.id)
     this.#recent[this.sequence % RECENT_JOBS] = row
     rows.flow[row] = flow.index
     rows.owner[row] = this.owners.retain(owner)
@@ -790,6 +793,7 @@ export class JobTable {
     const { rows } = this
     this.#dropProgress(row)
     this.progress.delete(row)
+    this.prefixes.delete(rows.sequence[row]!)
     this.#dropSteps(row)
     for (const [page] of this.inboxes.get(row)?.unread.values() ?? []) this.#release(page)
     this.inboxes.delete(row)

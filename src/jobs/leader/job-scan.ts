@@ -64,12 +64,13 @@ export class JobScan {
 
   /** `visit` says whether the page is full. Resolves with the start of the next page, or with undefined at the end. */
   async run(visit: (row: number, job: JobSummary) => boolean | Promise<boolean>): Promise<Position | undefined> {
-    const { clock } = this.#components
+    const { clock, state } = this.#components
+    const mayHavePrefix = state.candidatesFor(this.#call.idPrefix ?? '')
     const [pace, endAt] = [pacer(clock), clock.monotonic() + PAGE_MS]
     let left = PAGE_ROWS
     for (const position of this.#positions()) {
       const [row] = position
-      const isCandidate = this.matchesRow(row)
+      const isCandidate = mayHavePrefix(row) && this.matchesRow(row)
       const job = isCandidate ? await this.match(row) : undefined
       if ((job !== undefined && (await visit(row, job))) || --left === 0) return position
       if (!isCandidate && left % 4_096 !== 0) continue

@@ -2,13 +2,14 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
+import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { Command, SubmittedJob, Update } from '../../../protocols/replicated-jobs/messages.ts'
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
-import { aliasOf } from '../core/id-index.ts'
+import { ALIAS_PREFIX, aliasOf } from '../core/id-index.ts'
 import { type AgentUsage, JobTable } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
 import { MAY_HAVE_COMMITTED } from '../records.ts'
@@ -55,6 +56,8 @@ const FORMAT: PageFormat<Command> = {
 export class JobState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new JobTable()
+  /** Called when `table` has been replaced. */
+  onRestored: () => void = () => {}
 
   constructor(components: PagedStateComponents) {
     super(FORMAT, components)
@@ -97,8 +100,11 @@ export class JobState extends PagedState<Command> {
     return this.table.observer !== undefined && this.table.backlog < SHORT_BACKLOG
   }
 
+  /** The prefix index follows the checksums, where earlier releases discard it. It never makes a snapshot too large. */
   protected encodeSnapshot(fragments: readonly Uint8Array[]): Uint8Array {
-    return encodeTable({ table: this.table, fragments })
+    const { table } = this
+    const indexed = encodeTable({ table, fragments: [...fragments, table.prefixes.encode()] })
+    return indexed.length <= MAX_SNAPSHOT_BYTES ? indexed : encodeTable({ table, fragments })
   }
 
   protected loadSnapshot(bytes: Uint8Array): readonly Uint8Array[] {
@@ -106,6 +112,23 @@ export class JobState extends PagedState<Command> {
     table.onReleased = this.#release
     this.table = table
     return fragments
+  }
+
+  override restore(bytes: Uint8Array): void {
+    super.restore(bytes)
+    this.onRestored()
+  }
+
+  /**
+   * Returns a test for the rows that are worth reading in a search by id prefix. An unreadable job may be listed under
+   * its alias, and only a read discovers damage, so a search for aliases reads every job.
+   */
+  candidatesFor(prefix: string): (row: number) => boolean {
+    if (prefix === '' || prefix.startsWith(ALIAS_PREFIX)) return () => true
+    const { rows, prefixes } = this.table
+    const mayMatch = prefixes.search(prefix)
+    const matchesAliases = ALIAS_PREFIX.startsWith(prefix)
+    return (row) => mayMatch(rows.sequence[row]!) || (matchesAliases && this.pages.missing.has(rows.page[row]!))
   }
 
   /** Reads a job if that needs no waiting. */

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
+import { isChecksums } from '../../../protocols/paged-groups/checksums.ts'
 import {
   COMMAND_VERSION,
   MAX_FLOWS,
@@ -13,6 +14,7 @@ import { RESERVE } from '../../base/core/flow/fair-share.ts'
 import { readOrFail, type TableSnapshot } from '../../consensus/paged/paged-state.ts'
 import { Inbox } from '../core/inbox.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
+import { PrefixIndex } from '../core/prefix-index.ts'
 import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
 import { Steps } from '../core/steps.ts'
@@ -154,6 +156,7 @@ function readTable(input: ByteReader): TableSnapshot<JobTable> {
   table.version = input.number(COMMAND_VERSION, 1)
   table.sequence = input.number()
   const fragments = times(input.left, () => new Uint8Array(input.bytes(input.left)))
+  table.prefixes = prefixesIn(fragments, table.sequence) ?? new PrefixIndex(table.sequence)
   times(input.left, () => {
     const agent = text()
     times(input.left, () => table.setWorker(agent, text(), true))
@@ -205,6 +208,17 @@ function readTable(input: ByteReader): TableSnapshot<JobTable> {
   }
   input.end()
   return { table, fragments }
+}
+
+/** The pages can replace an index that is absent or has another format, so that is no reason to stop the replica. */
+function prefixesIn([first, second]: readonly Uint8Array[], sequence: number): PrefixIndex | undefined {
+  if (!isChecksums(first) || second === undefined) return undefined
+  try {
+    const index = PrefixIndex.decode(second)
+    return index.sequence === sequence ? index : undefined
+  } catch {
+    return undefined
+  }
 }
 
 function readRows(input: ByteReader, table: JobTable, flows: number): void {
