@@ -65,6 +65,7 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   'notify-parked': async () => (await import('./ours/jobs/notify.ts')).notifyParked,
   'parked-jobs': async () => (await import('./ours/jobs/parked.ts')).parkedJobs,
   dbos: () => loadSoloPeer('dbos'),
+  restate: () => loadSoloPeer('restate'),
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours
 }

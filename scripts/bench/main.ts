@@ -6,10 +6,11 @@
  *   npm run bench -- --peers --only publish    one row of such a table
  *   npm run bench                              every other case, five runs each
  *   npm run bench -- --only one-way,requests   the cases whose names start with one of these
+ *   npm run bench -- --only one-way/tls        one baseline of one case; "one-way/" is that case with all of them
  *   npm run bench -- --only release            the working tree against the latest release, or the commit BENCH_BASE
  *   npm run bench -- --only mesh-250 --runs 1  250 nodes in ten processes; the mesh-* cases run only when named
  *   npm run bench -- --only NAME --alone       measures the mesh without its baselines
- *   npm run bench -- --only NAME --profile DIR writes a CPU profile of each process of a two-process or job case
+ *   npm run bench -- --only NAME --profile DIR writes a CPU profile of each process of a two-process, job or Raft case
  *   npm run bench -- --runs 3                  another number of runs
  *   npm run bench -- --quick                   the cases in docs/speed.md, three runs each
  *   npm run bench -- --write-docs              measures those cases, and rewrites the page, its chart and the README
@@ -26,8 +27,8 @@ import { argumentsOf } from '../arguments.ts'
 import { agentCases } from './cases/agents.ts'
 import { cases, kinds } from './cases/index.ts'
 import { peerCases } from './cases/peers.ts'
-import { ALONE, type Case } from './cases/types.ts'
-import { Comparison, type Pace } from './harness/compare.ts'
+import { ALONE, type Case, lacksOf } from './cases/types.ts'
+import { Comparison, nameOf, type Pace } from './harness/compare.ts'
 import { folderText } from './harness/folder.ts'
 import { installPeerClients } from './harness/peer-clients.ts'
 import { enableProfiles } from './harness/profile.ts'
@@ -97,10 +98,22 @@ async function measure(): Promise<void> {
   for (const it of selectedCases().filter(({ name }) => !done.has(name))) {
     const from = process.uptime()
     await run(options.alone ? alone(it) : it)
-    results.seconds += process.uptime() - from
+    const seconds = process.uptime() - from
+    results.seconds += seconds
+    report(it, seconds)
     if (writesDocs) saveResults(results)
   }
   progress('')
+}
+
+/** Prints a finished case to standard error. Standard output gets one table at the end. */
+function report({ name }: Case, seconds: number): void {
+  const rows = results.rows.filter((row) => caseOf(row.case) === name)
+  progress('')
+  console.error(
+    `${name} took ${seconds.toFixed(0)} s, and the run ${(results.seconds / 60).toFixed(1)} minutes so far.`
+  )
+  if (rows.length > 0 && !options.json) console.error(`${table(rows)}\n`)
 }
 
 function lastResults(): Results {
@@ -117,7 +130,10 @@ function selectedCases(): readonly Case[] {
   const starts = prefixes.flatMap((prefix) =>
     groups.length > 0 ? [prefix, `peer-${prefix}`, `agent-${prefix}`] : [prefix]
   )
-  const selected = available.filter(({ name }) => starts.some((start) => name.startsWith(start)))
+  const isSelected = (id: string): boolean => starts.some((start) => id.startsWith(start))
+  const selected = available
+    .map((it) => ({ ...it, against: it.against.filter((against) => isSelected(`${it.name}/${nameOf(against)}`)) }))
+    .filter(({ against }) => against.length > 0)
   if (selected.length > 0) return selected
   return usage(`No case starts with ${options.only}. The cases are: ${available.map(({ name }) => name).join(', ')}`)
 }
@@ -139,14 +155,17 @@ function paceOf({ name, sideBySide, runs = sideBySide ? 3 : 5 }: Case): Pace {
 async function run(it: Case): Promise<void> {
   const isLate = process.uptime() > Number(options.minutes ?? Infinity) * 60
   if (it.lacks !== undefined || isLate) {
-    const reason = it.lacks === undefined ? 'out of time' : `needs ${it.lacks}`
-    console.error(`Skipped ${it.name}: ${reason}.`)
-    results.missing[it.name] = `skipped: ${reason}`
-    return
+    return skip(it.name, it.lacks === undefined ? 'out of time' : `needs ${it.lacks}`)
   }
+  for (const baseline of it.against) {
+    const lacks = lacksOf(baseline)
+    if (lacks !== undefined) skip(`${it.name}/${nameOf(baseline)}`, `needs ${lacks}`)
+  }
+  const against = it.against.filter((baseline) => lacksOf(baseline) === undefined)
+  if (against.length === 0) return
   try {
     if (it.sideBySide && !options.alone) installPeerClients()
-    for (const row of await comparison.compare(it, paceOf(it))) {
+    for (const row of await comparison.compare({ ...it, against }, paceOf(it))) {
       results.rows.push(row)
       if (options.json) console.log(JSON.stringify(row))
     }
@@ -156,6 +175,11 @@ async function run(it: Case): Promise<void> {
     results.missing[it.name] = 'failed'
     process.exitCode = 1
   }
+}
+
+function skip(id: string, reason: string): void {
+  console.error(`Skipped ${id}: ${reason}.`)
+  results.missing[id] = `skipped: ${reason}`
 }
 
 function progress(text: string): void {

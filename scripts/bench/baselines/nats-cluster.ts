@@ -2,17 +2,19 @@
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort, type RunningBroker, reach, startBroker } from './broker.ts'
+import { freePort, missingPrograms, type RunningBroker, reach, startBroker } from './broker.ts'
 
 const COMMAND = 'nats-server'
 
-/** Whether the server can sync before it acknowledges. `sync_interval` exists since version 2.10. */
-export function natsCanSync(): boolean {
+/** Names what is missing for a server that syncs before it acknowledges. `sync_interval` exists since version 2.10. */
+export function missingForSync(): string | undefined {
+  const missing = missingPrograms(COMMAND)
+  if (missing !== undefined) return missing
   const [, major, minor] = /(\d+)\.(\d+)\./.exec(execFileSync(COMMAND, ['--version'], { encoding: 'utf8' })) ?? []
-  return Number(major) > 2 || Number(minor) >= 10
+  return Number(major) > 2 || Number(minor) >= 10 ? undefined : `${COMMAND} 2.10`
 }
 
-/** Each server's name is its client port. `sync` requires `natsCanSync()`. */
+/** Each server's name is its client port. For `sync`, see `missingForSync()`. */
 export async function startNatsCluster(options: { sync: boolean }): Promise<RunningBroker[]> {
   const routePorts = [await freePort(), await freePort(), await freePort()]
   const routes = JSON.stringify(routePorts.map((port) => `nats://127.0.0.1:${port}`))

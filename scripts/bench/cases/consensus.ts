@@ -2,7 +2,7 @@
 
 import { missingPrograms } from '../baselines/broker.ts'
 import { measurePair } from '../harness/pair.ts'
-import { measureSolo } from '../harness/solo.ts'
+import { measureSolo, measureSolosInSlices } from '../harness/solo.ts'
 import type { Job, Measurement } from '../harness/types.ts'
 import { local } from './local.ts'
 import { requests } from './requests.ts'
@@ -111,8 +111,8 @@ const scaling = (more: Partial<Job>, name: string): Case => ({
 const etcd = (it: Case, messages: number, aim: { atLeast: number } | { atMost: number }): Case => ({
   ...it,
   name: `${it.name}-etcd`,
-  lacks: etcdLacks,
-  against: [{ job: { ...it.ours, contender: 'etcd', messages, warmUp: messages / 5 }, ...aim }]
+  measureBoth: measureSolosInSlices,
+  against: [{ job: { ...it.ours, contender: 'etcd', messages, warmUp: messages / 5 }, lacks: etcdLacks, ...aim }]
 })
 
 /** These cases differ in the client's workload, so the first suffices as a smoke test of the cluster. */
@@ -126,6 +126,6 @@ export const consensus = [
   ...[5, 7].map((voters) => scaling({ voters }, `voters-${voters}`)),
   ...[8, 64].map((size) => scaling({ size }, `groups-${size}`)),
   etcd(throughput, 30_000, { atLeast: 5 }),
-  etcd(lone, 1_000, { atMost: 1 }),
+  etcd(lone, 1_000, { atMost: 1 / 1.3 }),
   etcd(reads, 30_000, { atLeast: 10 })
 ].map((it): Case => ({ ...it, kind: 'cluster' }))

@@ -44,7 +44,7 @@ import { replicatedTopics } from './replicated-topics.ts'
 import { replicatedWaits } from './replicated-waits.ts'
 import { requests } from './requests.ts'
 import { spilling } from './spill.ts'
-import type { Case } from './types.ts'
+import { type Case, lacksOf } from './types.ts'
 
 export const cases: readonly Case[] = [
   oneWay,
@@ -117,7 +117,7 @@ export const cases: readonly Case[] = [
 export const kinds: readonly Case[] = [
   ...new Map(
     cases
-      .filter(({ lacks }) => lacks === undefined)
+      .filter(({ lacks, against }) => (lacks ?? lacksOf(against[0]!)) === undefined)
       .toReversed()
       .map((it) => [it.kind ?? `${it.ours.contender} ${it.ours.pattern}`, it])
   ).values()

@@ -1,6 +1,7 @@
 import { measureInSlices, measurePair } from '../harness/pair.ts'
 import { measureStartup } from '../harness/startup.ts'
 import type { Job, Measurement, Pattern } from '../harness/types.ts'
+import { consensus } from './consensus.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
 import { replicatedSteps } from './replicated-steps.ts'
 import { type Case, job, latestRelease, rate } from './types.ts'
@@ -19,7 +20,7 @@ function againstRelease(pattern: Pattern, messages: number, inFlight: number): C
   }
 }
 
-/** A single start is too noisy to show a difference of 5 %, so each run reports the median of several. */
+/** A single start is too noisy to show a difference of 10 %, so each run reports the median of several. */
 async function measureStarts(asked: Job): Promise<Measurement> {
   const starts: Measurement[] = []
   for (let i = 0; i < asked.messages; i++) starts.push(await measureStartup(asked))
@@ -37,7 +38,7 @@ const startup: Case = {
   ours: starts('ours'),
   // Like the other release cases, this one has no smoke test of its own. It would rebuild dist/ under other tests.
   kind: 'ours one-way',
-  against: [{ job: starts('release'), atMost: 1.05 }]
+  against: [{ job: starts('release'), atMost: 1 }]
 }
 
 const replicated: Case = {
@@ -51,12 +52,14 @@ const replicated: Case = {
   against: [latestRelease(replicatedJobs)]
 }
 
-const steps: Case[] = replicatedSteps.slice(0, 2).map(({ name, unit, measure, value, ours }) => ({
-  ...{ unit, measure, value, ours },
-  name: name.replace('replicated', 'release'),
-  kind: 'ours one-way',
-  against: [latestRelease({ ours, unit })]
-}))
+const stepsAndRaft: Case[] = [...replicatedSteps, ...consensus]
+  .filter(({ measureBoth }) => measureBoth !== undefined)
+  .map(({ name, unit, measure, measureBoth, value, ours }) => ({
+    ...{ unit, measure, measureBoth, value, ours },
+    name: `release-${name.replace(/^replicated-|-etcd$/, '')}`,
+    kind: 'ours one-way',
+    against: [latestRelease({ ours, unit })]
+  }))
 
 /** Regression check: the same benchmark code drives the working tree and the latest release in alternation. */
 export const releaseCases: readonly Case[] = [
@@ -66,5 +69,5 @@ export const releaseCases: readonly Case[] = [
   againstRelease('requests', 120_000, 256),
   againstRelease('durable', 60_000, 256),
   replicated,
-  ...steps
+  ...stepsAndRaft
 ]

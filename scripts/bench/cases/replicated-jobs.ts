@@ -1,7 +1,7 @@
 /** Benchmark cases for replicated jobs: throughput against two brokers, and the cost of a large backlog. */
 
 import { missingPrograms } from '../baselines/broker.ts'
-import { natsCanSync } from '../baselines/nats-cluster.ts'
+import { missingForSync } from '../baselines/nats-cluster.ts'
 import { measureInSlices, measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'
 import type { Job } from '../harness/types.ts'
@@ -12,24 +12,26 @@ const IN_FLIGHT = 256
 /** Timeout in ms, sufficient for a million jobs on a slow disk. */
 const LONG = 1_200_000
 
-const lacks = missingPrograms('nats-server', 'rabbitmq-server')
 const queue = (contender: string): Job =>
   timed(contender, 'replicated-jobs', { inFlight: IN_FLIGHT, seconds: { warmUp: 5, measured: 5 } })
 
-const SYNCED = { name: 'jetstream', job: queue('nats-work-queue'), atLeast: 2 }
-/** It promises less than the mesh, so it has no goal. */
-const UNSYNCED = { name: 'jetstream-unsynced', job: queue('nats-work-queue-unsynced') }
+const SYNCED = { name: 'jetstream', job: queue('nats-work-queue'), lacks: missingForSync(), atLeast: 2 }
+const UNSYNCED = {
+  name: 'jetstream-unsynced',
+  job: queue('nats-work-queue-unsynced'),
+  lacks: missingPrograms('nats-server'),
+  atLeast: 2
+}
 
 export const replicatedJobs: Case = {
   name: 'replicated-jobs',
-  lacks,
   sideBySide: true,
   unit: 'jobs/s',
   measure: (it) => measurePair(it),
   measureBoth: measureInSlices,
   value: rate,
   ours: queue('jobs'),
-  against: [...(lacks !== undefined || natsCanSync() ? [SYNCED] : []), UNSYNCED, { job: queue('rabbitmq'), atLeast: 2 }]
+  against: [SYNCED, UNSYNCED, { job: queue('rabbitmq'), lacks: missingPrograms('rabbitmq-server'), atLeast: 2 }]
 }
 
 const backlog = (messages: number): Job =>

@@ -11,6 +11,8 @@ interface Baseline {
   job: Job
   /** Whether the case's `measureBoth` applies. Default: only for the latest release. */
   isPaired?: boolean
+  /** A missing prerequisite. If set, this comparison is skipped, and the case's others still run. */
+  lacks?: string | undefined
 }
 
 /** An absolute target that applies on every machine. */
@@ -20,6 +22,7 @@ interface Limit {
   limit: number
 }
 
+/** A goal of 1 is also met by a result that is level with a measured baseline. */
 interface Aim {
   /** Minimum ratio of the mesh's result to the baseline. */
   atLeast?: number
@@ -50,11 +53,13 @@ export interface Case {
   against: ComparedWith[]
 }
 
-/** The same job on the latest release, which may be ahead by at most 5 %. */
+/** The same job on the latest release, with which the working tree must be at least level. */
 export function latestRelease({ ours, unit }: Pick<Case, 'ours' | 'unit'>): ComparedWith {
-  const aim = unit.endsWith('/s') ? { atLeast: 0.95 } : { atMost: 1.05 }
+  const aim = unit.endsWith('/s') ? { atLeast: 1 } : { atMost: 1 }
   return { name: 'release', job: { ...ours, released: true }, ...aim }
 }
+
+export const lacksOf = (against: ComparedWith): string | undefined => ('job' in against ? against.lacks : undefined)
 
 /** For a figure that has neither a baseline nor a target. */
 export const ALONE: ComparedWith = { name: 'alone', limit: Number.NaN }

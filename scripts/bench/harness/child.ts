@@ -3,7 +3,7 @@ import { flushCompileCache } from 'node:module'
 import { contender } from '../contenders.ts'
 import type { Calls } from './calls.ts'
 import { ownPeakMiB, peakMiBOf } from './other-process.ts'
-import { saveProfile, startProfile } from './profile.ts'
+import { profileName, saveProfile, startProfile } from './profile.ts'
 import { serveCalls } from './serve-calls.ts'
 import { Stopwatch } from './stopwatch.ts'
 import { Tally } from './tally.ts'
@@ -30,9 +30,9 @@ serveCalls<Calls>({
     sender = await (await contender(job.contender)).connect(job, address, tally)
   },
 
-  async profile({ pattern, contender }) {
+  async profile(job) {
     await receiver?.profile?.()
-    await startProfile(`${pattern}-${contender}-${receiver === undefined ? 'sender' : 'receiver'}`)
+    await startProfile(`${profileName(job)}-${receiver === undefined ? 'sender' : 'receiver'}`)
   },
 
   async expect(messages) {

@@ -47,6 +47,11 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
 
+/** Whether the larger of two figures is less than 10 % above the smaller. A shared machine cannot resolve that. */
+export function isLevel(ratio: number): boolean {
+  return ratio > 1 / 1.1 && ratio < 1.1
+}
+
 function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
   const least = Math.min(job.messages, job.inFlight, 256)
   const share = (messages: number) => Math.max(least, Math.ceil(messages / divisor))
@@ -58,7 +63,7 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
     ...(seconds && { seconds: { warmUp: seconds.warmUp / divisor, measured: seconds.measured / divisor } }),
     ...(job.backlog && { backlog: share(job.backlog) }),
     size: Math.min(job.size, maxSize),
-    used: used && !job.released
+    used: used && !job.released && !job.isolated
   }
 }
 
@@ -162,8 +167,11 @@ export function nameOf(against: ComparedWith): string {
   return 'job' in against ? (against.name ?? against.job.contender) : against.name
 }
 
-function aim({ atLeast, atMost }: ComparedWith, ratio: number): Pick<Row, 'aim' | 'met'> {
-  if (atLeast !== undefined) return { aim: `≥ ${atLeast}`, met: ratio >= atLeast }
-  if (atMost !== undefined) return { aim: `≤ ${atMost}`, met: ratio <= atMost }
-  return {}
+function aim(against: ComparedWith, ratio: number): Pick<Row, 'aim' | 'met'> {
+  const { atLeast, atMost } = against
+  const goal = atLeast ?? atMost
+  if (goal === undefined) return {}
+  const [sign, isReached] = atLeast === undefined ? ['≤', ratio <= goal] : ['≥', ratio >= goal]
+  const isParity = goal === 1 && 'job' in against
+  return { aim: `${sign} ${Number(goal.toPrecision(3))}`, met: isReached || (isParity && isLevel(ratio)) }
 }

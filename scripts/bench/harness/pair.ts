@@ -1,20 +1,17 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import type { Calls } from './calls.ts'
-import { median } from './compare.ts'
 import { LossyLoopback } from './lossy.ts'
 import { Forked } from './process.ts'
 import { acquireProcess, releaseProcess } from './process-pool.ts'
 import { isProfiling } from './profile.ts'
-import type { Job, Measurement } from './types.ts'
+import { alternate } from './slices.ts'
+import type { Job, Measurement, Phase } from './types.ts'
 
 const CHILD = new URL('./child.ts', import.meta.url)
 /** The longest round of a timed warm-up. */
 const ROUND_SECONDS = 0.2
-/** The slices of each version, and the share of the job's messages in one of them. */
-const SLICES = 20
+/** The share of the job's messages in one slice. */
 const SLICE_SHARE = 0.1
-
-type Phase = Omit<Measurement, 'peakMiB'>
 
 /** The two processes of a job. */
 class Pair implements Disposable {
@@ -84,39 +81,21 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
   return { ...measured, peakMiB: await pair.close() }
 }
 
-/**
- * Measures two versions of a job in alternating slices. The speed of a shared machine drifts by more than a tenth
- * within seconds, so only short slices meet the same conditions. Each slice ends with empty queues, which lowers
- * both rates.
- */
+/** Measures two versions of a job in alternating slices. */
 export async function measureInSlices(first: Job, second: Job): Promise<[Measurement, Measurement]> {
   using one = new Pair(first, undefined)
   using other = new Pair(second, undefined)
   // A pair that starts first and then idles stays faster than the other, even with the same code.
   const whole = Math.min(...(await Promise.all([one.start(), other.start()])))
   const messages = Math.max(Math.ceil(whole * SLICE_SHARE), first.seconds === undefined ? 1 : first.messages)
-  const [ones, others]: [Phase[], Phase[]] = [[], []]
-  while (ones.length < SLICES) {
-    ones.push(await one.run(messages))
-    others.push(await other.run(messages), await other.run(messages))
-    ones.push(await one.run(messages))
-  }
+  const [ones, others] = await alternate(
+    () => one.run(messages),
+    () => other.run(messages)
+  )
   return [
-    { ...total(ones), peakMiB: await one.close() },
-    { ...total(others), peakMiB: await other.close() }
+    { ...ones, peakMiB: await one.close() },
+    { ...others, peakMiB: await other.close() }
   ]
-}
-
-/** Latencies are the medians of the slices' percentiles. */
-function total(slices: readonly Phase[]): Phase {
-  const sum = (field: 'messages' | 'seconds' | 'cpuSeconds') => slices.reduce((all, slice) => all + slice[field], 0)
-  const typical = (field: 'p50' | 'p99') => median(slices.map((slice) => slice[field]!))
-  return {
-    messages: sum('messages'),
-    seconds: sum('seconds'),
-    cpuSeconds: sum('cpuSeconds'),
-    ...(slices[0]!.p50 !== undefined && { p50: typical('p50'), p99: typical('p99') })
-  }
 }
 
 /** Returns the number of messages to measure. */

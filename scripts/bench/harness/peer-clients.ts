@@ -19,7 +19,7 @@ export const PEERS = [
 export function installPeerClients(): void {
   const lock = readFileSync(new URL('package-lock.json', FOLDER), 'utf8')
   if (existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === lock) return
-  console.error('Installing the clients of NATS, RabbitMQ, DBOS, gRPC and ZeroMQ in scripts/bench/peers.')
+  console.error('Installing Restate and the clients of NATS, RabbitMQ, DBOS, gRPC and ZeroMQ in scripts/bench/peers.')
   execFileSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: FOLDER, stdio: ['ignore', 2, 2] })
   writeFileSync(INSTALLED, lock)
 }

@@ -1,4 +1,5 @@
 import { baselineRoot } from './baseline.ts'
+import { ISOLATED } from './isolation.ts'
 import { Forked } from './process.ts'
 import type { Job } from './types.ts'
 
@@ -6,7 +7,8 @@ import type { Job } from './types.ts'
 const idle = new Map<string, Forked<unknown>[]>()
 
 /** Returns a new process, or an idle one from earlier measurements if the job allows that. */
-export function acquireProcess<Calls>(entry: URL, { used, released }: Job, deadline?: number): Forked<Calls> {
+export function acquireProcess<Calls>(entry: URL, { used, released, isolated }: Job, deadline?: number): Forked<Calls> {
+  if (isolated) return new Forked<Calls>(entry, deadline, ISOLATED)
   if (released) {
     // Installs the release, if necessary, before a deadline starts. The child's own children inherit its arguments.
     const root = baselineRoot(released === true ? undefined : released)

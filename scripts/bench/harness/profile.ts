@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector/promises'
 import { join, resolve } from 'node:path'
+import type { Job } from './types.ts'
 
 const VARIABLE = 'BENCH_PROFILE'
 
@@ -14,6 +15,11 @@ export function enableProfiles(folder: string): void {
 
 export function isProfiling(): boolean {
   return process.env[VARIABLE] !== undefined
+}
+
+/** The start of the file names of a job's profiles. */
+export function profileName({ pattern, contender, released }: Job): string {
+  return `${pattern}-${contender}${released ? '-release' : ''}`
 }
 
 export async function startProfile(name: string): Promise<void> {

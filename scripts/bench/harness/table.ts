@@ -1,6 +1,6 @@
 /** Formats benchmark results as a text table. */
 
-import type { Row } from './compare.ts'
+import { isLevel, type Row } from './compare.ts'
 
 const HEAD = [
   'case',
@@ -24,13 +24,18 @@ export function figure(value: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
 }
 
+/** Follows the ratio of a row that is level with a measured baseline. */
+export function levelNote({ ratio, samples }: Row): string {
+  return samples.baseline.length > 0 && isLevel(ratio) ? ', level' : ''
+}
+
 function cells(row: Row): string[] {
   return [
     row.case,
     row.unit,
     Number.isNaN(row.baseline) ? '' : figure(row.baseline),
     figure(row.value),
-    Number.isNaN(row.baseline) ? '' : figure(row.ratio),
+    Number.isNaN(row.baseline) ? '' : `${figure(row.ratio)}${levelNote(row)}`,
     row.aim ?? '',
     row.met === undefined ? '' : row.met ? '✓' : '✗',
     `${figure(row.cpu.value * TO_MICROSECONDS)} : ${figure(row.cpu.baseline * TO_MICROSECONDS)}`,

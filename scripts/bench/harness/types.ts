@@ -60,6 +60,8 @@ export interface Job {
   pattern: Pattern
   /** The latest release, or the one with this commit id, runs in place of the working tree. */
   released?: boolean | string
+  /** A single-process job runs in a private network namespace, with the servers that it starts. */
+  isolated?: boolean
   /** The sender reuses one buffer, and the handler borrows its bytes. */
   reuses?: boolean
   /** Messages sent before the clock starts, so that every contender is compiled and connected. */
@@ -126,7 +128,16 @@ export interface Contender {
 }
 
 /** A single-process benchmark. Its `peakMiB` covers only helper processes; the harness adds this process's. */
-export type Solo = (job: Job) => Promise<Measurement>
+export type Solo = (job: Job, schedule: Schedule) => Promise<Measurement>
+
+/**
+ * Decides when the measured part of a warmed-up benchmark runs, and resolves with its total. `run` measures a share of
+ * the job's messages or time. Only a benchmark that uses its schedule can be compared in slices.
+ */
+export type Schedule = (run: (share: number) => Promise<Phase>) => Promise<Phase>
+
+/** The measured part of a run, or a slice of it. */
+export type Phase = Omit<Measurement, 'peakMiB'>
 
 /** The result of one run of one contender. */
 export interface Measurement {

@@ -3,7 +3,7 @@
 import { Policy } from '../../../src/security/authorization/core/policy.ts'
 import type { Principal, Rule } from '../../../src/security/authorization/core/types.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
-import type { Solo } from '../harness/types.ts'
+import type { Job, Measurement } from '../harness/types.ts'
 
 const PEER = `12D3KooW${'P'.repeat(44)}`
 const TEAMS = 500
@@ -39,7 +39,7 @@ function question(contender: string, n: number): Question {
   return [from, read(`ledger.${i}.a${n}`), read(`plan-${i}.m${n}`)]
 }
 
-export const deciding: Solo = async ({ contender, messages, warmUp }) => {
+export const deciding = async ({ contender, messages, warmUp }: Job): Promise<Measurement> => {
   const policy = new Policy(rules, 'self')
   const measured = { messages, seconds: 0, cpuSeconds: 0, peakMiB: 0 }
   let allowed = 0

@@ -7,7 +7,7 @@ import { CompressionCode, DataCode } from '../../../protocols/envelope/header/ou
 import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import type { Compression } from '../../../protocols/envelope/message/message.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
-import type { Job, Measurement, Solo } from '../harness/types.ts'
+import type { Job, Measurement } from '../harness/types.ts'
 
 const read = (name: string) =>
   JSON.parse(readFileSync(new URL(`../data/${name}`, import.meta.resolve('vega-datasets')), 'utf8'))
@@ -47,13 +47,13 @@ function timed(job: Job, act: () => unknown): Measurement {
 }
 
 /** Encodes the same data repeatedly and reports its encoded size. */
-export const writing: Solo = async (job) => {
+export const writing = async (job: Job): Promise<Measurement> => {
   const value = DATA[job.size]!()
   const { write } = codecOf(job.contender)
   return { ...timed(job, () => write(value)), extra: { bytes: write(value).length } }
 }
 
-export const reading: Solo = async (job) => {
+export const reading = async (job: Job): Promise<Measurement> => {
   const { write, read } = codecOf(job.contender)
   const bytes = write(DATA[job.size]!())
   return timed(job, () => read(bytes))

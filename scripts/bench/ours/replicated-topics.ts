@@ -1,6 +1,7 @@
 /** Replicated publications from a publisher to one durable subscription. The reader's process starts the three voters. */
 import { TOPICS_GROUP } from '../../../protocols/replicated-topics/constants.ts'
 import type { Subscription } from '../../../src/index.ts'
+import { profileName } from '../harness/profile.ts'
 import type { Contender } from '../harness/types.ts'
 import { counter, oneWay } from '../workloads/load.ts'
 import { ControlPlane, joinAsClient } from './control-plane/control-plane.ts'
@@ -29,7 +30,7 @@ export const topics: Contender = {
       },
       // Closing commits the position. If it were behind, the next run would get repeats and fail.
       committed: async () => void (await Promise.all([subscription.close(), reading])),
-      profile: () => plane.startProfiles(`${job.pattern}-${job.contender}`),
+      profile: () => plane.startProfiles(profileName(job)),
       async close() {
         await node.stop({ drain: false })
         await plane[Symbol.asyncDispose]()

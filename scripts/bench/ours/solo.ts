@@ -37,8 +37,8 @@ const SOLOS: Partial<Record<Pattern, Solo>> = {
   'consensus-compaction': compaction
 }
 
-export const ours: Solo = (job) => {
+export const ours: Solo = (job, schedule) => {
   const solo = SOLOS[job.pattern]
   if (solo === undefined) throw new Error(`${job.pattern} needs two processes`)
-  return solo(job)
+  return solo(job, schedule)
 }

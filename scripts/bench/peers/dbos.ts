@@ -10,7 +10,7 @@ const POOL_SIZE = Number(process.env['BENCH_DBOS_POOL'] ?? 20)
 /** An autovacuum worker may exit before its CPU time is read. */
 const PROCESSES = "SELECT pid FROM pg_stat_activity WHERE backend_type <> 'autovacuum worker'"
 
-export const solo: Solo = async (job) => {
+export const solo: Solo = async (job, schedule) => {
   await using server = await startPostgres()
   const systemDatabaseUrl = server.url
   const pool = new Pool({ connectionString: systemDatabaseUrl, max: POOL_SIZE, idleTimeoutMillis: 0 })
@@ -21,7 +21,7 @@ export const solo: Solo = async (job) => {
   try {
     await DBOS.launch()
     const pids = async () => (await pool.query(PROCESSES)).rows.map(({ pid }: { pid: number }) => pid)
-    return await load.measure({ run, pids })
+    return await load.measure({ run, pids }, schedule)
   } finally {
     await DBOS.shutdown({ deregister: true })
     await pool.end()

@@ -15,7 +15,7 @@ export interface Results {
   readonly software: string
   seconds: number
   readonly rows: Row[]
-  /** Why a case has no rows, by case name. */
+  /** Why rows are missing, by the name of a case or by `case/baseline`. */
   readonly missing: Record<string, string>
 }
 

@@ -1,10 +1,11 @@
-/** The load that the mesh and DBOS share: jobs that run steps one after another, and do nothing else. */
+/** The load that the mesh and its peers share: jobs that run steps one after another, and do nothing else. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { Latency } from '../harness/latency.ts'
 import { peakMiBOf } from '../harness/other-process.ts'
+import { isProfiling } from '../harness/profile.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
-import type { Job, Measurement } from '../harness/types.ts'
+import type { Job, Measurement, Schedule } from '../harness/types.ts'
 import { repeat } from './load.ts'
 
 /** Calls `fn`, and resolves with its value once that is stored. */
@@ -15,13 +16,15 @@ export interface StepRunner {
   run(steps: number): Promise<unknown>
   /** The ids of the server processes. */
   pids(): Promise<readonly number[]>
+  /** Starts CPU profiles in the server processes. */
+  profile?(): Promise<void>
 }
 
-/** Keeps `inFlight` jobs of `size` steps running. Each measured message is one step. */
+/** Keeps `inFlight` jobs of `size` steps running. Each measured message is one step, or one job if `size` is 0. */
 export class StepLoad {
   readonly #job: Job
   readonly #latency = new Latency()
-  /** Text, because DBOS stores JSON and would pay extra for bytes. */
+  /** Text, because the peers store JSON and would pay extra for bytes. */
   readonly #text: string
   #calls = 0
 
@@ -45,30 +48,35 @@ export class StepLoad {
     return steps
   }
 
-  async measure(runner: StepRunner): Promise<Measurement> {
-    await this.#runFor(this.#job.seconds!.warmUp, runner)
-    this.#latency.clear()
+  async measure(runner: StepRunner, schedule: Schedule): Promise<Measurement> {
+    const { warmUp, measured } = this.#job.seconds!
+    await this.#runFor(warmUp, runner)
     const pids = await runner.pids()
-    const watch = new Stopwatch(pids)
-    const messages = await this.#runFor(this.#job.seconds!.measured, runner)
-    const { seconds, cpuSeconds } = watch
-    const peakMiB = pids.reduce((sum, pid) => sum + peakMiBOf(pid), 0)
-    return { messages, seconds, cpuSeconds, peakMiB, ...this.#latency.percentiles() }
+    if (isProfiling()) await runner.profile?.()
+    const total = await schedule(async (share) => {
+      this.#latency.clear()
+      const watch = new Stopwatch(pids)
+      const messages = await this.#runFor(measured * share, runner)
+      return { messages, seconds: watch.seconds, cpuSeconds: watch.cpuSeconds, ...this.#latency.percentiles() }
+    })
+    return { ...total, peakMiB: pids.reduce((sum, pid) => sum + peakMiBOf(pid), 0) }
   }
 
-  /** Starts jobs until the time is up, and resolves with the number of steps once all have finished. */
+  /** Starts jobs until the time is up, and resolves with the number of messages once all have finished. */
   async #runFor(seconds: number, { run }: StepRunner): Promise<number> {
     const { inFlight, size } = this.#job
     const deadline = performance.now() + seconds * 1_000
-    let steps = 0
+    let jobs = 0
     this.#calls = 0
     await repeat(inFlight, inFlight, async () => {
       do {
+        const at = performance.now()
         assert.equal(await run(size), size)
-        steps += size
+        if (size === 0) this.#latency.record((performance.now() - at) * 1_000)
+        jobs++
       } while (performance.now() < deadline)
     })
-    assert.equal(this.#calls, steps, 'A step was lost or repeated.')
-    return steps
+    assert.equal(this.#calls, jobs * size, 'A step was lost or repeated.')
+    return size === 0 ? jobs : jobs * size
   }
 }

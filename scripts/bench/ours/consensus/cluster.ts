@@ -117,6 +117,16 @@ export class Cluster {
     }
   }
 
+  async startProfiles(prefix: string): Promise<void> {
+    const leader = await this.settled()
+    for (const voter of this.voters)
+      await voter.calls.startProfile(`${prefix}-${voter === leader ? 'leader' : 'follower'}`)
+  }
+
+  async saveProfiles(): Promise<void> {
+    await Promise.all(this.voters.map(({ calls }) => calls.saveProfile()))
+  }
+
   async stop(): Promise<void> {
     await this.client.stop({ drain: false })
     await Promise.all(this.voters.map((voter) => voter.end()))

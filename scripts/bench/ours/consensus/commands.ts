@@ -2,9 +2,11 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { KeyValueGroup } from '../../../../src/index.ts'
 import { Latency } from '../../harness/latency.ts'
+import { isProfiling, profileName } from '../../harness/profile.ts'
 import { Stopwatch } from '../../harness/stopwatch.ts'
-import type { Job, Measurement, Solo } from '../../harness/types.ts'
+import type { Job, Measurement, Schedule, Solo } from '../../harness/types.ts'
 import { payloads } from '../../payload.ts'
+import { repeat } from '../../workloads/load.ts'
 import { ConcurrencyLimit } from '../concurrency-limit.ts'
 import { Cluster } from './cluster.ts'
 
@@ -52,31 +54,35 @@ export class Writing {
 
   /** Reads back and verifies every key. */
   async check(): Promise<void> {
-    for (const [name, { data }] of this.#last) {
+    const written = [...this.#last]
+    await repeat(written.length, 256, async () => {
+      const [name, { data }] = written.pop()!
       const [at, key] = name.split(' ') as [string, string]
       const found = await this.#groups[Number(at)]!.read(key, WAIT)
       if (!(found instanceof Uint8Array) || Buffer.compare(found, data) !== 0) throw new Error(`${name} was lost`)
-    }
+    })
   }
 }
 
 /** Times proposals until they are committed, applied and answered. */
-export const writes: Solo = async (job) => {
+export const writes: Solo = async (job, schedule) => {
   const cluster = await Cluster.start(job)
   const writing = new Writing(cluster.groups, job.bytes)
   await writing.run(job.warmUp, job.inFlight, () => {})
-  const measured = await timed(cluster, job, (latency) => writing.run(job.messages, job.inFlight, latency))
+  const measured = await timed(cluster, job, schedule, (count, latency) => writing.run(count, job.inFlight, latency))
   await writing.check()
   await cluster.stop()
   return measured
 }
 
 /** Linearizable reads by a non-member client. */
-export const reads: Solo = async (job) => {
+export const reads: Solo = async (job, schedule) => {
   const cluster = await Cluster.start(job)
   await new Writing(cluster.groups, job.bytes).run(KEYS, 256, () => {})
   await read(cluster.groups[0]!, job.warmUp, job, () => {})
-  const measured = await timed(cluster, job, (latency) => read(cluster.groups[0]!, job.messages, job, latency))
+  const measured = await timed(cluster, job, schedule, (count, latency) =>
+    read(cluster.groups[0]!, count, job, latency)
+  )
   await cluster.stop()
   return measured
 }
@@ -100,7 +106,7 @@ async function read(
 }
 
 /** Reads from a learner's local replica. */
-export const eventualReads: Solo = async (job) => {
+export const eventualReads: Solo = async (job, schedule) => {
   const cluster = await Cluster.start(job, true)
   const group = cluster.groups[0]!
   await new Writing(cluster.groups, job.bytes).run(KEYS, 256, () => {})
@@ -114,7 +120,7 @@ export const eventualReads: Solo = async (job) => {
     await gate.empty()
   }
   await run(job.warmUp)
-  const measured = await timed(cluster, job, () => run(job.messages))
+  const measured = await timed(cluster, job, schedule, run)
   await cluster.stop()
   return measured
 }
@@ -126,11 +132,17 @@ function checkRead(value: unknown, bytes: number): void {
 async function timed(
   cluster: Cluster,
   job: Job,
-  run: (latency: (us: number) => void) => Promise<void>
+  schedule: Schedule,
+  run: (messages: number, latency: (us: number) => void) => Promise<void>
 ): Promise<Measurement> {
-  const latency = new Latency()
-  const watch = new Stopwatch(cluster.pids)
-  await run(latency.record)
-  const { seconds, cpuSeconds } = watch
-  return { messages: job.messages, seconds, cpuSeconds, peakMiB: cluster.peakMiB, ...latency.percentiles() }
+  if (isProfiling()) await cluster.startProfiles(profileName(job))
+  const total = await schedule(async (share) => {
+    const messages = Math.ceil(job.messages * share)
+    const latency = new Latency()
+    const watch = new Stopwatch(cluster.pids)
+    await run(messages, latency.record)
+    return { messages, seconds: watch.seconds, cpuSeconds: watch.cpuSeconds, ...latency.percentiles() }
+  })
+  await cluster.saveProfiles()
+  return { ...total, peakMiB: cluster.peakMiB }
 }

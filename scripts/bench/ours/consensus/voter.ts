@@ -2,6 +2,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { createNode, type KeyValueGroup, type Node } from '../../../../src/index.ts'
+import { saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
 
 export interface VoterStart {
@@ -33,12 +34,17 @@ export interface VoterCalls {
   /** Whether the log begins with a snapshot. */
   isCompacted(group: string): Promise<boolean>
   memory(): Promise<VoterMemory>
+  startProfile(name: string): Promise<void>
+  saveProfile(): Promise<void>
 }
 
 let node: Node
 const groups = new Map<string, KeyValueGroup>()
 
 serveCalls<VoterCalls>({
+  startProfile,
+  saveProfile,
+
   async load() {},
 
   async start(options) {

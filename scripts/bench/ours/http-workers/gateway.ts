@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline'
 import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import { createNode } from '../../../../src/index.ts'
 import { poll } from '../../harness/poll.ts'
+import { profileName } from '../../harness/profile.ts'
 import type { Contender } from '../../harness/types.ts'
 import { counter } from '../../workloads/load.ts'
 import { ControlPlane } from '../control-plane/control-plane.ts'
@@ -37,7 +38,7 @@ const contenderOf = (program: string, script: string): Contender => ({
       address: JSON.stringify(plane.addresses),
       processes: [...plane.pids, worker.pid!],
       committed: async () => void (await poll('the outcomes', () => haveAllSucceeded(node))),
-      profile: () => plane.startProfiles(`${job.pattern}-${job.contender}`),
+      profile: () => plane.startProfiles(profileName(job)),
       async close() {
         process.off('exit', kill)
         kill()

@@ -2,6 +2,7 @@
 import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import type { Node, Receiver } from '../../../../src/index.ts'
 import { poll } from '../../harness/poll.ts'
+import { profileName } from '../../harness/profile.ts'
 import type { Contender, Job } from '../../harness/types.ts'
 import { counter, oneWay } from '../../workloads/load.ts'
 import { ControlPlane, joinAsClient } from '../control-plane/control-plane.ts'
@@ -17,7 +18,7 @@ const contenderOf = (handlerOf: (count: (data: unknown) => unknown, job: Job) =>
       address: JSON.stringify(plane.addresses),
       processes: plane.pids,
       committed: async () => void (await poll('the outcomes', () => haveAllSucceeded(node))),
-      profile: () => plane.startProfiles(`${job.pattern}-${job.contender}`),
+      profile: () => plane.startProfiles(profileName(job)),
       async close() {
         await node.stop({ drain: false })
         await plane[Symbol.asyncDispose]()
