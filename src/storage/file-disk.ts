@@ -83,6 +83,7 @@ class OpenFile implements DiskFile {
   readonly #fd: number
   /** A second descriptor with O_DSYNC, opened on first use. Resolves to undefined if that is unsupported. */
   #through: Promise<number | undefined> | undefined
+  #throughFd: number | undefined
   #size: number
 
   constructor(fd: number, size: number) {
@@ -99,19 +100,25 @@ class OpenFile implements DiskFile {
   }
 
   /** Writes and syncs in one thread-pool task instead of two, which matters for small groups. */
-  async writeThrough(bytes: Uint8Array, at: number): Promise<void> {
-    this.#through ??= reopenSynced(this.#fd)
-    const through = await this.#through
-    await this.#write(through ?? this.#fd, bytes, at)
-    if (through === undefined) await this.sync()
+  writeThrough(bytes: Uint8Array, at: number): Promise<void> {
+    if (this.#throughFd !== undefined) return this.#write(this.#throughFd, bytes, at)
+    return (this.#through ??= reopenSynced(this.#fd)).then(async (through) => {
+      this.#throughFd = through
+      await this.#write(through ?? this.#fd, bytes, at)
+      if (through === undefined) await this.sync()
+    })
   }
 
-  async #write(fd: number, bytes: Uint8Array, at: number): Promise<void> {
-    for (let done = 0; done < bytes.length; ) {
-      // A nearly full disk can cause a short write.
-      done += await call<number>((then) => write(fd, bytes, done, bytes.length - done, at + done, then))
-      this.#size = Math.max(this.#size, at + done)
-    }
+  #write(fd: number, bytes: Uint8Array, at: number): Promise<void> {
+    if (bytes.length === 0) return Promise.resolve()
+    return new Promise((resolve, reject) => {
+      write(fd, bytes, 0, bytes.length, at, (error, count) => {
+        if (error) return reject(error)
+        this.#size = Math.max(this.#size, at + count)
+        // A nearly full disk can cause a short write.
+        resolve(count < bytes.length ? this.#write(fd, bytes.subarray(count), at + count) : undefined)
+      })
+    })
   }
 
   async read(at: number, length: number): Promise<Uint8Array> {

@@ -10,6 +10,8 @@ import { encodeManifest, isLogPath, isMarkerPath, isSmallPath, MANIFEST_PATH, ty
 
 /** While a consensus member writes, the manifest is replaced this often, so that an earlier copy of it is outdated. */
 const RENEW_INTERVAL_MS = 1_000
+/** Replacing it takes two syncs. After a pause they wait this long, so that they do not delay a job's next commits. */
+const RENEW_DELAY_MS = 50
 
 const ignore = (): void => {}
 
@@ -82,22 +84,18 @@ export class TrackedFolder {
     return this.#queued
   }
 
-  /** Call after each write to the store. Replaces the manifest at once, and then at most once per interval. */
+  /** Call after each write to the store. Replaces the manifest soon, and then at most once per interval. */
   written(clock: Clock, name: string, syncedBytes: number): void {
     this.#lastWritten = name
     this.#syncedBytes = syncedBytes
-    this.#renew(clock)
+    this.#stale = true
+    if (this.#hasGroups && !this.#closed) this.#timer ??= clock.after(RENEW_DELAY_MS, () => this.#renew(clock))
   }
 
   #renew(clock: Clock): void {
-    this.#stale = true
-    if (!this.#hasGroups || this.#timer !== undefined || this.#closed) return
-    this.#timer = clock.after(RENEW_INTERVAL_MS, () => {
-      this.#timer = undefined
-      if (this.#stale) this.#renew(clock)
-    })
+    this.#timer = this.#stale ? clock.after(RENEW_INTERVAL_MS, () => this.#renew(clock)) : undefined
     // After a failure the next write tries again. A disk that fails is reported by the store's own writes.
-    this.save(false).catch(ignore)
+    if (this.#stale) this.save(false).catch(ignore)
   }
 
   /** Call after the logs are closed. */

@@ -321,8 +321,11 @@ export class SegmentLog {
   }
 }
 
-async function writeThrough(file: DiskFile, bytes: Uint8Array, at: number): Promise<void> {
-  if (file.writeThrough !== undefined) return file.writeThrough(bytes, at)
+function writeThrough(file: DiskFile, bytes: Uint8Array, at: number): Promise<void> {
+  return file.writeThrough?.(bytes, at) ?? writeAndSync(file, bytes, at)
+}
+
+async function writeAndSync(file: DiskFile, bytes: Uint8Array, at: number): Promise<void> {
   await file.write(bytes, at)
   await file.sync()
 }
