@@ -170,14 +170,14 @@ function readAppend(reader: Reader): GroupMessage {
   const commit = reader.number()
   const entries = readEntries(reader, prevIndex, prevTerm, from.term)
   if (prevIndex + entries.length > MAX_NUMBER) throw malformed('fewer entries')
-  return { ...from, kind: 'append', prevIndex, prevTerm, entries, commit }
+  return { group: from.group, term: from.term, kind: 'append', prevIndex, prevTerm, entries, commit }
 }
 
 function readAppendReply(reader: Reader): GroupMessage {
   const from = readHead(reader)
   const index = reader.number()
   const rejected = flag(reader) ? { index: reader.number(), term: reader.number(from.term) } : undefined
-  return { ...from, kind: 'append-reply', index, rejected }
+  return { group: from.group, term: from.term, kind: 'append-reply', index, rejected }
 }
 
 function readVote(reader: Reader): GroupMessage {

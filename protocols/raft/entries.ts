@@ -70,7 +70,7 @@ export function readEntries(reader: Reader, prevIndex: number, prevTerm: number,
   for (let i = 1; i <= count; i++) {
     before += reader.number()
     if (before < 1 || before > term) throw malformed("entry terms between 1 and the message's term")
-    entries.push({ ...readContent(reader), index: prevIndex + i, term: before })
+    entries.push({ index: prevIndex + i, term: before, ...readContent(reader) })
   }
   return entries
 }

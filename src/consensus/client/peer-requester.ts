@@ -4,6 +4,7 @@ import { encodeAnswers } from '../../../protocols/consensus/codec.ts'
 import { FRAME_BYTES, Kind, MAX_BATCH } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Done } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { microtask } from '../../base/microtask.ts'
 import type { Link } from '../../links/types.ts'
 import type { Requester } from './server.ts'
 
@@ -42,7 +43,7 @@ export class PeerRequester implements Requester {
       this.#large = this.#large.then(() => this.#sendChunked(answer))
       return
     }
-    if (this.#answers.length === 0) queueMicrotask(() => this.#flush())
+    if (this.#answers.length === 0) microtask(() => this.#flush())
     this.#answers.push(answer)
     this.#bytes += 'code' in answer ? 256 : answer.value.length + 16
     if (this.#bytes >= FRAME_BYTES || this.#answers.length >= MAX_BATCH) this.#flush()

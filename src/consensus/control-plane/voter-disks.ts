@@ -145,7 +145,9 @@ export class VoterDisks {
   }
 
   #sum(key: keyof Usage, except?: Usage): number {
-    return this.groups.values().reduce((sum, group) => sum + (group === except ? 0 : group[key]), 0)
+    let sum = 0
+    for (const group of this.groups.values()) if (group !== except) sum += group[key]
+    return sum
   }
 
   get #own(): DiskReport | undefined {
@@ -160,10 +162,12 @@ export class VoterDisks {
   #deciding(ifAbsent?: DiskReport): DiskReport | undefined {
     const { self, announcements, voters } = this.#components
     const own = this.#own
-    const reports = voters().flatMap((peer) => {
+    const reports: DiskReport[] = []
+    for (const peer of voters()) {
       const node = announcements.get(peer)
-      return (peer === self ? own : node === undefined ? ifAbsent : (node.disk ?? own)) ?? []
-    })
+      const report = peer === self ? own : node === undefined ? ifAbsent : (node.disk ?? own)
+      if (report !== undefined) reports.push(report)
+    }
     return decidingDisk(reports, voters().length) ?? own
   }
 

@@ -124,21 +124,27 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
       if (link.peer === peer && link.lane !== 'bulk') this.#pending.fail(link, deposed)
   }
 
-  /** Never rejects. A failure closes the link, which fails its calls. */
-  #write(link: Link, state: LinkState, kind: number, number: number, bytes: Uint8Array): Promise<void> {
+  /** Returns a promise unless the link has taken everything. Never rejects: a failure closes the link, which fails its calls. */
+  #write(link: Link, state: LinkState, kind: number, number: number, bytes: Uint8Array): Promise<void> | undefined {
     const { clock, limits } = this.#components
-    const write = async (): Promise<void> => {
-      for (let at = 0; at < bytes.length; at += FRAME_BYTES) {
-        const piece = bytes.subarray(at, at + FRAME_BYTES)
-        const isWritable = link.send(
-          kind,
-          encodePiece({ number, left: bytes.length - at - piece.length, bytes: piece }),
-          true
-        )
-        if (!isWritable) await withDeadline(link.drained(), clock, { timeout: limits.readTimeout })
+    const write = (from = 0): Promise<void> | undefined => {
+      try {
+        for (let at = from; at < bytes.length; at += FRAME_BYTES) {
+          const piece = bytes.subarray(at, at + FRAME_BYTES)
+          if (link.send(kind, encodePiece({ number, left: bytes.length - at - piece.length, bytes: piece }), true))
+            continue
+          return withDeadline(link.drained(), clock, { timeout: limits.readTimeout }).then(() =>
+            write(at + FRAME_BYTES)
+          )
+        }
+        return undefined
+      } catch (error) {
+        return Promise.reject(error)
       }
     }
-    const written: Promise<void> = (state.writing?.then(write) ?? write())
+    const writing = state.writing?.then(() => write()) ?? write()
+    if (writing === undefined) return undefined
+    const written: Promise<void> = writing
       .catch((error: Error) => link.abort(error))
       .then(() => {
         if (state.writing === written) state.writing = undefined

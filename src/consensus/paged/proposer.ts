@@ -68,9 +68,8 @@ export abstract class Proposer<Section> {
   }
 
   get full(): boolean {
-    return (
-      this.#components.replica.lacksSpace || this.#pendingBytes > Math.min(MAX_PENDING_BYTES, this.disks.maxPending)
-    )
+    if (this.#components.replica.lacksSpace) return true
+    return this.#pendingBytes > 0 && this.#pendingBytes > Math.min(MAX_PENDING_BYTES, this.disks.maxPending)
   }
 
   /**
@@ -120,7 +119,8 @@ export abstract class Proposer<Section> {
     this.endLinger()
     const open = this.#queue.at(-1)
     if (open !== undefined && open.bytes + bytes <= PAGE_BYTES) return open
-    const command = (this.#last = { ...Promise.withResolvers<Applied>(), sections: [], items: 0, bytes: 0 })
+    const { promise, resolve, reject } = Promise.withResolvers<Applied>()
+    const command = (this.#last = { promise, resolve, reject, sections: [], items: 0, bytes: 0 })
     command.promise.catch(() => {})
     if (this.#stopReason === undefined) this.#queue.push(command)
     else command.reject(this.#stopReason)

@@ -3,16 +3,17 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import { attemptAll } from '../../base/attempt-all.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
+import { microtask } from '../../base/microtask.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { Raft, type RaftEffect, type RaftInput, type RaftView, type Status } from '../core/raft/raft.ts'
 import type { Ready } from '../core/raft/ready.ts'
 import { nextRecoveryIndex } from '../core/raft/recovery-index.ts'
 import type { Configuration, Entry, Message, Role, Snapshot } from '../core/raft/types.ts'
+import { AppendBatcher } from './append-batcher.ts'
 import { Applier } from './apply/applier.ts'
 import { LeaderProposals, lostError } from './apply/proposals.ts'
 import { Snapshotter } from './apply/snapshotter.ts'
 import { ClusterChanges } from './cluster-changes.ts'
-import { CommitNotices } from './commit-notices.ts'
 import { failureOf, refusalOf } from './errors.ts'
 import { ReadRequests } from './reads.ts'
 import type { LoadedReplica } from './store/load.ts'
@@ -60,7 +61,7 @@ export class RaftDriver {
   readonly #components: RaftDriverComponents
   readonly #raft: Raft
   readonly #persistence: RaftPersistence
-  readonly #notices: CommitNotices
+  readonly #appends: AppendBatcher
   #draining = false
   #gathering = false
   #changed = false
@@ -82,7 +83,7 @@ export class RaftDriver {
     this.proposals = new LeaderProposals(options.proposals, options.proposalBytes)
     const latest = (): Snapshot => this.snapshots.latest
     this.applier = new Applier({ clock, state, proposals: this.proposals, index: snapshot.index, latest })
-    this.#notices = new CommitNotices(clock, components.send)
+    this.#appends = new AppendBatcher(clock, this.#raft.view, components.send)
     this.#persistence = new RaftPersistence({
       store,
       send: components.send,
@@ -214,14 +215,19 @@ export class RaftDriver {
     if (this.ended !== undefined) throw this.ended
   }
 
-  /** Submits the proposals and reads of this event loop iteration as one batch at its end. */
+  /**
+   * Submits the new proposals and reads as one batch. An idle group does so once the running code has ended, and a busy
+   * one at the end of the event loop iteration.
+   */
   gather(): void {
     if (this.#gathering) return
     this.#gathering = true
-    this.#components.clock.endOfIteration(() => {
+    const submit = (): void => {
       this.#gathering = false
       if (this.ended === undefined) this.#submitBatch()
-    })
+    }
+    if (this.proposals.size === 1) microtask(submit)
+    else this.#components.clock.endOfIteration(submit)
   }
 
   #submitBatch(): void {
@@ -249,7 +255,7 @@ export class RaftDriver {
   #scheduleDrain(): void {
     if (this.#draining) return
     this.#draining = true
-    queueMicrotask(() => this.#drainReady())
+    microtask(() => this.#drainReady())
   }
 
   #drainReady(): void {
@@ -273,12 +279,9 @@ export class RaftDriver {
       this.#changed = true
     if (write !== undefined || afterPersist.length > 0) this.#persistence.add(write, afterPersist)
     if (write?.sync === false) this.#saveCommitSoon()
-    for (const message of atOnce) {
-      if (message.kind === 'append') this.#notices.outdate(message.to)
-      this.#components.send(message)
-    }
-    if (commits.length > 0) this.#notices.add(commits)
-    if (committed.length > 0) this.#apply(committed)
+    if (atOnce.length > 0) this.#appends.send(atOnce)
+    if (commits.length > 0) this.#appends.sendLater(commits)
+    if (committed.length > 0) this.#apply(committed, this.role === 'follower' && write?.sync === true)
     for (const read of reads) this.reads.confirmed(read)
     // The clients retry these at the next leader.
     for (const context of abandonedReads) this.reads.refused(context, this.notLeader())
@@ -303,15 +306,23 @@ export class RaftDriver {
     this.leader = leader
     this.#changed = true
     if (!led || role === 'leader') return
-    this.#notices.flush()
+    this.#appends.flush()
     this.proposals.lost(lostError())
     this.changes.stepsDown()
   }
 
-  /** Reports the batch as applied at the end of the iteration, so that other work can run between batches. */
-  #apply(entries: readonly Entry[]): void {
-    this.applier.apply(entries)
+  /**
+   * Reports the batch as applied at the end of the iteration, so that other work can run between batches. With
+   * `afterWrite` it is also applied then, while the disk is busy with the write that the leader waits for.
+   */
+  #apply(entries: readonly Entry[], afterWrite: boolean): void {
+    if (!afterWrite) this.applier.apply(entries)
     this.#components.clock.endOfIteration(() => {
+      try {
+        if (afterWrite && this.ended === undefined) this.applier.apply(entries)
+      } catch (error) {
+        this.fail(error)
+      }
       this.#reportApplied()
       if (this.ended === undefined) this.snapshots.consider()
     })
@@ -354,7 +365,7 @@ export class RaftDriver {
     this.#saveTimer?.cancel()
     this.#persistence.stop()
     this.#components.loaded.store.writes.stop(error)
-    this.#notices.stop()
+    this.#appends.stop()
     this.proposals.refused(error)
     this.proposals.lost(error)
     this.reads.stop(error)

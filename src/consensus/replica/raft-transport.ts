@@ -42,8 +42,9 @@ export class RaftTransport {
     this.#lost = lost
   }
 
-  send(group: string, { from: _, to, ...content }: Message): void {
-    const message = { ...content, group } as GroupMessage
+  send(group: string, addressed: Message): void {
+    const { to } = addressed
+    const message: GroupMessage = { group, ...addressed }
     if (message.kind === 'heartbeat') this.#beatsOf(to).heartbeats.push(message)
     else if (message.kind === 'heartbeat-reply') this.#beatsOf(to).replies.push(message)
     else this.#put(to, laneOf(message.kind), encodeMessage(message, this.#writer), [group])

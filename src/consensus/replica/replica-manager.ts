@@ -202,8 +202,8 @@ export class ReplicaManager implements LinkHandler {
   }
 
   /** The sender and its store id are taken from the authenticated link, so they cannot be forged. */
-  #receive({ peer: from, reader }: Link, { group, ...content }: GroupMessage): void {
-    this.#replicaFor(from, group)?.receive({ ...content, from, to: this.#components.self } as Message, reader?.store)
+  #receive({ peer: from, reader }: Link, message: GroupMessage): void {
+    this.#replicaFor(from, message.group)?.receive({ from, to: this.#components.self, ...message }, reader?.store)
   }
 
   /** Returns the replica if it accepts the peer's frames, and counts the frame as dropped otherwise. */

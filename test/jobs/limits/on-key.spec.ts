@@ -29,7 +29,10 @@ describe('the option onKey', () => {
 
   it("'replace' spares a job that has only just started, and a repeated id cancels nothing", async () => {
     await using kit = await keyMesh()
-    for (const id of ['a', 'b', 'c']) await kit.edit(id, 'replace')
+    await kit.edit('a', 'replace')
+    // The worker reports a start only after 20 ms, so the leader does not know of it yet.
+    for (let ms = 0; ms < 1_000 && kit.starts.length === 0; ms++) await kit.mesh.advance(1)
+    for (const id of ['b', 'c']) await kit.edit(id, 'replace')
     assert.equal((await kit.edit('b', 'replace')).status, 'duplicate')
     await kit.result('c')
     assert.deepEqual(await kit.states('a', 'b'), ['succeeded', 'cancelled'])

@@ -58,6 +58,7 @@ export function onAppendReply(state: RaftState, { from, index, rejected }: Messa
     return
   }
   const news = progress.reached(index)
+  if (news) progress.matchedAt = ++state.acknowledgements
   if (agrees(state, progress, index)) progress.toReplicate()
   if (news) advanceCommit(state)
   // The commit may have removed this leader.

@@ -13,6 +13,8 @@ export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   /** The last index that matches and is on the follower's disk. It never decreases within a term. */
   match = 0
+  /** The leader's count of acknowledgements when `match` last advanced. It tells which follower was faster. */
+  matchedAt = 0
   /** The next index to send. It is always above `match`. */
   next: number
   /** No append is sent until the follower replies. */

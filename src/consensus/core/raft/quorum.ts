@@ -20,8 +20,8 @@ function majorityReached(voters: readonly string[], reached: Reached): number {
   for (const voter of voters) {
     const number = reached(voter)
     let at = numbers.length
-    while (at > 0 && numbers[at - 1]! < number) at--
-    numbers.splice(at, 0, number)
+    for (; at > 0 && numbers[at - 1]! < number; at--) numbers[at] = numbers[at - 1]!
+    numbers[at] = number
   }
   return numbers[Math.floor(voters.length / 2)]!
 }

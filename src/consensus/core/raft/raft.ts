@@ -50,7 +50,7 @@ export type RaftInput =
 
 /** A live view of the state, for reading only. */
 export type RaftView = Readonly<
-  Pick<RaftState, 'id' | 'role' | 'term' | 'commit' | 'applied' | 'log' | 'configuration'>
+  Pick<RaftState, 'id' | 'role' | 'term' | 'commit' | 'applied' | 'log' | 'configuration' | 'progress' | 'options'>
 >
 
 export type Refusal = 'not-leader' | 'transferring' | 'changing' | 'invalid'

@@ -11,7 +11,7 @@ import type { EntryContent, MessageOf } from './types.ts'
  */
 export function append(state: RaftState, contents: readonly EntryContent[]): void {
   for (const content of contents) {
-    state.log.append({ ...content, index: state.log.last + 1, term: state.term })
+    state.log.append({ index: state.log.last + 1, term: state.term, ...content })
     if (content.kind === 'configuration') state.syncProgress()
   }
 }

@@ -57,6 +57,8 @@ export class RaftState {
   readonly votes = new Map<string, boolean>()
   /** On a leader, the progress of every other member. */
   readonly progress = new Map<string, Progress>()
+  /** Counts the replies that have advanced a follower's `match`. */
+  acknowledgements = 0
   /** The target and remaining ticks of a leadership transfer (thesis 3.10). */
   transfer: { to: string; ticks: number } | undefined
   /** On a leader, a committed index that its own disk has yet to reach, and the ticks spent waiting. */
@@ -104,15 +106,15 @@ export class RaftState {
 
   /** Queues a message that does not depend on this node's pending writes. */
   sendAtOnce(to: string, content: MessageContent, term = this.term): void {
-    this.atOnce.push({ ...content, from: this.id, to, term })
+    this.atOnce.push({ from: this.id, to, term, ...content })
   }
 
   sendCommit(to: string, content: MessageContent): void {
-    this.commits.push({ ...content, from: this.id, to, term: this.term })
+    this.commits.push({ from: this.id, to, term: this.term, ...content })
   }
 
   send(to: string, content: MessageContent, term = this.term): void {
-    this.afterPersist.push({ ...content, from: this.id, to, term })
+    this.afterPersist.push({ from: this.id, to, term, ...content })
   }
 
   restartTimer(): void {

@@ -35,7 +35,8 @@ export class LeaderProposals {
       const text = `The leader already has ${this.size} uncommitted proposals (${this.#bytes} bytes).`
       return Promise.reject(new MeshError('ERR_QUEUE_FULL', text))
     }
-    const proposal = { ...Promise.withResolvers<Committed>(), data }
+    const { promise, resolve, reject } = Promise.withResolvers<Committed>()
+    const proposal = { promise, resolve, reject, data }
     this.#gathered.push(proposal)
     this.#bytes += data.byteLength
     return proposal.promise

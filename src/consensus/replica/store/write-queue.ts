@@ -38,7 +38,8 @@ export class WriteQueue {
   /** Resolves once `write` has succeeded. It may be called several times. */
   add(write: () => Promise<void>): Promise<void> {
     if (this.#abandoned !== undefined) return Promise.reject(this.#abandoned)
-    const task = { ...Promise.withResolvers<void>(), write, inFlight: false }
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const task = { promise, resolve, reject, write, inFlight: false }
     this.#tasks.add(task)
     if (this.#timer === undefined) this.#start(task)
     return task.promise
