@@ -709,7 +709,9 @@ export const OPERATIONS = {
     /** Asks for the note and subject of a turn, instead of its latest progress. */
     note: optionalFlag,
     /** `seen` tells whether the job is paused, as in a `wait`. */
-    pauses: optionalFlag
+    pauses: optionalFlag,
+    /** A first call, which has no `seen`, may be held briefly. A quick job then needs no second one. */
+    mayHold: optionalFlag
   },
   /** The body has the `Wait`s. The call ends the peer's previous one with the same `group`. */
   wait: { group: f.count },

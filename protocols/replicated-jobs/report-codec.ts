@@ -58,7 +58,7 @@ function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
 /** Values are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeRuns(bytes: Uint8Array): RunReport[] {
   const input = new ByteReader(bytes)
-  const runs: RunReport[] = []
+  const runs: (RunReport & { steps?: RunReport['steps'] })[] = []
   let agent = ''
   let partsLeft = MAX_ITEMS
   for (let count = input.number(MAX_ITEMS); count > 0; count--) {
@@ -85,7 +85,8 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
   for (let position = -1; !input.done; ) {
     position = input.number(runs.length - 1, position + 1)
     const [flags, first, length] = [input.number(63), input.number(2 ** 32), input.number(partsLeft)]
-    const unsaved = Array.from({ length }, () => input.bytes(input.left))
+    const unsaved: Uint8Array[] = []
+    while (unsaved.length < length) unsaved.push(input.bytes(input.left))
     partsLeft -= length
     for (const step of unsaved) decodeStep(step)
     const run = runs[position]!
@@ -95,10 +96,12 @@ export function decodeRuns(bytes: Uint8Array): RunReport[] {
       flags & StepFlag.wanted ? 'wanted' : flags & StepFlag.released ? 'released' : undefined
     const isWaiting = (flags & StepFlag.isWaiting) !== 0
     const steps = { first, unsaved, isWaiting, ...awaited, ...(place && { place }) }
-    runs[position] =
-      flags & StepFlag.labelsParts
-        ? { ...run, steps: { ...steps, labelsParts: true }, parts: run.parts.map((part) => readLabel(input, part)) }
-        : { ...run, steps }
+    if (flags & StepFlag.labelsParts)
+      Object.assign(run, {
+        steps: { ...steps, labelsParts: true },
+        parts: run.parts.map((part) => readLabel(input, part))
+      })
+    else run.steps = steps
   }
   return runs
 }

@@ -186,8 +186,10 @@ export class JobsApi implements TurnJobs {
         new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues.`, {
           details: { agent, id }
         })
+      // A timeout must find the first reply there, because its error names the job's state.
+      const mayHold = after === undefined && left >= MIN_HELD_TIMEOUT_MS
       const reply = await this.#poll(
-        { op: 'poll', agent, id, after, seen, pauses: true },
+        { op: 'poll', agent, id, after, seen, pauses: true, mayHold },
         { timeout: left, signal },
         late
       )
@@ -515,6 +517,9 @@ export class JobsApi implements TurnJobs {
 }
 
 /** Waits for news of a job. With `after`, any new part or state is news; otherwise only the end. */
+/** With a shorter timeout, the first poll for a result is answered at once. */
+const MIN_HELD_TIMEOUT_MS = 1_000
+
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
 
 type ControlCall = CallOf<'cancel' | 'retry' | 'restart' | 'extend'>

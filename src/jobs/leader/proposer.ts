@@ -55,8 +55,9 @@ export class JobProposer extends Proposer<Section> {
   /** Whether the steps of the agent's unfinished jobs may grow by `bytes`. */
   hasRoomForSteps(agent: string, bytes: number): boolean {
     const { stepBytes } = this.#state.table
-    const onDisk = Math.max(stepBytes.total + this.disks.room(this.#state, bytes), this.disks.maxPending)
-    return stepBytes.fits(Math.min(this.#limits.backlogBytes / 4 + MAX_STEP_BYTES, onDisk), agent, bytes)
+    const fits = (onDisk: number): boolean =>
+      stepBytes.fits(Math.min(this.#limits.backlogBytes / 4 + MAX_STEP_BYTES, onDisk), agent, bytes)
+    return fits(stepBytes.total + this.disks.room(this.#state, bytes)) || fits(this.disks.maxPending)
   }
 
   /**
@@ -135,8 +136,11 @@ export class JobProposer extends Proposer<Section> {
       const allowed = within(backlogBytes + Math.min(room, EXCESS_FACTOR * room))
       return encodeCommand(time, { ...limits, backlogBytes: allowed }, sections, size)
     }
-    const onDisk = Math.floor(Math.max(progressBytes + room, this.disks.maxPending))
-    const progress = Math.min(MAX_ALL_PROGRESS, Math.floor(limits.backlogBytes / 4) + MAX_PROGRESS_BYTES, onDisk)
+    const configured = Math.min(MAX_ALL_PROGRESS, Math.floor(limits.backlogBytes / 4) + MAX_PROGRESS_BYTES)
+    const onDisk = progressBytes + room
+    const progress = Math.floor(
+      Math.min(configured, onDisk < configured ? Math.max(onDisk, this.disks.maxPending) : onDisk)
+    )
     const allowed = within(backlogBytes - progressBytes + room)
     const own = { backlogBytes: allowed, progressBytes: progress, version: this.#wanted, hasRules: this.hasRules }
     return encodeCommand(time, { ...limits, ...own }, sections, size)

@@ -53,6 +53,9 @@ interface Check {
 const LIST_RECORDS = 100
 const PAGE_GROUPS = 500
 const LISTED_VALUE_BYTES = 4_096
+/** How long the first poll for a result waits for the end of a quick job. */
+const FIRST_POLL_MS = 20
+const JUST_SUCCEEDED_MS = 100
 const POLL_PARTS = 1_024
 const POLL_BYTES = 1_048_576
 /** The calls that may read pages at a time. Each may hold a few in memory. */
@@ -152,14 +155,11 @@ export class Queries {
   async poll(peer: string, call: CallOf<'poll'>, isWanted: () => boolean): Promise<PollReply> {
     const { state, confirm } = this.#components
     const { agent, id, after, seen } = call
-    await confirm()
     const row = await this.ownRow(peer, call)
     const check = this.#check(row, call, call.pauses === true)
-    // The first call of a client returns at once.
-    if (seen !== undefined && !check.hasNews()) {
-      await this.#hold([check]).ended
-      if (!state.table.isFinished(row)) await confirm()
-    }
+    if (seen !== undefined || call.mayHold)
+      await this.#hold([check], seen === undefined ? FIRST_POLL_MS : POLL_MS).ended
+    if (!this.#hasJustSucceeded(state.table.find(agent, id))) await confirm()
     if (!isWanted()) return { record: undefined, parts: [], last: 0 }
     return this.#reads.run(async () => {
       const record = await this.#find(peer, call, false, after !== undefined && !call.note)
@@ -172,6 +172,16 @@ export class Queries {
         throw new MeshError('ERR_NO_JOB', "The task's output was deleted to make room for newer jobs of its agent.")
       return { record, last, dropped, parts: after === undefined ? [] : await this.#partsAfter(current, after) }
     })
+  }
+
+  /**
+   * Such a job can be read without asking the other members. A success is final, and a majority has just stored it.
+   * To outdate it, a successor would have to be elected and asked to delete the job within `JUST_SUCCEEDED_MS`.
+   */
+  #hasJustSucceeded(row: number): boolean {
+    const { clock, state } = this.#components
+    const { status, endsAt } = state.table.rows
+    return status[row] === Status.succeeded && Math.abs(clock.now() - endsAt[row]!) < JUST_SUCCEEDED_MS
   }
 
   /** Resolves with the positions of the jobs that have news. An unknown or forbidden job always has. */
@@ -206,11 +216,11 @@ export class Queries {
     return { row, hasNews }
   }
 
-  /** Ends at the first news, after `POLL_MS`, or with the leadership. */
-  #hold(checks: readonly Check[]): { ended: Promise<void>; end(): void } {
+  /** Ends at the first news, after `ms`, or with the leadership. */
+  #hold(checks: readonly Check[], ms = POLL_MS): { ended: Promise<void>; end(): void } {
     const { promise, resolve } = Promise.withResolvers<void>()
     if (checks.some(({ hasNews }) => hasNews())) return { ended: Promise.resolve(), end: resolve }
-    const timer = this.#components.clock.after(POLL_MS, resolve)
+    const timer = this.#components.clock.after(ms, resolve)
     for (const check of checks) {
       const watchers = this.#watchers.get(check.row) ?? new Map()
       this.#watchers.set(check.row, watchers.set(check, resolve))

@@ -228,10 +228,12 @@ export class ReportHandler {
       send.announceSteps()
       dispatcher.stepsEnded(send, unsaved)
     }
-    const update = { kind: 'step', agent, id, sequence: send.sequence, attempt, worker: send.worker } as const
+    const { sequence, worker } = send
+    const code = DataCode.bytes
     for (const [i, data] of unsaved.entries()) {
       const setbacks = withShownAttempt(send, factsOf(data))
-      const index = proposer.add({ ...update, amount: first + i, setbacks, code: DataCode.bytes, data })
+      const amount = first + i
+      const index = proposer.add({ kind: 'step', agent, id, sequence, attempt, worker, amount, setbacks, code, data })
       proposed.push({ position, applied: proposer.committed, index })
     }
     // The job has got further than the point at which its workers died, so it did not kill them.

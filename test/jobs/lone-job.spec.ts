@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { mock } from 'node:test'
+import { CallChannel } from '../../src/consensus/paged/call-channel.ts'
+import { Replica } from '../../src/consensus/replica/replica.ts'
+import { jobsMesh, REPLICATED } from './kit.ts'
+
+/** The calls, commits and quorum reads of one job on a pool that has run such a job before. */
+async function costOf(work) {
+  await using kit = await jobsMesh()
+  await kit.mesh.nodes[4]!.agent('worker', { handle: { work } })
+  const run = async () => {
+    const { id } = await kit.front.send('worker', 1, REPLICATED)
+    return kit.jobs.result('worker', id).catch(({ code }) => code)
+  }
+  await run()
+  await kit.mesh.advance(3_000)
+  const calls = mock.method(CallChannel.prototype, 'call').mock
+  const [commits, reads] = (['propose', 'readIndex'] as const).map((name) => mock.method(Replica.prototype, name).mock)
+  const result = await run()
+  const ops = calls.calls.map(({ arguments: [, { op }] }) => op).sort()
+  return { result, ops, commits: commits!.callCount(), reads: reads!.callCount() }
+}
+
+describe('a lone job', () => {
+  afterEach(() => mock.reset())
+
+  it('takes three calls, two commits and no quorum read from send() to its result', async () => {
+    assert.deepEqual(await costOf(() => 7), { result: 7, ops: ['poll', 'report', 'submit'], commits: 2, reads: 0 })
+  })
+
+  it('has its failure confirmed by a quorum, because another leader may have retried it', async () => {
+    const { result, reads } = await costOf((_, ctx) => ctx.term('no'))
+    assert.deepEqual({ result, reads }, { result: 'ERR_TERMINATED', reads: 1 })
+  })
+
+  it('has an earlier success confirmed by a quorum, because its id may have been reused', async () => {
+    await using kit = await jobsMesh()
+    await kit.mesh.nodes[4]!.agent('worker', { handle: { work: () => 7 } })
+    const { id } = await kit.front.send('worker', 1, REPLICATED)
+    await kit.mesh.advance(3_000)
+    const reads = mock.method(Replica.prototype, 'readIndex').mock
+    assert.equal(await kit.jobs.result('worker', id), 7)
+    assert.equal(reads.callCount(), 1)
+  })
+
+  it('names its state when a short wait for its result times out', async () => {
+    await using kit = await jobsMesh()
+    const { id } = await kit.front.send('worker', 1, REPLICATED)
+    await assert.rejects(kit.jobs.result('worker', id, { timeout: 18 }), /is still waiting after 18 ms/)
+  })
+})
