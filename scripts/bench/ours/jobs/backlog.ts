@@ -1,4 +1,4 @@
-/** Fills the control plane with waiting jobs, kills its leader, and replaces that voter with an empty one. */
+/** Fills the control plane with waiting jobs, kills its leader, replaces that voter, and searches the jobs. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
@@ -36,11 +36,14 @@ export const backlog: Solo = async (job) => {
 
   if (isProfiling()) await plane.startProfiles(`${job.pattern}-${job.messages}`)
   const watch = new Stopwatch(plane.pids)
-  await repeat(job.messages, job.inFlight, () => submit('worker'))
+  const oldest = await submit('worker')
+  await repeat(job.messages - 1, job.inFlight, () => submit('worker'))
   const { seconds, cpuSeconds } = watch
 
   const failover = await killLeader(plane, node, spare)
   const catchUp = await replaceVoter(plane, () => submit('worker'))
+  const searchMs = await search(node, oldest.id.slice(0, -1), [oldest.id])
+  const emptySearchMs = await search(node, `${oldest.id}-`, [])
   const peaks = [failover.peakMiB, ...plane.pids.map(peakMiBOf)]
 
   const { unfinished, succeeded } = await countOf(node, 'worker')
@@ -55,6 +58,8 @@ export const backlog: Solo = async (job) => {
     'third voter MB': peaks[2]! * MB_PER_MIB,
     'new voter MB': peaks[3]! * MB_PER_MIB,
     'failover ms': failover.ms,
+    'search ms': searchMs,
+    'empty search ms': emptySearchMs,
     'catch-up s': catchUp.seconds,
     'writes/s meanwhile': catchUp.writes / catchUp.seconds,
     'slowest write ms': catchUp.slowestMs
@@ -127,6 +132,14 @@ async function replaceVoter(
     ...Array.from({ length: WRITERS }, write)
   ])
   return { seconds, writes, slowestMs }
+}
+
+/** Times a search by id prefix. With so few matches, its first page is complete only after the last job. */
+async function search(node: Node, idPrefix: string, expected: readonly string[]): Promise<number> {
+  const startedAt = performance.now()
+  const found = await Array.fromAsync(node.jobs.list({ idPrefix }), ({ id }) => id)
+  if (found.join() === expected.join()) return performance.now() - startedAt
+  throw new Error(`The search for "${idPrefix}" found [${found}] instead of [${expected}].`)
 }
 
 async function countOf(node: Node, name: string): Promise<{ unfinished: number; succeeded: number }> {
