@@ -15,10 +15,13 @@ import type { JobState, StoredJob } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import type { JobRights } from './job-rights.ts'
 
-/** A page ends after this many rows or ms, and yields to the event loop after each slice. */
-const PAGE_ROWS = 200_000
+/** A page ends after this many positions or ms, and yields to the event loop after each slice. */
+const PAGE_POSITIONS = 200_000
 const PAGE_MS = 250
 const SLICE_MS = 3
+/** The positions without a candidate between two looks at the clock, and the rows that each may skip. */
+const UNTIMED_POSITIONS = 256
+const MAX_SKIPPED_ROWS = 64
 /** A summary takes about 200 bytes. A full cache keeps its entries, or each scan would replace them all. */
 const MAX_SUMMARIES = 262_144
 const MAX_SUMMARY_LENGTH = 400
@@ -67,27 +70,33 @@ export class JobScan {
     const { clock, state } = this.#components
     const mayHavePrefix = state.candidatesFor(this.#call.idPrefix ?? '')
     const [pace, endAt] = [pacer(clock), clock.monotonic() + PAGE_MS]
-    let left = PAGE_ROWS
-    for (const position of this.#positions()) {
+    let left = PAGE_POSITIONS
+    for (const position of this.#positions(mayHavePrefix)) {
       const [row] = position
       const isCandidate = mayHavePrefix(row) && this.matchesRow(row)
       const job = isCandidate ? await this.match(row) : undefined
       if ((job !== undefined && (await visit(row, job))) || --left === 0) return position
-      if (!isCandidate && left % 4_096 !== 0) continue
+      if (!isCandidate && left % UNTIMED_POSITIONS !== 0) continue
       if (clock.monotonic() >= endAt) return position
       await pace()
     }
     return undefined
   }
 
-  /** The table may change between two positions. */
-  *#positions(): Generator<Position> {
+  /** The table may change between two positions. Most rows that cannot have the prefix get none, which is faster. */
+  *#positions(mayHavePrefix: (row: number) => boolean): Generator<Position> {
     const { table } = this.#components.state
     const { rows } = table
     const sign = this.#call.action === 'retry' ? 1 : -1
     const { parent, before, through = sign * Number.POSITIVE_INFINITY } = this.#call
     const follows = (row: number, sequence: number): boolean => sign * (rows.sequence[row]! - sequence) > 0
     const next = (row: number): number => (sign > 0 ? rows.newer : rows.older)[row]!
+    const isInRange = (row: number): boolean => row !== NONE && !follows(row, through)
+    const skipFrom = (first: number): number => {
+      let row = first
+      for (let left = MAX_SKIPPED_ROWS; left > 0 && !mayHavePrefix(row) && isInRange(next(row)); left--) row = next(row)
+      return row
+    }
     const after = ([hint, sequence]: Position): number => {
       if (sequence > 0 && rows.sequence[hint] === sequence) return next(hint)
       let row = sign > 0 ? rows.oldest : rows.newest
@@ -102,8 +111,10 @@ export class JobScan {
         if (table.family.parentOf(row) === parentRow && follows(row, position[1]) && !follows(row, through))
           yield [row, rows.sequence[row]!]
     } else
-      for (let row = after(position); row !== NONE && !follows(row, through); row = after(position))
+      for (let row = after(position); isInRange(row); row = after(position)) {
+        row = skipFrom(row)
         yield (position = [row, rows.sequence[row]!])
+      }
   }
 
   /** Tests the conditions that need no page. Of an evicted job only these are known, and only `purge` selects it. */
