@@ -47,11 +47,13 @@ function figure(name: string, ours: Job, unit: string, value: Case['value'], aga
 
 const memory: Case['value'] = ({ extra }) => extra!['largest voter MB']!
 const failover: Case['value'] = ({ extra }) => extra!['failover ms']!
+const search: Case['value'] = ({ extra }) => Math.max(extra!['search ms']!, extra!['empty search ms']!)
 const submit: Case['value'] = (measurement) => 1e6 / rate(measurement)
 const catchUp: Case['value'] = ({ extra, messages }) => (1e6 * extra!['catch-up s']!) / messages
 
 const MEMORY = { name: '600-MB', limit: 600, atMost: 1 }
 const FAILOVER = { name: '3-s', limit: 3_000, atMost: 1 }
+const SEARCH = { name: '1-s', limit: 1_000, atMost: 1 }
 /** The cost is linear if the cost per job does not grow with the backlog. */
 const LINEAR = { name: '100k', job: SMALL, atMost: 1.25 }
 
@@ -60,6 +62,7 @@ export const replicatedBacklog: readonly Case[] = [
   figure('100k-failover', SMALL, 'ms', failover, FAILOVER),
   figure('1m-memory', LARGE, 'MB', memory, MEMORY),
   figure('1m-failover', LARGE, 'ms', failover, FAILOVER),
+  figure('1m-search', LARGE, 'ms', search, SEARCH),
   figure('1m-submit', LARGE, 'µs each', submit, LINEAR),
   figure('1m-catch-up', LARGE, 'µs each', catchUp, LINEAR),
   figure('1m-replace', LARGE, 's', ({ extra }) => extra!['catch-up s']!, ALONE)
