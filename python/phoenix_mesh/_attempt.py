@@ -11,11 +11,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-import httpx
-
 from . import _thrown
 from ._awaited import MustAwait
 from ._channel import Channel, Command, log
+from ._connections import Connections
 from ._loop import Quiet, is_gathering, timer_contexts
 from ._slots import Slots
 from .errors import MeshError
@@ -97,18 +96,18 @@ class Attempt:
     def __init__(
         self,
         pulled: Event,
-        client: httpx.AsyncClient,
+        connections: Connections,
         slots: Slots,
         quiet: Quiet,
         start_frame: Callable[[Frame, Event], None],
     ) -> None:
         """`start_frame` calls the function of a new frame, in a task or a thread."""
         self.pulled = pulled
-        self.client = client
+        self.connections = connections
         self.loop = asyncio.get_running_loop()
         self.thread = threading.get_ident()
         self.root = Frame(self, "0")
-        self.channel = Channel(client, f"/jobs/{pulled['id']}", pulled["lease"] / 1000, self)
+        self.channel = Channel(connections, f"/jobs/{pulled['id']}", pulled["lease"] / 1000, self)
         self.is_over = False
         self.has_failed = False
         self.unstarted: set[MustAwait] = set()

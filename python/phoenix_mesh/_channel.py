@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 import httpx
 
+from ._connections import Connections
 from ._http import error_in
 from .errors import MeshError
 
@@ -70,12 +71,13 @@ class Listener(Protocol):
 class Channel:
     """One request at a time waits for events. Commands that arise meanwhile are pushed in a second one."""
 
-    def __init__(self, client: httpx.AsyncClient, path: str, lease: float, listener: Listener) -> None:
+    def __init__(self, connections: Connections, path: str, lease: float, listener: Listener) -> None:
         self.path = path
         self.lease = lease
         self.contact = time.monotonic()
         """When a gateway has last extended the lease."""
-        self._client = client
+        self._connections = connections
+        self._url = connections.url_of(f"{path}/commands")
         self._listener = listener
         # A gateway that takes over the job needs all of them again.
         self._commands: list[Command] = []
@@ -177,9 +179,7 @@ class Channel:
             timeout = max(self.lease / 3, wait + 1) + len(body) / _SLOW_BYTES_PER_SECOND
             headers = {**JSON, "prefer": f"wait={wait:.3f}"}
             try:
-                response = await self._client.post(
-                    f"{self.path}/commands", content=body, headers=headers, timeout=timeout
-                )
+                response = await self._connections.post(self._url, content=body, headers=headers, timeout=timeout)
                 status, problem = response.status_code, None
                 answer = response.json() if status == 200 else {}
             except (httpx.TransportError, ValueError) as error:

@@ -13,6 +13,7 @@ from typing import Any, TypeAlias, TypeVar
 
 import httpx
 
+from ._connections import Connections
 from ._http import Gateway
 
 T = TypeVar("T")
@@ -105,46 +106,46 @@ class AsyncDriver:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         # A connection belongs to one event loop, and a program may call asyncio.run() many times.
-        self._clients: dict[asyncio.AbstractEventLoop, httpx.AsyncClient] = {}
+        self._pools: dict[asyncio.AbstractEventLoop, Connections] = {}
 
     async def run(self, operation: Operation[T]) -> T:
         results: list[T] = [result async for result in self.iterate(_only(operation))]
         return results[0]
 
     async def iterate(self, operation: Operation[None]) -> AsyncGenerator[Any, None]:
-        client = self._client()
-        response = httpx.Response(204)
-        outcome: Any = None
-        try:
-            while not isinstance(effect := _advance(operation, outcome), StopIteration):
-                outcome = None
-                if isinstance(effect, Emit):
-                    yield effect.value
-                    continue
-                try:
-                    if isinstance(effect, Open):
-                        await response.aclose()
-                        response = outcome = await client.send(client.build_request(**vars(effect)), stream=True)
-                        chunks = response.aiter_bytes()
-                    elif isinstance(effect, Pause):
-                        await response.aclose()
-                        await asyncio.sleep(effect.seconds)
-                    else:
-                        outcome = await anext(chunks, None)
-                except httpx.RequestError as error:
-                    outcome = error
-        finally:
-            await response.aclose()
+        async with self._pool().lend() as client:
+            response = httpx.Response(204)
+            outcome: Any = None
+            try:
+                while not isinstance(effect := _advance(operation, outcome), StopIteration):
+                    outcome = None
+                    if isinstance(effect, Emit):
+                        yield effect.value
+                        continue
+                    try:
+                        if isinstance(effect, Open):
+                            await response.aclose()
+                            response = outcome = await client.send(client.build_request(**vars(effect)), stream=True)
+                            chunks = response.aiter_bytes()
+                        elif isinstance(effect, Pause):
+                            await response.aclose()
+                            await asyncio.sleep(effect.seconds)
+                        else:
+                            outcome = await anext(chunks, None)
+                    except httpx.RequestError as error:
+                        outcome = error
+            finally:
+                await response.aclose()
 
     async def close(self) -> None:
-        if client := self._clients.pop(asyncio.get_running_loop(), None):
-            await client.aclose()
+        if pool := self._pools.pop(asyncio.get_running_loop(), None):
+            await pool.aclose()
 
-    def _client(self) -> httpx.AsyncClient:
+    def _pool(self) -> Connections:
         loop = asyncio.get_running_loop()
-        if loop not in self._clients:
-            for other in list(self._clients):
+        if loop not in self._pools:
+            for other in list(self._pools):
                 if other.is_closed():
-                    self._clients.pop(other, None)
-            self._clients[loop] = self._gateway.async_client()
-        return self._clients[loop]
+                    self._pools.pop(other, None)
+            self._pools[loop] = Connections(self._gateway)
+        return self._pools[loop]

@@ -50,12 +50,16 @@ class Handler:
         self._annotation = Any if first is None else first.annotation
         self._globals = getattr(getattr(kinds[1], "func", kinds[1]), "__globals__", {})
 
-    def data_of(self, event: Event) -> Any:
-        """The message's data as the handler's annotation describes it. A name in that may be defined after it."""
+    @functools.cached_property
+    def _data_type(self) -> Any:
+        """Resolved at the first call, because a name in the annotation may be defined after the handler."""
         holder = type("Holder", (), {"__annotations__": {"data": self._annotation}})
-        annotation = typing.get_type_hints(holder, self._globals, {}, include_extras=True)["data"]
+        return typing.get_type_hints(holder, self._globals, {}, include_extras=True)["data"]
+
+    def data_of(self, event: Event) -> Any:
+        """The message's data as the handler's annotation describes it."""
         try:
-            return from_plain(data_in(event), annotation)
+            return from_plain(data_in(event), self._data_type)
         except MeshError as error:
             raise Unstorable from error
 
@@ -231,10 +235,10 @@ async def _send_part(attempt: Attempt, index: int, part: Any) -> None:
 
 
 async def _post_part(attempt: Attempt, index: int, body: bytes, headers: dict[str, str]) -> None:
-    path = f"{attempt.channel.path}/parts?index={index}"
+    url = attempt.connections.url_of(f"{attempt.channel.path}/parts?index={index}")
     while not attempt.is_over:
         try:
-            response = await attempt.client.post(path, content=body, headers=headers)
+            response = await attempt.connections.post(url, content=body, headers=headers)
             if response.status_code == 204:
                 return
             if response.status_code != 410 and not is_outage(response.status_code):

@@ -7,6 +7,7 @@ import re
 import ssl
 from collections.abc import Mapping
 from datetime import datetime, timedelta, timezone
+from http.cookiejar import CookieJar
 from typing import Any, Literal, TypeAlias, TypedDict
 from urllib.parse import quote, urlencode
 
@@ -90,9 +91,9 @@ class Gateway:
         """A new client, which the caller closes."""
         return httpx.Client(**self._settings)
 
-    def async_client(self) -> httpx.AsyncClient:
+    def async_client(self, cookies: CookieJar) -> httpx.AsyncClient:
         """A new client for one event loop, which the caller closes."""
-        return httpx.AsyncClient(**self._settings)
+        return httpx.AsyncClient(**self._settings, cookies=cookies)
 
 
 def error_in(response: httpx.Response) -> MeshError:

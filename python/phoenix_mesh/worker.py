@@ -11,6 +11,7 @@ import httpx
 
 from ._attempt import Attempt, Event, Frame
 from ._channel import is_outage, log
+from ._connections import Connections
 from ._frames import Handler, start_frame
 from ._http import Duration, Gateway, Verify, error_in, milliseconds, query_of, segment
 from ._loop import Quiet
@@ -107,8 +108,8 @@ class Worker:
             )
         streams = [name for name, handler in self._handlers.items() if handler.is_stream]
         path = f"{self._path}&{query_of({'commands': True, 'type': list(self._handlers), 'stream': streams})}"
-        async with self._gateway.async_client() as client:
-            self._serving = _Serving(self._gateway, client, path, self._handlers, self._concurrency)
+        async with contextlib.aclosing(Connections(self._gateway)) as connections:
+            self._serving = _Serving(self._gateway, connections, path, self._handlers, self._concurrency)
             self._serving.stop(self._stops)
             try:
                 await self._serving.run(self._drain_seconds)
@@ -126,12 +127,12 @@ class _Serving:
     """One run of a worker, on one event loop."""
 
     def __init__(
-        self, gateway: Gateway, client: httpx.AsyncClient, path: str, handlers: dict[str, Handler], concurrency: int
+        self, gateway: Gateway, connections: Connections, path: str, handlers: dict[str, Handler], concurrency: int
     ) -> None:
         self.loop = asyncio.get_running_loop()
         self._gateway = gateway
-        self._client = client
-        self._path = path
+        self._connections = connections
+        self._url = connections.url_of(path)
         self._handlers = handlers
         self._pull_count = min(concurrency, _MAX_PULLS)
         self._slots = Slots(concurrency)
@@ -200,7 +201,7 @@ class _Serving:
 
     async def _pull(self) -> Event | None:
         try:
-            response = await self._client.post(self._path, headers=_PULL, timeout=httpx.Timeout(15, connect=2))
+            response = await self._connections.post(self._url, headers=_PULL, timeout=httpx.Timeout(15, connect=2))
             if response.status_code in (200, 204):
                 pulled: Event | None = response.json() if response.status_code == 200 else None
                 self._has_pulled, self._problem = True, None
@@ -229,7 +230,7 @@ class _Serving:
         def start(frame: Frame, event: Event) -> None:
             start_frame(frame, event, handler, job)
 
-        attempt = Attempt(pulled, self._client, self._slots, self._quiet, start)
+        attempt = Attempt(pulled, self._connections, self._slots, self._quiet, start)
         job = AsyncJob(attempt) if handler.is_async else Job(attempt)
         if self._stopping.done():
             attempt.leave("drain")
