@@ -12,7 +12,7 @@ const SLOTS = 64
 const load = (contender: string, seconds: NonNullable<Job['seconds']>): Job =>
   timed(contender, 'replicated-jobs', { inFlight: 256, size: SLOTS, messages: 256, warmUp: 256, seconds })
 const common = { runs: 3, unit: 'jobs/s', measure: measurePair, value: rate }
-const plain = load('http-worker', { warmUp: 6, measured: 2 })
+const plain = load('http-worker', { warmUp: 4, measured: 1 })
 
 export const httpWorkers: readonly Case[] = [
   {
@@ -29,7 +29,7 @@ export const httpWorkers: readonly Case[] = [
     ...common,
     name: 'http-workers-python',
     lacks: missingPython(),
-    ours: load('python-worker', { warmUp: 3, measured: 2 }),
+    ours: load('python-worker', { warmUp: 2, measured: 2 }),
     against: [{ name: '200-per-s', limit: 200, atLeast: 1 }]
   }
 ]

@@ -85,6 +85,7 @@ export const BOUNDS: Tables = {
     ['replicated-waits-worker-cpu/no-jobs', 'Idle CPU time of the worker with those jobs', NO_JOBS],
     ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
   ],
+  workers: [['http-workers-plain/0.2.0', 'Jobs through a plain HTTP worker', 'Release 0.2.0']],
   limits: [
     ['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants'],
     ['replicated-limits-unused-jobs/release', 'Jobs without a tenant or a limit', EARLIER],
@@ -122,6 +123,7 @@ export const RELEASE: Tables = {
 
 /** Figures without a baseline. */
 export const FIGURES: Tables = {
+  python: [['http-workers-python/200-per-s', 'Jobs through one worker on the Python package', '']],
   recovery: [
     ['consensus-failover/1500-ms', 'From killing a Raft leader to the next write', ''],
     ['recovery-100000/limit', 'Start of a node with 100,000 undelivered durable messages', ''],
