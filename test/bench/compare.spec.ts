@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { type Case, job, latestRelease, rate } from '../../scripts/bench/cases/types.ts'
 import { Comparison } from '../../scripts/bench/harness/compare.ts'
 import { measureInSlices } from '../../scripts/bench/harness/pair.ts'
+import { measureSolosInSlices } from '../../scripts/bench/harness/solo.ts'
 
 describe('the comparison with the latest release', () => {
   const ours = job({ contender: 'ours', pattern: 'requests', messages: 100 })
@@ -37,6 +38,51 @@ describe('the comparison with the latest release', () => {
       ]
     )
     assert.deepEqual(first, ['ours', 'release', 'ours'])
+  })
+
+  const plain: Case = {
+    name: 'case',
+    unit: 'requests/s',
+    measure: async ({ messages }) => measured(messages),
+    value: rate,
+    ours,
+    against: []
+  }
+
+  it('counts a difference under 10 % as level, but not against a limit or a higher goal', async () => {
+    const peer = (messages: number) => ({ job: { ...ours, messages } })
+    const goals = [
+      [{ ...peer(109), atLeast: 1 }, true],
+      [{ ...peer(111), atLeast: 1 }, false],
+      [{ ...peer(92), atMost: 1 }, true],
+      [{ ...peer(90), atMost: 1 }, false],
+      [{ ...peer(51), atLeast: 2 }, false],
+      [{ name: 'limit', limit: 101, atLeast: 1 }, false]
+    ] as const
+    const rows = await new Comparison(() => {}).compare({ ...plain, against: goals.map(([against]) => against) }, pace)
+    assert.deepEqual(
+      rows.map(({ met }) => met),
+      goals.map(([, met]) => met)
+    )
+  })
+
+  it('measures a pair once for all cases that share it', async () => {
+    let runs = 0
+    const measureBoth: Case['measureBoth'] = async () => [measured(++runs), measured(1)]
+    const comparison = new Comparison(() => {})
+    for (const name of ['heap', 'cpu'])
+      await comparison.compare({ ...plain, name, measureBoth, against: [latestRelease(plain)] }, pace)
+    assert.equal(runs, pace.runs)
+  })
+
+  it('divides the proposals of both versions into slices [slow]', async function () {
+    if (process.platform !== 'linux') this.skip()
+    this.timeout(120_000)
+    const proposals = { ...ours, pattern: 'consensus-lone' } as const
+    for (const { messages, p50, peakMiB } of await measureSolosInSlices(proposals, proposals)) {
+      assert.equal(messages, 100)
+      assert.ok(p50! > 0 && peakMiB > 0, `p50 ${p50}, ${peakMiB} MiB`)
+    }
   })
 
   it('gives both versions the same number of messages [slow]', async function () {

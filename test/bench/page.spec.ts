@@ -12,7 +12,7 @@ import { writeDocuments } from '../../scripts/bench/report/documents.ts'
 import { renderPage, renderReadme, tabledCases } from '../../scripts/bench/report/page.ts'
 import { newResults, type Results } from '../../scripts/bench/report/results.ts'
 import { caseOf } from '../../scripts/bench/report/standings.ts'
-import { ALL_ROWS, SIDE_BY_SIDE } from '../../scripts/bench/report/tables.ts'
+import { ALL_ROWS, LIKE_FOR_LIKE, SIDE_BY_SIDE } from '../../scripts/bench/report/tables.ts'
 import { rows } from '../kit/markdown.ts'
 
 describe('the generated tables of docs/speed.md', () => {
@@ -96,11 +96,44 @@ describe('the generated tables of docs/speed.md', () => {
     )
   })
 
+  it('show three Restate nodes beside the best peer, and once if they are the best', () => {
+    const peers = (ratio: number): string[] => {
+      const steps = [
+        { ...row, case: 'replicated-steps/restate-3' },
+        { ...row, case: 'replicated-steps/restate-1', ratio }
+      ]
+      assert.match(renderChart(steps), /Restate, three nodes/)
+      return headlines(renderReadme(readme, { ...results, rows: steps })).map((cells) => cells[2]!)
+    }
+    assert.deepEqual(peers(2), ['Restate, three nodes: 2,000', 'Restate, one node: 2,000'])
+    assert.deepEqual(peers(9), ['Restate, three nodes: 2,000'])
+  })
+
+  it('mark a difference under 10 % as level', () => {
+    const level = { ...results, rows: [{ ...row, case: 'peer-requests/nats', ratio: 0.95 }] }
+    assert.match(renderPage(page, level), /\| 0\.95 \(.*\), level \|/)
+    assert.match(renderReadme(readme, level), /\| 0\.95, level \|/)
+    assert.match(renderChart(level.rows), /<rect class="level"/)
+  })
+
+  it('keep the other peers of a case when its first peer is missing', () => {
+    const text = renderPage(page, {
+      ...results,
+      rows: sideBySide.slice(1),
+      missing: { 'peer-requests/nats': 'skipped: needs x' }
+    })
+    assert(text.includes('| Requests | skipped: needs x | NATS over TLS |'))
+    assert(text.includes('| Requests | 12,300 messages/s (9,000–15,000) | gRPC stream: '))
+  })
+
   it('are repeated in the README for every measured comparison with another system', () => {
     const compared = new Set(Object.values(SIDE_BY_SIDE).flatMap((table) => table.map(([id]) => caseOf(id))))
     for (const [, name] of page.matchAll(/^\| `(.+?)` \|.*\| (?:not measured|skipped: .*?) \|/gm))
       compared.delete(name!)
-    assert.equal(headlines(readme).length, compared.size)
+    const workloads = (lines: string[][]): number => new Set(lines.map(([workload]) => workload)).size
+    assert.equal(workloads(headlines(readme)), compared.size)
+    const best = headlines(readme).filter(([, , peer]) => !peer!.startsWith(LIKE_FOR_LIKE))
+    assert.equal(workloads(best), best.length)
     for (const [workload, mesh, peer] of headlines(readme)) {
       for (const text of [`| ${workload} | ${mesh} (`, `| ${peer} (`])
         assert(page.includes(text), `docs/speed.md lacks ${text}`)

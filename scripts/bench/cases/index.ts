@@ -105,7 +105,7 @@ export const cases: readonly Case[] = [
   replicatedWaiters,
   ...replicatedSteps,
   ...replicatedWaits,
-  ...replicatedLimits,
+  replicatedLimits,
   ...httpWorkers,
   replicatedTopics,
   ...largeMeshes,

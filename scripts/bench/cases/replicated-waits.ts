@@ -1,12 +1,13 @@
 /** Benchmark cases for jobs in `ctx.waitFor()`: how soon they resume, and what they cost while they wait. */
 
-import { measureSolo } from '../harness/solo.ts'
+import { measureSolo, measureSolosTogether } from '../harness/solo.ts'
 import type { Job } from '../harness/types.ts'
 import { type Case, job, p50 } from './types.ts'
 
 /** Timeout in ms, sufficient for 100,000 jobs on a slow disk. */
 const LONG = 900_000
 const measure: Case['measure'] = (it) => measureSolo(it, LONG)
+const measureBoth: Case['measureBoth'] = (first, second) => measureSolosTogether(first, second, LONG)
 
 const lone = (contender: string): Job => job({ contender, pattern: 'replicated-waits', messages: 300, warmUp: 3_000 })
 
@@ -29,8 +30,8 @@ const parked = (size: number): Job =>
 /** These cases report different figures of the same measurement. */
 function cost(name: string, unit: string, figure: string, aim: { atMost?: number } = {}): Case {
   const value: Case['value'] = ({ extra }) => extra![`${figure} ${unit}`]!
-  const against = [{ name: 'no-jobs', job: parked(0), ...aim }]
-  return { name: `replicated-waits-${name}`, unit, measure, value, ours: parked(100_000), against }
+  const against = [{ name: 'no-jobs', job: parked(0), isPaired: true, ...aim }]
+  return { name: `replicated-waits-${name}`, unit, measure, measureBoth, value, ours: parked(100_000), against }
 }
 
 export const replicatedWaits: readonly Case[] = [

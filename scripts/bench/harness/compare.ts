@@ -71,7 +71,7 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
 export class Comparison {
   readonly #progress: (text: string) => void
   /** Failures are kept too. Measuring such a run again for the next case would hide them. */
-  readonly #measured = new Map<string, Promise<Measurement>>()
+  readonly #measured = new Map<string, Promise<unknown>>()
 
   constructor(progress: (text: string) => void) {
     this.#progress = progress
@@ -80,17 +80,18 @@ export class Comparison {
   async compare(it: Case, pace: Pace): Promise<Row[]> {
     const baselines = it.against.slice(0, pace.baselines)
     const paired = baselines.find((against) => 'job' in against && (against.isPaired ?? against.job.released))
-    if (paired === undefined || !('job' in paired) || it.measureBoth === undefined) {
+    const { measureBoth } = it
+    if (paired === undefined || !('job' in paired) || measureBoth === undefined) {
       return this.#interleaved(it, baselines, pace)
     }
     const others = baselines.filter((against) => against !== paired)
     const rows = others.length === 0 ? [] : await this.#interleaved(it, others, pace)
     const [ours, theirs]: [Measurement[], Measurement[]] = [[], []]
     for (let run = 1; run <= pace.runs; run++) {
-      this.#progress(`${it.name} against ${nameOf(paired)}, run ${run}`)
       const jobs: [Job, Job] = [paced(it.ours, pace), paced(paired.job, pace)]
-      const [our, their] =
-        run % 2 === 0 ? (await it.measureBoth(jobs[1], jobs[0])).reverse() : await it.measureBoth(...jobs)
+      const [our, their] = await this.#once(`${it.name} against ${nameOf(paired)}`, jobs, run, async () =>
+        run % 2 === 0 ? (await measureBoth(jobs[1], jobs[0])).reverse() : await measureBoth(...jobs)
+      )
       ours.push(our!)
       theirs.push(their!)
     }
@@ -112,11 +113,15 @@ export class Comparison {
   }
 
   #measure(it: Case, job: Job, run: number): Promise<Measurement> {
-    const key = JSON.stringify([job, run])
+    return this.#once(`${it.name} ${job.contender}`, [job], run, () => it.measure(job))
+  }
+
+  #once<T>(name: string, jobs: readonly Job[], run: number, measure: () => Promise<T>): Promise<T> {
+    const key = JSON.stringify([jobs, run])
     const known = this.#measured.get(key)
-    if (known !== undefined) return known
-    this.#progress(`${it.name} ${job.contender}, run ${run}`)
-    const measurement = it.measure(job)
+    if (known !== undefined) return known as Promise<T>
+    this.#progress(`${name}, run ${run}`)
+    const measurement = measure()
     this.#measured.set(key, measurement)
     return measurement
   }

@@ -9,7 +9,7 @@ const USER = process.getuid?.() === 0 ? [] : ['--map-root-user']
 /** The children of the process share its namespace, which ends with the last of them. */
 export const ISOLATED: NetworkLocation = {
   execPath: 'unshare',
-  execArgv: [...USER, '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', process.execPath]
+  execArgv: [...USER, '--net', '/bin/sh', '-c', 'ip link set lo up && exec "$@"', 'sh', process.execPath]
 }
 
 /** Names the missing prerequisite, or returns undefined if this machine can isolate a process. */

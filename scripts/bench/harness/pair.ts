@@ -12,6 +12,8 @@ const CHILD = new URL('./child.ts', import.meta.url)
 const ROUND_SECONDS = 0.2
 /** The share of the job's messages in one slice. */
 const SLICE_SHARE = 0.1
+/** The longest slice of a timed job. */
+const SLICE_SECONDS = 0.15
 
 /** The two processes of a job. */
 class Pair implements Disposable {
@@ -87,7 +89,8 @@ export async function measureInSlices(first: Job, second: Job): Promise<[Measure
   using other = new Pair(second, undefined)
   // A pair that starts first and then idles stays faster than the other, even with the same code.
   const whole = Math.min(...(await Promise.all([one.start(), other.start()])))
-  const messages = Math.max(Math.ceil(whole * SLICE_SHARE), first.seconds === undefined ? 1 : first.messages)
+  const share = Math.min(SLICE_SHARE, SLICE_SECONDS / (first.seconds?.measured ?? 1))
+  const messages = Math.max(Math.ceil(whole * share), first.seconds === undefined ? 1 : first.messages)
   const [ones, others] = await alternate(
     () => one.run(messages),
     () => other.run(messages)

@@ -28,14 +28,31 @@ export async function measureSolo(job: Job, deadline?: number): Promise<Measurem
 }
 
 /** Measures two versions of a single-process job in alternating slices, which add up to the whole job. */
-export async function measureSolosInSlices(first: Job, second: Job): Promise<[Measurement, Measurement]> {
-  const [one, other] = [acquireProcess<SoloCalls>(CHILD, first), acquireProcess<SoloCalls>(CHILD, second)]
+export function measureSolosInSlices(first: Job, second: Job): Promise<[Measurement, Measurement]> {
+  return measureBoth(first, second, (one, other) =>
+    alternate(
+      () => one.slice(1 / SLICES),
+      () => other.slice(1 / SLICES)
+    )
+  )
+}
+
+/** Measures two jobs at the same time. Both must be nearly idle while they are measured. */
+export function measureSolosTogether(first: Job, second: Job, deadline: number): Promise<[Measurement, Measurement]> {
+  return measureBoth(first, second, (one, other) => Promise.all([one.slice(1), other.slice(1)]), deadline)
+}
+
+async function measureBoth(
+  first: Job,
+  second: Job,
+  run: (one: SoloCalls, other: SoloCalls) => Promise<[Phase, Phase]>,
+  deadline?: number
+): Promise<[Measurement, Measurement]> {
+  const one = acquireProcess<SoloCalls>(CHILD, first, deadline)
+  const other = acquireProcess<SoloCalls>(CHILD, second, deadline)
   try {
     await Promise.all([one.calls.start(first), other.calls.start(second)])
-    const [ones, others] = await alternate(
-      () => one.calls.slice(1 / SLICES),
-      () => other.calls.slice(1 / SLICES)
-    )
+    const [ones, others] = await run(one.calls, other.calls)
     return await Promise.all([one.calls.finish(ones), other.calls.finish(others)])
   } finally {
     one.end()

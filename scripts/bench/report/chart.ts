@@ -1,5 +1,5 @@
 /** Draws the side-by-side results as an SVG bar chart on a logarithmic axis, with losses to the left of parity. */
-import type { Row } from '../harness/compare.ts'
+import { isLevel, type Row } from '../harness/compare.ts'
 import { rounded } from './markdown.ts'
 import { type Standing, standings } from './standings.ts'
 
@@ -22,11 +22,13 @@ text { font: 14px system-ui, -apple-system, "Segoe UI", Helvetica, Arial, sans-s
 .paper { fill: var(--paper); stroke: var(--grid) }
 .grid { stroke: var(--grid) }
 .parity { stroke: var(--ink) }
+.level { fill: var(--faint) }
 .ahead { fill: var(--ahead) }
 .behind { fill: var(--behind) }
 `
-const TITLE = 'phoenix-mesh against the best peer in each case'
-const NOTE = 'A bar to the right of 1× means that the mesh is faster or uses less memory. The axis is logarithmic.'
+const TITLE = 'phoenix-mesh against the best peer in each case, and against three Restate nodes'
+const NOTE =
+  'A bar to the right of 1× means that the mesh is faster or uses less memory. Grey is level, within 10 %. The axis is logarithmic.'
 
 export function renderChart(rows: readonly Row[]): string {
   const bars = standings(rows).sort((a, b) => b.advantage - a.advantage)
@@ -56,11 +58,12 @@ export function renderChart(rows: readonly Row[]): string {
 function bar({ measured, peer, row, advantage }: Standing, middle: number, xOf: (ratio: number) => number): string[] {
   const [parity, end] = [xOf(1), xOf(advantage)]
   const isAhead = advantage >= 1
+  const side = isAhead ? 'ahead' : 'behind'
   const box = `x="${Math.min(parity, end)}" y="${middle - BAR_HEIGHT / 2}" width="${Math.max(1, Math.abs(end - parity))}"`
   return [
     text(MARGIN, middle - 2, measured),
     text(MARGIN, middle + 13, `${rounded(row.value)} ${row.unit}; ${peer}: ${rounded(row.baseline)}`, 'class="note"'),
-    `<rect class="${isAhead ? 'ahead' : 'behind'}" ${box} height="${BAR_HEIGHT}"/>`,
+    `<rect class="${isLevel(advantage) ? 'level' : side}" ${box} height="${BAR_HEIGHT}"/>`,
     text(
       isAhead ? end + 6 : end - 6,
       middle + 5,

@@ -1,11 +1,11 @@
 /** Renders benchmark results into the marked regions of docs/speed.md and the README. */
 import { type Case, latestRelease } from '../cases/types.ts'
 import { nameOf, type Row } from '../harness/compare.ts'
-import { figure, TO_MICROSECONDS } from '../harness/table.ts'
+import { figure, levelNote, TO_MICROSECONDS } from '../harness/table.ts'
 import { markdown, rounded, withRegions } from './markdown.ts'
 import type { Results } from './results.ts'
 import { caseOf, standings } from './standings.ts'
-import { ALL_ROWS, BOUNDS, COSTS, FIGURES, RELEASE, SIDE_BY_SIDE, type TableRow } from './tables.ts'
+import { ALL_ROWS, BOUNDS, COSTS, FIGURES, MEASURED_LAST, RELEASE, SIDE_BY_SIDE, type TableRow } from './tables.ts'
 
 /** The columns of a kind of table, after the case's name and what it measures. */
 interface Layout {
@@ -29,21 +29,25 @@ const COST_LAYOUT: Layout = { head: ['Compared with', 'Ratio'], cells: (row, bas
 const RELEASE_LAYOUT: Layout = { head: ['Ratio'], cells: (row) => [ratioOf(row)] }
 const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)] }
 
-/** The cases that the page shows, each with only the baselines that it shows. */
+/** The cases that the page shows, each with only the baselines that it shows, in the order of the run. */
 export function tabledCases(cases: readonly Case[]): Case[] {
   const ids = new Set(ALL_ROWS.map(([id]) => id))
-  return cases.flatMap((it) => {
-    const release = it.against.some((baseline) => nameOf(baseline) === 'release') ? [] : [latestRelease(it)]
-    const against = [...it.against, ...release].filter((baseline) => ids.has(`${it.name}/${nameOf(baseline)}`))
-    return against.length === 0 ? [] : [{ ...it, against }]
-  })
+  const rank = ({ name }: Case): number => MEASURED_LAST.findIndex((table) => table.some(([id]) => caseOf(id) === name))
+  return cases
+    .toSorted((a, b) => rank(a) - rank(b))
+    .flatMap((it) => {
+      const release = it.against.some((baseline) => nameOf(baseline) === 'release') ? [] : [latestRelease(it)]
+      const against = [...it.against, ...release].filter((baseline) => ids.has(`${it.name}/${nameOf(baseline)}`))
+      return against.length === 0 ? [] : [{ ...it, against }]
+    })
 }
 
 /** Replaces every generated region of docs/speed.md. Throws if a marker is missing. */
 export function renderPage(page: string, results: Results): string {
   const regions: Record<string, string> = {
     run: runTable(results),
-    chart: '![The ratio of the mesh to the best peer in each case. The tables below have the figures.](speed.svg)'
+    chart:
+      '![The ratio of the mesh to the best peer in each case, and to three Restate nodes. The tables below have the figures.](speed.svg)'
   }
   for (const [tables, layout] of [
     [SIDE_BY_SIDE, SIDE_BY_SIDE_LAYOUT],
@@ -65,10 +69,10 @@ export function renderReadme(readme: string, { rows }: Results): string {
       measured,
       `${rounded(row.value)} ${row.unit}`,
       `${peer}: ${rounded(row.baseline)}`,
-      advantage.toFixed(2)
+      `${advantage.toFixed(2)}${levelNote(row)}`
     ])
   return withRegions(readme, {
-    headlines: markdown(['Workload', 'phoenix-mesh', 'Best peer measured', 'Factor'], lines)
+    headlines: markdown(['Workload', 'phoenix-mesh', 'Peer', 'Factor'], lines)
   })
 }
 
@@ -79,15 +83,21 @@ function runTable({ command, runs, hardware, software, seconds }: Results): stri
   )
 }
 
-/** A case with several baselines shows its own cells once, in its first row. */
+/** A case with several baselines shows its own cells once, in its first measured row. */
 function renderTable(table: readonly TableRow[], layout: Layout, { rows, missing }: Results): string {
-  const lines = table.map(([id, measured, baseline], i) => {
+  const shown = new Set<string>()
+  const lines = table.map(([id, measured, baseline]) => {
     const name = caseOf(id)
     const row = rows.find((each) => each.case === id)
-    const cells = row === undefined ? [missing[name] ?? 'not measured'] : layout.cells(row, baseline)
+    const cells =
+      row === undefined
+        ? [missing[id] ?? missing[name] ?? 'not measured', layout === SIDE_BY_SIDE_LAYOUT ? baseline : '']
+        : layout.cells(row, baseline)
     const line = [`\`${name}\``, measured, ...layout.head.map((_, column) => cells[column] ?? '')]
-    const continues = row !== undefined && i > 0 && caseOf(table[i - 1]![0]) === name
-    return continues ? line.fill('', 0, 3) : line
+    if (row === undefined) return line
+    if (shown.has(name)) line.fill('', 0, 3)
+    shown.add(name)
+    return line
   })
   return markdown(['Case', 'Measures', ...layout.head], lines)
 }
@@ -101,9 +111,10 @@ function resultOf(row: Row): string {
 }
 
 /** The row's ratio, and the range of the ratios within each run. */
-function ratioOf({ ratio, samples }: Row): string {
+function ratioOf(row: Row): string {
+  const { ratio, samples } = row
   const ratios = samples.value.map((value, run) => value / samples.baseline[run]!)
-  return `${figure(ratio)} ${range(ratios, figure)}`
+  return `${figure(ratio)} ${range(ratios, figure)}${levelNote(row)}`
 }
 
 function both(pair: Row['p99'], scale: number): string {

@@ -1,6 +1,6 @@
-/** Reduces each side-by-side case to one comparison: the mesh against its best peer. */
+/** Reduces each side-by-side case to the mesh against its best peer, and against a like-for-like peer. */
 import type { Row } from '../harness/compare.ts'
-import { SIDE_BY_SIDE, type TableRow } from './tables.ts'
+import { LIKE_FOR_LIKE, SIDE_BY_SIDE, type TableRow } from './tables.ts'
 
 export interface Standing {
   readonly name: string
@@ -19,12 +19,15 @@ export function standings(
   table: readonly TableRow[] = Object.values(SIDE_BY_SIDE).flat()
 ): Standing[] {
   const best = new Map<string, Standing>()
+  const alike: Standing[] = []
   for (const [id, measured, peer] of table) {
     const row = rows.find((each) => each.case === id)
     if (row === undefined || !(row.ratio > 0 && Number.isFinite(row.ratio))) continue
     const name = caseOf(id)
     const advantage = row.unit.endsWith('/s') ? row.ratio : 1 / row.ratio
-    if (advantage < (best.get(name)?.advantage ?? Infinity)) best.set(name, { name, measured, peer, row, advantage })
+    const standing = { name, measured, peer, row, advantage }
+    if (advantage < (best.get(name)?.advantage ?? Infinity)) best.set(name, standing)
+    if (peer === LIKE_FOR_LIKE) alike.push(standing)
   }
-  return [...best.values()]
+  return [...new Set([...best.values(), ...alike])]
 }

@@ -10,10 +10,11 @@ export const DOCUMENTED_RUNS = 3
 const NATS = 'NATS over TLS'
 const GRPC = 'gRPC stream'
 const ZEROMQ = 'ZeroMQ CURVE'
-const DBOS = 'DBOS on PostgreSQL'
+/** It replicates and syncs as the mesh does, so the chart and the README show it even if a single server is faster. */
+export const LIKE_FOR_LIKE = 'Restate, three nodes'
+const STEP_PEERS = { 'restate-3': LIKE_FOR_LIKE, 'restate-1': 'Restate, one node', dbos: 'DBOS on PostgreSQL' }
 const PLAIN_JOB = 'From `send()` to a handler'
 const NO_JOBS = 'Without them'
-const EARLIER = 'An earlier version'
 const LIBP2P = { libp2p: 'Stock libp2p', 'libp2p-deduplicated': 'libp2p, deduplicated' }
 const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'JetStream, synced' }
 
@@ -54,8 +55,9 @@ export const SIDE_BY_SIDE: Tables = {
     ['consensus-reads-etcd/etcd', 'Linearizable reads', 'etcd']
   ],
   steps: [
-    ['replicated-steps/dbos', 'Steps of jobs', DBOS],
-    ['replicated-steps-lone/dbos', 'One step at a time', DBOS]
+    ...against('replicated-steps', 'Steps of jobs', STEP_PEERS),
+    ...against('replicated-steps-lone', 'One step at a time', STEP_PEERS),
+    ...against('replicated-job-lone', 'One empty job, from `send()` to its result', STEP_PEERS)
   ]
 }
 
@@ -86,11 +88,7 @@ export const BOUNDS: Tables = {
     ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
   ],
   workers: [['http-workers-plain/0.2.0', 'Jobs through a plain HTTP worker', 'Release 0.2.0']],
-  limits: [
-    ['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants'],
-    ['replicated-limits-unused-jobs/release', 'Jobs without a tenant or a limit', EARLIER],
-    ['replicated-limits-unused-steps/release', 'Steps without `uses` or a budget', EARLIER]
-  ]
+  limits: [['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants']]
 }
 
 /** The mesh with an option against the mesh without it. These show only the ratio, so that no rate stands twice. */
@@ -108,7 +106,8 @@ export const COSTS: Tables = {
 const AGAINST_RELEASE = [
   ...['peer-one-way', 'peer-acknowledged', 'peer-durable', 'peer-requests', 'peer-lone-warm', 'peer-publish'],
   ...['agent-fan-out', 'agent-tokens', 'agent-map-60k', 'replicated-jobs', 'replicated-topics'],
-  ...['consensus-etcd', 'consensus-lone-etcd', 'consensus-reads-etcd']
+  ...['consensus-etcd', 'consensus-lone-etcd', 'consensus-reads-etcd'],
+  ...['replicated-steps', 'replicated-steps-lone', 'replicated-job-lone']
 ]
 
 /** The working tree against the latest release, in the same run. */
@@ -140,6 +139,14 @@ export const ALL_ROWS: readonly TableRow[] = Object.values({
   ...RELEASE,
   ...FIGURES
 }).flat()
+
+/** A run ends with these tables, so one that `--minutes` cuts short still has the README's rows. */
+export const MEASURED_LAST: readonly (readonly TableRow[])[] = [
+  BOUNDS['overhead']!,
+  COSTS['options']!,
+  BOUNDS['limits']!,
+  BOUNDS['waits']!
+]
 
 /** The documented run divides the operations of these long cases. */
 export const DIVISORS: Readonly<Record<string, number>> = {

@@ -1,4 +1,5 @@
 /** Entry point of a forked process that runs one member of the control plane. */
+import { flushCompileCache } from 'node:module'
 import { createNode, type Node, type NodeOptions } from '../../../../src/index.ts'
 import { saveProfile, startProfile } from '../../harness/profile.ts'
 import { serveCalls } from '../../harness/serve-calls.ts'
@@ -26,6 +27,8 @@ serveCalls<VoterCalls>({
 
   async start(options) {
     node = await createNode(options)
+    // The node has loaded further modules.
+    flushCompileCache()
     return { peer: String(node.peerId), address: String(node.multiaddrs[0]) }
   },
 

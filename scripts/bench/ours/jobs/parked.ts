@@ -28,11 +28,11 @@ export async function untilParked(node: Node, count: number): Promise<void> {
 }
 
 /** `size` jobs wait. The processes settle for `seconds.warmUp`, and then idle for `seconds.measured`. */
-export const parkedJobs: Solo = async ({ size, warmUp, inFlight, bytes, seconds: idle }) => {
-  await using plane = await ControlPlane.start(JOBS_GROUP)
-  await using node = await joinAsClient('producer', plane.addresses)
+export const parkedJobs: Solo = async ({ size, warmUp, inFlight, bytes, seconds: idle }, schedule) => {
   const worker = new Forked<WorkerCalls>(WORKER)
   using _ = { [Symbol.dispose]: () => worker.end() }
+  await using plane = await ControlPlane.start(JOBS_GROUP)
+  await using node = await joinAsClient('producer', plane.addresses)
   await worker.calls.start(plane.addresses, inFlight)
   const producer = await node.agent('producer')
   const payload = payloads(bytes)
@@ -60,14 +60,18 @@ export const parkedJobs: Solo = async ({ size, warmUp, inFlight, bytes, seconds:
   const processes = [worker, ...plane.voters]
   const memory = () => Promise.all(processes.map(({ calls }) => calls.held()))
   const cpuMs = () => Promise.all(processes.map(({ calls }) => calls.cpuMs()))
-  // Without this collection, the garbage of the submissions would count as idle CPU time.
-  await memory()
-  await delay(idle!.warmUp * 1_000)
-  const before = await cpuMs()
-  const watch = new Stopwatch([worker.pid, ...plane.pids])
-  await delay(idle!.measured * 1_000)
-  const { seconds, cpuSeconds } = watch
-  const [workerCpu, ...voterCpu] = (await cpuMs()).map((ms, i) => (ms - before[i]!) / seconds)
+  const idled = await schedule(async () => {
+    // Without this collection, the garbage of the submissions would count as idle CPU time.
+    await memory()
+    await delay(idle!.warmUp * 1_000)
+    const before = await cpuMs()
+    const watch = new Stopwatch([worker.pid, ...plane.pids])
+    await delay(idle!.measured * 1_000)
+    const { seconds, cpuSeconds } = watch
+    const [workerCpu, ...voterCpu] = (await cpuMs()).map((ms, i) => (ms - before[i]!) / seconds)
+    const extra = { 'worker CPU ms per s': workerCpu!, 'voter CPU ms per s': Math.max(...voterCpu) }
+    return { messages: Math.max(size, 1), seconds, cpuSeconds, extra }
+  })
   const [workerMemory, ...voterMemory] = await memory()
 
   await untilParked(node, size)
@@ -76,10 +80,9 @@ export const parkedJobs: Solo = async ({ size, warmUp, inFlight, bytes, seconds:
     'worker heap MB': workerMemory!.heap / MB,
     'voter heap MB': Math.max(...voterMemory.map(({ heap }) => heap)) / MB,
     'voter resident MB': Math.max(...voterMemory.map(({ resident }) => resident)) / MB,
-    'worker CPU ms per s': workerCpu!,
-    'voter CPU ms per s': Math.max(...voterCpu),
+    ...idled.extra,
     'parking s': parkingSeconds
   }
   const peakMiB = processes.reduce((sum, { pid }) => sum + peakMiBOf(pid), 0)
-  return { messages: Math.max(size, 1), seconds, cpuSeconds, peakMiB, extra }
+  return { ...idled, peakMiB, extra }
 }

@@ -3,17 +3,19 @@ import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
 import type { Node, Receiver } from '../../../../src/index.ts'
 import { poll } from '../../harness/poll.ts'
 import { profileName } from '../../harness/profile.ts'
-import type { Contender, Job } from '../../harness/types.ts'
+import type { Contender } from '../../harness/types.ts'
 import { counter, oneWay } from '../../workloads/load.ts'
 import { ControlPlane, joinAsClient } from '../control-plane/control-plane.ts'
 
 const OPTIONS = { durable: 'replicated' } as const
 
-const contenderOf = (handlerOf: (count: (data: unknown) => unknown, job: Job) => Receiver): Contender => ({
+export const throughput: Contender = {
   async receive(job, tally) {
     const plane = await ControlPlane.start(JOBS_GROUP)
     const node = await joinAsClient('worker', plane.addresses)
-    await node.agent('worker', { receive: [handlerOf(counter(job, tally), job), { concurrency: job.inFlight }] })
+    const count = counter(job, tally)
+    const handler: Receiver = ({ data }) => void count(data)
+    await node.agent('worker', { receive: [handler, { concurrency: job.inFlight }] })
     return {
       address: JSON.stringify(plane.addresses),
       processes: plane.pids,
@@ -34,20 +36,7 @@ const contenderOf = (handlerOf: (count: (data: unknown) => unknown, job: Job) =>
       close: () => node.stop({ drain: false })
     }
   }
-})
-
-export const throughput: Contender = contenderOf(
-  (count) =>
-    ({ data }) =>
-      void count(data)
-)
-
-/** Each job passes its data through `size` steps. */
-export const withSteps: Contender = contenderOf((count, { size }) => async ({ data }, ctx) => {
-  let value = data
-  for (let i = 0; i < size; i++) value = await ctx.step(`step-${i}`, () => value)
-  count(value)
-})
+}
 
 export async function haveAllSucceeded(node: Node): Promise<boolean> {
   const counts = await node.jobs.counts()
