@@ -265,9 +265,10 @@ export class RequestResponse implements LinkHandler {
       message.carry(values(call.reader))
     } else if ((flags & RequestFlag.movable) !== 0) call.moves = this.#moves
     calls.server.add(call)
-    if (timeout !== 0) this.#timerQueue.add(call)
     this.#serve(call)
-    if (!call.finished && !calls.reporting) this.#scheduleReport(link, calls)
+    if (call.finished) return isSpent
+    if (timeout !== 0) this.#timerQueue.add(call)
+    if (!calls.reporting) this.#scheduleReport(link, calls)
     return isSpent
   }
 
