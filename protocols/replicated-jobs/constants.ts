@@ -30,6 +30,8 @@ export const MAX_FLOWS = 10_000
 export const MAX_WAITS = 256
 /** How long the leader holds a poll that has no news. */
 export const POLL_MS = 5_000
+/** How long it holds a first `poll` with `mayHold`. */
+export const FIRST_POLL_MS = 20
 /** What a job is charged in addition to its bytes, and in version 1 also a part of progress. It bounds their number. */
 export const RECORD_OVERHEAD = 1_024
 /** What a part takes in memory and on disk, besides its bytes and its job's id. */

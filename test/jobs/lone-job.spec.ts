@@ -43,6 +43,17 @@ describe('a lone job', () => {
     assert.equal(reads.callCount(), 1)
   })
 
+  it('does not wait behind the first polls for many unfinished jobs', async () => {
+    await using kit = await jobsMesh()
+    const { id } = await kit.front.send('worker', 1, REPLICATED)
+    const calls = mock.method(CallChannel.prototype, 'call').mock
+    for (let i = 0; i < 300; i++) kit.jobs.result('worker', id).catch(() => {})
+    const from = kit.mesh.now
+    await kit.jobs.get('worker', id)
+    assert.ok(kit.mesh.now - from < 20)
+    assert.equal(calls.calls.filter(({ arguments: [, { mayHold }] }) => mayHold).length, 256)
+  })
+
   it('names its state when a short wait for its result times out', async () => {
     await using kit = await jobsMesh()
     const { id } = await kit.front.send('worker', 1, REPLICATED)

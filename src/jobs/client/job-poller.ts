@@ -2,12 +2,12 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { encodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
-import { MAX_WAITS, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
+import { FIRST_POLL_MS, MAX_WAITS, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, PollReply, Wait } from '../../../protocols/replicated-jobs/messages.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
+import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import { isFinished, SKIP_PROGRESS, seenOf } from '../records.ts'
 
@@ -20,6 +20,8 @@ const MAX_OPEN_GROUPS = 768
 const MAX_OPEN_POLLS = 4_096
 /** How long a leader without the call `wait` is not asked for it again. */
 const UNSUPPORTED_MS = 60_000
+/** With a shorter timeout, a first poll is not held. The timeout's error names the state that it has returned. */
+const MIN_HELD_TIMEOUT_MS = 1_000
 
 interface Waiter extends Wait {
   isWanted(): boolean
@@ -54,8 +56,9 @@ export class JobPoller {
     this.#client = client
   }
 
-  /** `call` has `seen`. `late` makes the error for a timeout during which the leader has answered. */
+  /** `late` makes the error for a timeout during which the leader has answered. */
   poll(call: PollCall, { timeout, signal }: WaitOptions, late?: () => MeshError): Promise<PollReply> {
+    if (call.seen === undefined) return this.#first(call, timeout ?? DEFAULT_TIMEOUT_MS, signal)
     let isWanted = !signal?.aborted
     let isReachable = true
     const reached = (hasAnswered: boolean): boolean => (isReachable = hasAnswered)
@@ -63,6 +66,16 @@ export class JobPoller {
     const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
     const reply = this.#poll(call, () => isWanted, reached)
     return withDeadline(reply, this.#clock, bounds, timedOut).finally(() => (isWanted = false))
+  }
+
+  /** A wait for a result lets the leader hold its first call briefly, so that a quick job needs no second one. */
+  #first(call: PollCall, timeout: number, signal: WaitOptions['signal']): Promise<PollReply> {
+    const mayHold = call.after === undefined && timeout >= MIN_HELD_TIMEOUT_MS && this.#held < MAX_HELD
+    if (!mayHold) return this.#client.call(call, { timeout, signal })
+    this.#held++
+    return this.#client
+      .call<PollReply>({ mayHold, ...call }, { timeout, signal, wait: FIRST_POLL_MS })
+      .finally(() => this.#held--)
   }
 
   /** `reached` is told whether the leader answers meanwhile. The reply may have no news. */

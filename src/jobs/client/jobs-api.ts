@@ -186,10 +186,8 @@ export class JobsApi implements TurnJobs {
         new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues.`, {
           details: { agent, id }
         })
-      // A timeout must find the first reply there, because its error names the job's state.
-      const mayHold = after === undefined && left >= MIN_HELD_TIMEOUT_MS
       const reply = await this.#poll(
-        { op: 'poll', agent, id, after, seen, pauses: true, mayHold },
+        { op: 'poll', agent, id, after, seen, pauses: true },
         { timeout: left, signal },
         late
       )
@@ -481,7 +479,6 @@ export class JobsApi implements TurnJobs {
 
   /** `late` makes the error for a timeout during which the leader has answered. */
   #poll(call: PollCall, options: WaitOptions, late?: () => MeshError): Promise<PollReply> {
-    if (call.seen === undefined) return this.#call(call, options)
     return this.#components.poller.poll(this.#withActor(call), options, late)
   }
 
@@ -517,9 +514,6 @@ export class JobsApi implements TurnJobs {
 }
 
 /** Waits for news of a job. With `after`, any new part or state is news; otherwise only the end. */
-/** With a shorter timeout, the first poll for a result is answered at once. */
-const MIN_HELD_TIMEOUT_MS = 1_000
-
 type Poll = (after: number | undefined) => Promise<PollReply & { record: WireRecord }>
 
 type ControlCall = CallOf<'cancel' | 'retry' | 'restart' | 'extend'>

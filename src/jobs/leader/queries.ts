@@ -4,7 +4,7 @@ import { rootTrace } from '../../../protocols/envelope/message/message-trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import { decodeWaits } from '../../../protocols/replicated-jobs/call-codec.ts'
-import { NEVER, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
+import { FIRST_POLL_MS, NEVER, POLL_MS } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, type JobAttempt } from '../../../protocols/replicated-jobs/history.ts'
 import {
   type Actor,
@@ -53,8 +53,6 @@ interface Check {
 const LIST_RECORDS = 100
 const PAGE_GROUPS = 500
 const LISTED_VALUE_BYTES = 4_096
-/** How long the first poll for a result waits for the end of a quick job. */
-const FIRST_POLL_MS = 20
 const JUST_SUCCEEDED_MS = 100
 const POLL_PARTS = 1_024
 const POLL_BYTES = 1_048_576
