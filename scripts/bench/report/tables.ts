@@ -128,6 +128,7 @@ export const FIGURES: Tables = {
     ['recovery-100000/limit', 'Start of a node with 100,000 undelivered durable messages', ''],
     ['replicated-backlog-1m-memory/600-MB', 'Peak memory of a voter with a million waiting jobs', ''],
     ['replicated-backlog-1m-failover/3-s', 'From killing their leader to the next job', ''],
+    ['replicated-backlog-1m-search/1-s', 'Finding one of them by id prefix', ''],
     ['replicated-backlog-1m-replace/alone', 'Replacing one of their voters by an empty node', '']
   ]
 }
