@@ -10,8 +10,6 @@ import { encodeManifest, isLogPath, isMarkerPath, isSmallPath, MANIFEST_PATH, ty
 
 /** While a consensus member writes, the manifest is replaced this often, so that an earlier copy of it is outdated. */
 const RENEW_INTERVAL_MS = 1_000
-/** Replacing it takes two syncs. After a pause they wait this long, so that they do not delay a job's next commits. */
-const RENEW_DELAY_MS = 50
 
 const ignore = (): void => {}
 
@@ -84,18 +82,22 @@ export class TrackedFolder {
     return this.#queued
   }
 
-  /** Call after each write to the store. Replaces the manifest soon, and then at most once per interval. */
+  /** Call after each write to the store. Replaces the manifest at once, and then at most once per interval. */
   written(clock: Clock, name: string, syncedBytes: number): void {
     this.#lastWritten = name
     this.#syncedBytes = syncedBytes
-    this.#stale = true
-    if (this.#hasGroups && !this.#closed) this.#timer ??= clock.after(RENEW_DELAY_MS, () => this.#renew(clock))
+    this.#renew(clock)
   }
 
   #renew(clock: Clock): void {
-    this.#timer = this.#stale ? clock.after(RENEW_INTERVAL_MS, () => this.#renew(clock)) : undefined
+    this.#stale = true
+    if (!this.#hasGroups || this.#timer !== undefined || this.#closed) return
+    this.#timer = clock.after(RENEW_INTERVAL_MS, () => {
+      this.#timer = undefined
+      if (this.#stale) this.#renew(clock)
+    })
     // After a failure the next write tries again. A disk that fails is reported by the store's own writes.
-    if (this.#stale) this.save(false).catch(ignore)
+    this.save(false).catch(ignore)
   }
 
   /** Call after the logs are closed. */
