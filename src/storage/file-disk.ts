@@ -83,6 +83,7 @@ class OpenFile implements DiskFile {
   readonly #fd: number
   /** A second descriptor with O_DSYNC, opened on first use. Resolves to undefined if that is unsupported. */
   #through: Promise<number | undefined> | undefined
+  /** That descriptor, once it is open. */
   #throughFd: number | undefined
   #size: number
 
@@ -102,11 +103,8 @@ class OpenFile implements DiskFile {
   /** Writes and syncs in one thread-pool task instead of two, which matters for small groups. */
   writeThrough(bytes: Uint8Array, at: number): Promise<void> {
     if (this.#throughFd !== undefined) return this.#write(this.#throughFd, bytes, at)
-    return (this.#through ??= reopenSynced(this.#fd)).then(async (through) => {
-      this.#throughFd = through
-      await this.#write(through ?? this.#fd, bytes, at)
-      if (through === undefined) await this.sync()
-    })
+    this.#through ??= reopenSynced(this.#fd).then((fd) => (this.#throughFd = fd))
+    return this.write(bytes, at).then(() => this.sync())
   }
 
   #write(fd: number, bytes: Uint8Array, at: number): Promise<void> {

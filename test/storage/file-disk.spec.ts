@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Disk } from '../../src/base/ports.ts'
 import { FileDisk } from '../../src/storage/file-disk.ts'
@@ -75,6 +76,17 @@ describe('the real disk', () => {
       assert.ok(files.length < 8, `never compacted: ${files.join(' ')}`)
     })
   }
+
+  it('starts a synced write before the caller yields, so that it overlaps with sending', async () => {
+    await using folder = await temporaryFolder()
+    const file = await new FileDisk(folder.path).open('log')
+    await file.writeThrough!(Buffer.from('a'), 0)
+    const written = file.writeThrough!(Buffer.from('b'), 1)
+    const content = () => readFileSync(join(folder.path, 'log'), 'utf8')
+    for (const end = Date.now() + 5_000; content() !== 'ab'; ) assert.ok(Date.now() < end, 'The write never started.')
+    await written
+    await file.close()
+  })
 
   it('loses only unsynced data when its process is killed', async () => {
     await using folder = await temporaryFolder()
