@@ -1,9 +1,7 @@
 import { attemptAll } from '../../base/attempt-all.ts'
+import { microtask } from '../../base/microtask.ts'
 import type { Clock } from '../../base/ports.ts'
 import { releaseSlab } from './slab-pool.ts'
-
-/** Schedules a microtask without the AsyncResource that `queueMicrotask` creates for each one. */
-const SETTLED = Promise.resolve()
 
 /**
  * A burst to an idle receiver is flushed after this many messages or requests. If a sender's whole window left as
@@ -69,7 +67,7 @@ export class FlushScheduler {
       this.#clock.endOfIteration(this.#end)
     }
     if (!first && lastFlush === this.number) this.#due.push(link)
-    else void SETTLED.then(() => link.flush())
+    else microtask(() => link.flush())
   }
 
   /** Frees slabs at the end of the iteration, when no running code can still read them. */

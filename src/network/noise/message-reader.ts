@@ -20,7 +20,7 @@ export class NoiseMessageReader {
   #incomplete: Uint8Array | undefined
   #filled = 0
 
-  /** A message of 16 KiB or more is valid only until `onMessage` returns. */
+  /** A message is valid only until `onMessage` returns. */
   constructor(onMessage: (message: Uint8Array) => void) {
     this.#onMessage = onMessage
   }
