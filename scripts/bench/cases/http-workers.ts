@@ -7,12 +7,12 @@ import { missingPython } from '../ours/http-workers/python.ts'
 import { timed } from './peers.ts'
 import { type Case, rate } from './types.ts'
 
-const SLOTS = 64
+const SLOTS = 32
 
 const load = (contender: string, seconds: NonNullable<Job['seconds']>): Job =>
-  timed(contender, 'replicated-jobs', { inFlight: 256, size: SLOTS, messages: 256, warmUp: 256, seconds })
+  timed(contender, 'replicated-jobs', { inFlight: 256, size: SLOTS, messages: 128, warmUp: 128, seconds })
 const common = { runs: 3, unit: 'jobs/s', measure: measurePair, value: rate }
-const plain = load('http-worker', { warmUp: 4, measured: 1 })
+const plain = load('http-worker', { warmUp: 3, measured: 1 })
 
 export const httpWorkers: readonly Case[] = [
   {
@@ -29,7 +29,7 @@ export const httpWorkers: readonly Case[] = [
     ...common,
     name: 'http-workers-python',
     lacks: missingPython(),
-    ours: load('python-worker', { warmUp: 2, measured: 2 }),
+    ours: load('python-worker', { warmUp: 1.5, measured: 1.5 }),
     against: [{ name: '200-per-s', limit: 200, atLeast: 1 }]
   }
 ]
