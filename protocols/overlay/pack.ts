@@ -13,7 +13,7 @@ const packr = new Packr({
 
 /** Returns a copy, because msgpackr's output is a view of a shared pool. */
 export function pack(value: unknown): Uint8Array {
-  return Uint8Array.from(packr.pack(value))
+  return new Uint8Array(packr.pack(value))
 }
 
 /** Throws `ERR_MALFORMED`. */

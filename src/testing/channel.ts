@@ -85,14 +85,15 @@ export class SimulatedChannel implements Channel {
     this.#outstanding += bytes.length
     const split = this.#carrier.splitAt(bytes.length)
     if (split > 0) this.#send(bytes.subarray(0, split))
-    this.#send(bytes.subarray(split))
+    this.#send(split > 0 ? bytes.subarray(split) : bytes)
     this.#full = this.#outstanding > HIGH_WATER
     return !this.#full
   }
 
-  /** Sends a copy, because the caller may reuse its buffer. */
+  /** Sends a copy, because the caller may reuse its buffer. Small copies come from the pool of `Buffer`. */
   #send(given: Uint8Array): void {
-    const bytes = new Uint8Array(given)
+    const copy = Buffer.from(given)
+    const bytes = new Uint8Array(copy.buffer, copy.byteOffset, copy.length)
     this.#carrier.carry('data', this.protocol, bytes, () => this.#remote.#receive(bytes))
   }
 

@@ -32,7 +32,7 @@ export class FileContents {
   }
 
   write(bytes: Uint8Array, at: number): void {
-    this.#do({ at, bytes: Uint8Array.from(bytes) })
+    this.#do({ at, bytes: new Uint8Array(bytes) })
   }
 
   truncate(size: number): void {

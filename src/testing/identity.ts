@@ -1,6 +1,7 @@
-import { generateKeyPairFromSeed } from '@libp2p/crypto/keys'
-import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import { publicKeyFromRaw } from '@libp2p/crypto/keys'
+import { peerIdFromPublicKey } from '@libp2p/peer-id'
 import type { RandomSource } from '../base/ports.ts'
+import { privateKeyOf } from '../system/private-key.ts'
 
 /** The identity of a simulated host. It survives crashes. */
 export interface Identity {
@@ -13,8 +14,10 @@ export interface Identity {
 
 export async function createIdentity(label: string, rng: RandomSource): Promise<Identity> {
   const secret = rng.bytes(32)
-  const key = await generateKeyPairFromSeed('Ed25519', secret)
-  return { label, peer: peerIdFromPrivateKey(key).toString(), secret }
+  // libp2p derives the public key in JavaScript, which takes several times as long.
+  const { x } = privateKeyOf('ed25519', secret).export({ format: 'jwk' })
+  const key = publicKeyFromRaw(new Uint8Array(Buffer.from(x!, 'base64url')))
+  return { label, peer: peerIdFromPublicKey(key).toString(), secret }
 }
 
 /** Labels are unique within a simulation, so they serve as network addresses. */

@@ -179,7 +179,7 @@ export class VirtualTime {
     if (autoAdvance === undefined || this.#flowing || this.#advancing || autoAdvance.remaining() < 0) return
     this.#flowing = true
     // An error thrown by an event stays unhandled and ends the process, as in production.
-    void this.#flow(autoAdvance)
+    void this.#simulationContext.run(true, () => this.#flow(autoAdvance))
   }
 
   /** Yields one iteration first, so that a caller that has just advanced time can advance it again. */
@@ -195,12 +195,13 @@ export class VirtualTime {
     }
   }
 
+  /** The caller has entered the simulation's context for its whole loop, because entering it copies every store. */
   #step(end: number): boolean {
     for (let next = this.#queue.peek(); next !== undefined && next.at <= end; next = this.#queue.peek()) {
       this.#queue.pop()
       if (next.run === undefined) continue
       this.#now = next.at
-      this.#simulationContext.run(true, next.run)
+      next.run()
       return true
     }
     return false
@@ -214,7 +215,7 @@ export class VirtualTime {
       )
     this.#advancing = true
     try {
-      return await work()
+      return await this.#simulationContext.run(true, work)
     } finally {
       this.#advancing = false
       this.flow()

@@ -9,7 +9,8 @@ export class Trace {
 
   add(time: number, from: string, to: string, event: string, protocol = '-', bytes?: Uint8Array): void {
     const content = bytes === undefined ? '0 -' : `${bytes.length} ${checksum(bytes).toString(16)}`
-    this.lines.push(`${time.toFixed(3)} ${from} ${to} ${event} ${protocol} ${content}`)
+    // `join` makes one flat string. A template would retain a tree of a dozen for the garbage collector to copy.
+    this.lines.push([time.toFixed(3), from, to, event, protocol, content].join(' '))
   }
 
   /** SHA-256 of all lines, in hexadecimal. */

@@ -22,6 +22,17 @@ describe('virtual time', () => {
     )
   })
 
+  it('runs events inside the simulation, and leaves the caller outside it', async () => {
+    const time = new VirtualTime()
+    const event = (): Promise<boolean> => new Promise((resolve) => time.at(0, () => resolve(time.inSimulation)))
+    const advanced = event()
+    await time.advance(1)
+    assert.deepEqual([await advanced, time.inSimulation], [true, false])
+    assert.deepEqual([await time.run(event(), 1), time.inSimulation], [true, false])
+    time.autoAdvance = { remaining: () => 1, passed() {}, scheduled() {} }
+    assert.deepEqual([await event(), time.inSimulation], [true, false])
+  })
+
   it('stands still until it is advanced', async () => {
     const time = new VirtualTime()
     const clock = time.clock()

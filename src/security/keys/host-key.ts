@@ -7,15 +7,18 @@ import { privateKeyOf } from '../../system/private-key.ts'
 /** The host's Ed25519 identity key, for synchronously signing certificates and deriving secrets. */
 export class HostKey {
   readonly #seed: Uint8Array
-  readonly #key: KeyObject
+  /** Imported at the first signature, because the import is slow and many nodes never sign. */
+  #key: KeyObject | undefined
 
   /** `seed`: the private key of RFC 8032, 32 bytes. */
   constructor(seed: Uint8Array) {
     this.#seed = seed
-    this.#key = privateKeyOf('ed25519', seed)
   }
 
-  readonly sign = (input: Uint8Array): Uint8Array => sign(null, input, this.#key)
+  readonly sign = (input: Uint8Array): Uint8Array => {
+    this.#key ??= privateKeyOf('ed25519', this.#seed)
+    return sign(null, input, this.#key)
+  }
 
   /** Derives a 32-byte secret for one purpose (HKDF, RFC 5869). */
   secret(purpose: string): Uint8Array {
