@@ -1,5 +1,6 @@
 /** A worker process that runs the test files that its parent assigns. */
 import { AssertionError } from 'node:assert'
+import { flushCompileCache } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { queryObjects } from 'node:v8'
@@ -50,6 +51,8 @@ async function runFile({ file, titles }: Assignment): Promise<Report> {
   const costOfFile = stopwatch()
   const mocha = new Mocha({ timeout: settings.timeout, reporter: Mocha.reporters.Base, forbidOnly: true })
   await load(mocha.grep(new RegExp(titles)).addFile(file))
+  // Node.js otherwise writes the cache at exit, so every worker of a first run would compile the same modules.
+  flushCompileCache()
   const costOfTest = stopwatch()
   const passed: Report['passed'][number][] = []
   const failures: string[] = []
