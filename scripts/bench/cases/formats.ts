@@ -1,4 +1,4 @@
-import type { Measurement, Solo } from '../harness/types.ts'
+import type { Measurement } from '../harness/types.ts'
 import { reading, writing } from '../ours/formats.ts'
 import { type Case, type ComparedWith, job, rate } from './types.ts'
 
@@ -14,7 +14,14 @@ const time = (measurement: Measurement) => 1e6 / rate(measurement)
 const bytes = ({ extra }: Measurement) => extra!['bytes']!
 
 /** Compares Protobuf's speed and size with the other formats. */
-function formats(size: number, what: string, unit: string, measure: Solo, value: Case['value'], most?: number): Case {
+function formats(
+  size: number,
+  what: string,
+  unit: string,
+  measure: Case['measure'],
+  value: Case['value'],
+  most?: number
+): Case {
   const { name, messages } = SIZES[size]!
   const hand = (contender: string) =>
     job({ contender, pattern: measure === reading ? 'read' : 'write', messages, size })
