@@ -6,6 +6,8 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   ...Object.fromEntries(PEERS.map((name) => [name, () => loadPeer(name)])),
   application: async () => (await import('./ours/application.ts')).application,
   jobs: async () => (await import('./ours/jobs/throughput.ts')).throughput,
+  'http-worker': async () => (await import('./ours/http-workers/gateway.ts')).plainWorker,
+  'python-worker': async () => (await import('./ours/http-workers/gateway.ts')).pythonWorker,
   tenants: async () => (await import('./ours/jobs/tenants.ts')).tenants,
   topics: async () => (await import('./ours/replicated-topics.ts')).topics,
   plain: async () => (await import('./baselines/libp2p-loops.ts')).plain,
