@@ -23,7 +23,7 @@ export function isSameStamp(stamp: Uint8Array): boolean {
  * its messages once, and only nodes with `COMPACT_FEATURE` can read it.
  */
 export class BatchWriter {
-  readonly #writer = new ByteWriter(512)
+  readonly #writer: ByteWriter
   #start: ByteWriter | undefined
   /** Compact batches only. */
   readonly #slots: HeadSlots | undefined
@@ -32,7 +32,9 @@ export class BatchWriter {
   /** The total size of the heads that its messages refer to. */
   expansion = 0
 
-  constructor({ compact = false }: { compact?: boolean } = {}) {
+  /** `capacity` is the initial size of its buffer. */
+  constructor({ compact = false, capacity = 512 }: { compact?: boolean; capacity?: number } = {}) {
+    this.#writer = new ByteWriter(capacity)
     this.#slots = compact ? new HeadSlots() : undefined
   }
 

@@ -8,7 +8,7 @@ import { BatchWriter, readBatch } from '../publish-subscribe/codec.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../publish-subscribe/constants.ts'
 import { MAX_ENTRIES, MAX_ITEMS, MAX_WATCHED, REPLICATED_TOPICS } from './constants.ts'
 import { CHANGE } from './fields.ts'
-import type { Call, EntryChange, StoredPublication, WatchedPattern } from './messages.ts'
+import type { Call, EntryChange, SplitPublication, StoredPublication, WatchedPattern } from './messages.ts'
 import { MEMBER_REPORT, OPERATIONS } from './messages.ts'
 
 export const TOPIC_CALLS: CallProtocol<Call> = {
@@ -22,17 +22,22 @@ export const TOPIC_CALLS: CallProtocol<Call> = {
 export const OWN_ID: Uint8Array = Uint8Array.of(1)
 
 /** Consecutive publications of one stored batch share their publisher, time and first sequence number. */
-export function encodePublications(publications: readonly StoredPublication[]): Uint8Array {
-  const out = new ByteWriter(publications.reduce((sum, { bytes }) => sum + bytes.length + 8, 256))
-  const batch = new BatchWriter({ compact: true })
+export function encodePublications(publications: readonly SplitPublication[]): Uint8Array {
+  const capacity = publications.reduce((sum, { bytes }) => sum + bytes.length + 8, 1_024)
+  const out = new ByteWriter(capacity)
+  const batch = new BatchWriter({ compact: true, capacity })
   for (let at = 0; at < publications.length; ) {
     const { publisher, time, sequence: first } = publications[at]!
     for (let next = first; at < publications.length; at++, next++) {
       const one = publications[at]!
       if (one.sequence !== next || one.time !== time || one.publisher !== publisher) break
-      batch.add(one.topic, one.bytes)
+      batch.add(one.topic, one.bytes, undefined, one.head)
     }
-    out.text(publisher).number(time).number(first).bytes(batch.take())
+    const [start, messages] = [batch.startFor([]), batch.messages()]
+    out.text(publisher).number(time).number(first)
+    out.number(start.length + messages.length)
+    out.raw(start).raw(messages)
+    batch.clear()
   }
   return out.view()
 }

@@ -1,5 +1,6 @@
 /** The calls, replies and commands of replicated topics. */
 
+import type { Head } from '../envelope/header/head.ts'
 import * as b from '../envelope/control/binary-fields.ts'
 import * as f from '../envelope/control/fields.ts'
 import type { RemoteErrorShape } from '../errors.ts'
@@ -229,6 +230,11 @@ export interface StoredPublication {
   readonly publisher: string
   readonly topic: string
   readonly bytes: Uint8Array
+}
+
+/** With a `head`, `bytes` are the rest of the message. */
+export interface SplitPublication extends StoredPublication {
+  readonly head?: Head | undefined
 }
 
 /** An undefined value deletes the entry. */

@@ -38,7 +38,7 @@ export function topicAuthorizer(
   }
   return {
     mayDeliver,
-    mayDeliverCommitted: (publisher, topic, bytes) => mayDeliver(publisher, topic, bytes, undefined, true),
+    mayDeliverCommitted: (publisher, topic, bytes, head) => mayDeliver(publisher, topic, bytes, head, true),
     awaitsRole: (publisher, source) => !authority.open && authority.roles?.fetchRole(publisher, source) !== undefined,
     reads: (peer, pattern) => authority.refusalOfHost('subscribe', peer, pattern) === undefined,
     mayRead: (peer, pattern) => authority.checkHost('subscribe', peer, pattern) === undefined,

@@ -6,7 +6,7 @@ export interface TopicAuthorizer {
   /** Whether the publication may be delivered locally. Reports a refusal. With a `head`, `bytes` follow it. */
   mayDeliver(publisher: string, topic: string, bytes: Uint8Array, head?: Head): boolean
   /** Like `mayDeliver`, for a publication that voters or a queue group have accepted. They judged its role. */
-  mayDeliverCommitted(publisher: string, topic: string, bytes: Uint8Array): boolean
+  mayDeliverCommitted(publisher: string, topic: string, bytes: Uint8Array, head?: Head): boolean
   /** Whether the publisher's role is being fetched. Starts to fetch a missing one from `source`. */
   awaitsRole(publisher: string, source: string): boolean
   /** Whether the peer may receive every topic that the pattern matches. Reports a refusal. */

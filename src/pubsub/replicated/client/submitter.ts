@@ -60,7 +60,7 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
       const problem = `${this.pending} replicated publications are still on their way to the control plane.`
       throw new MeshError('ERR_QUEUE_FULL', `${problem} Await publish() before publishing more.`)
     }
-    this.#pendingBytes += submission.publication.bytes.length + PENDING_OVERHEAD
+    this.#pendingBytes += submission.publication.size + PENDING_OVERHEAD
     this.enqueue(submission)
   }
 
@@ -68,9 +68,9 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   protected nextCall(): Submission[] {
     const [batch, maxItems] = [this.#batch, this.#maxItems]
     this.#maxItems = MAX_ITEMS
-    return this.takeWhile(({ publication: { topic, bytes }, hasOwnId }, { length }) => {
-      if (length >= maxItems || (length > 0 && batch.length + bytes.length > CALL_BYTES)) return false
-      batch.add(topic, bytes, hasOwnId ? OWN_ID : undefined)
+    return this.takeWhile(({ publication: { topic, head, rest, size }, hasOwnId }, { length }) => {
+      if (length >= maxItems || (length > 0 && batch.length + size > CALL_BYTES)) return false
+      batch.add(topic, rest, hasOwnId ? OWN_ID : undefined, head)
       return true
     })
   }
@@ -103,7 +103,7 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
   }
 
   protected release({ publication }: Submission): void {
-    this.#pendingBytes -= publication.bytes.length + PENDING_OVERHEAD
+    this.#pendingBytes -= publication.size + PENDING_OVERHEAD
   }
 
   protected describe({ message: { id }, isQueued, hasOwnId }: Submission): { id: string; outcome: string } {

@@ -1,9 +1,10 @@
 /** Admits and stores publications. */
 
+import { type Head, joinedLength } from '../../../../protocols/envelope/header/head.ts'
 import type { WireMessage } from '../../../../protocols/envelope/header/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../../protocols/errors.ts'
 import { malformed } from '../../../../protocols/paged-groups/fields.ts'
-import { BatchWriter, readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
+import { BatchWriter, readSplitBatch } from '../../../../protocols/publish-subscribe/batch.ts'
 import { MAX_FINGERPRINTS, MAX_ITEMS } from '../../../../protocols/replicated-topics/constants.ts'
 import type {
   BatchSection,
@@ -24,6 +25,8 @@ import type { Term } from './types.ts'
 
 interface Offered {
   readonly topic: string
+  readonly head: Head | undefined
+  /** What follows `head`. */
   readonly bytes: Uint8Array
   fingerprint: string | undefined
   /** The agent that pays for the fingerprint. */
@@ -94,7 +97,7 @@ export class Intake {
     const { state, reserveLeft, refusal } = this.#term
     const left = reserveLeft()
     const light = [...offered.keys()].filter((at) => state.usage.chargeOf(offered[at]!.topic) <= left)
-    const bytes = light.reduce((sum, at) => sum + offered[at]!.bytes.length, 0)
+    const bytes = light.reduce((sum, at) => sum + joinedLength(offered[at]!.head, offered[at]!.bytes), 0)
     return light.length > 0 && refusal(bytes, () => 0) === undefined ? light : []
   }
 
@@ -136,12 +139,12 @@ export class Intake {
 
   #read({ publisher, queue }: Origin, body: Uint8Array): Offered[] {
     const offered: Offered[] = []
-    readBatch(body, (topic, bytes, stamp) => {
+    readSplitBatch(body, (topic, bytes, stamp, head) => {
       if (topic !== offered.at(-1)?.topic) validateTopic(topic)
-      const one: Offered = { topic, bytes, fingerprint: undefined, refusal: undefined, isCopy: false }
+      const one: Offered = { topic, head, bytes, fingerprint: undefined, refusal: undefined, isCopy: false }
       if (offered.push(one) > MAX_ITEMS) throw malformed(`at most ${MAX_ITEMS} publications`)
       try {
-        const message = this.#check(publisher, topic, bytes, queue !== undefined)
+        const message = this.#check(publisher, one, queue !== undefined)
         if (stamp.length === 0 || queue !== undefined) return
         one.fingerprint = fingerprintOf(topic, message)
         one.author = agentOf(message.source)
@@ -153,17 +156,18 @@ export class Intake {
   }
 
   /** Readers trust what the group has committed, so everything that they would refuse is refused here. */
-  #check(publisher: string, topic: string, bytes: Uint8Array, isReplay: boolean): WireMessage {
+  #check(publisher: string, { topic, head, bytes }: Offered, isReplay: boolean): WireMessage {
     const { codec, admission, limits } = this.#term
-    if (bytes.length > limits.messageBytes) {
-      const problem = `The publication has ${bytes.length} bytes, more than the voters' limits.messageBytes.`
+    const size = joinedLength(head, bytes)
+    if (size > limits.messageBytes) {
+      const problem = `The publication has ${size} bytes, more than the voters' limits.messageBytes.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', problem)
     }
-    const message = codec.header(bytes, publisher) as WireMessage
-    const refusal = codec.refusal(bytes, publisher)
+    const message = codec.header(bytes, publisher, head) as WireMessage
+    const refusal = codec.refusal(bytes, publisher, head)
     if (refusal !== undefined) throw refusal
     if (message.routing?.topic !== topic) throw malformed('the topic of the batch in the message')
-    if (admission[isReplay ? 'mayDeliverCommitted' : 'mayDeliver'](publisher, topic, bytes)) return message
+    if (admission[isReplay ? 'mayDeliverCommitted' : 'mayDeliver'](publisher, topic, bytes, head)) return message
     throw new MeshError(
       'ERR_FORBIDDEN',
       `The voters' access rules do not allow ${message.source} to publish to "${topic}".`
@@ -225,7 +229,7 @@ export class Intake {
 
 function batchOf(publications: readonly Offered[]): Uint8Array {
   const batch = new BatchWriter({ compact: true })
-  for (const { topic, bytes } of publications) batch.add(topic, bytes)
+  for (const { topic, head, bytes } of publications) batch.add(topic, bytes, undefined, head)
   return batch.finish()
 }
 

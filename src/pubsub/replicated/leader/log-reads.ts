@@ -68,7 +68,7 @@ export class LogReads {
       checkLeading()
       const { log } = state.table
       const start = log.resume(cursor, wants)
-      const { to, publications, gap } = await state.read(start.after, wants, limit)
+      const { to, publications, gap } = await state.readSplit(start.after, wants, limit)
       const reply = { ...start, run: log.run, to, head: log.head, publications: encodePublications(publications) }
       if (gap === undefined) return reply
       // A reply has one gap, so the loss follows in the next.

@@ -1,6 +1,7 @@
 /** Measures how much of the log each topic takes, and how much of that positions still need. */
 
-import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
+import { joinedLength } from '../../../../protocols/envelope/header/head.ts'
+import { readSplitBatch } from '../../../../protocols/publish-subscribe/batch.ts'
 import type { TopicSpan } from '../../../../protocols/replicated-topics/messages.ts'
 import { PatternTrie } from '../../../base/core/collections/pattern-trie.ts'
 import { MAX_COMPARED, sumOf } from '../../core/fair-cuts.ts'
@@ -109,7 +110,8 @@ export class LogUsage {
   weigh(spans: readonly TopicSpan[], batch: Uint8Array): void {
     if (spans.length < 2) return
     const sizes = new Map<string, number>()
-    readBatch(batch, (topic, { length }) => void sizes.set(topic, length + (sizes.get(topic) ?? 0)))
+    readSplitBatch(batch, (topic, rest, _stamp, head) => {
+ sizes.set(topic, joinedLength(head, rest) + (sizes.get(topic) ?? 0))})
     this.weights.set(
       spans,
       spans.map(({ key }) => sizes.get(key) ?? 1)

@@ -1,11 +1,12 @@
 /** The state machine of the topics group, as Raft sees it. */
 
+import { join, joinedLength } from '../../../../protocols/envelope/header/head.ts'
 import { EMPTY } from '../../../../protocols/paged-groups/fields.ts'
-import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
+import { readSplitBatch } from '../../../../protocols/publish-subscribe/batch.ts'
 import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { decodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
 import { COMMAND_VERSION } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Command, EvictSection, Gap, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import type { Command, EvictSection, Gap, SplitPublication, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
 import type { PageFormat } from '../../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
@@ -29,9 +30,9 @@ const FORMAT: PageFormat<Command> = {
 }
 
 /** The wanted publications up to `to`. Their bytes may be views of a page. */
-export interface ReadResult {
+export interface ReadResult<Publication = StoredPublication> {
   readonly to: number
-  readonly publications: StoredPublication[]
+  readonly publications: Publication[]
   /** If set, there are no publications, and wanted ones up to `to` are evicted or lost on every voter. */
   readonly gap?: Gap
 }
@@ -100,6 +101,12 @@ export class TopicState extends PagedState<Command> {
    * `ERR_STORAGE` if no reachable member has the first page, unless it is lost.
    */
   async read(after: number, wants: Selector, limit: FetchCapacity): Promise<ReadResult> {
+    const read = await this.readSplit(after, wants, limit)
+    return { ...read, publications: read.publications.map(joined) }
+  }
+
+  /** Like `read`, but copies no message. */
+  async readSplit(after: number, wants: Selector, limit: FetchCapacity): Promise<ReadResult<SplitPublication>> {
     const { log } = this.table
     const { evictions } = log
     let end = log.lastEvicted(after, wants)
@@ -117,10 +124,10 @@ export class TopicState extends PagedState<Command> {
   }
 
   /** Reads the retained publications. It stops early at a batch that is evicted or moved meanwhile. */
-  async #read(after: number, wants: Selector, limit: FetchCapacity, maxBatches: number): Promise<ReadResult> {
+  async #read(after: number, wants: Selector, limit: FetchCapacity, maxBatches: number): Promise<ReadResult<SplitPublication>> {
     const { log } = this.table
     const { batches, end } = this.#select(after, wants, limit, maxBatches)
-    const publications: StoredPublication[] = []
+    const publications: SplitPublication[] = []
     let bytes = 0
     for (const { page, item, first, time, spans } of batches) {
       let command = this.pages.peek(page)
@@ -134,12 +141,12 @@ export class TopicState extends PagedState<Command> {
       const { publisher, batch, indexes } = command.sections[item] as EvictSection
       const isFull = (): boolean => publications.length >= limit.messages || bytes >= limit.bytes
       let at = -1
-      readBatch(batch, (topic, message) => {
+      readSplitBatch(batch, (topic, rest, _stamp, head) => {
         at++
         const sequence = first + (indexes?.[at] ?? at)
         if (sequence <= after || isFull() || !(spans.length === 1 || wants(topic))) return
-        publications.push({ sequence, time, publisher, topic, bytes: message })
-        bytes += message.length
+        publications.push({ sequence, time, publisher, topic, head, bytes: rest })
+        bytes += joinedLength(head, rest)
       })
       if (isFull()) return { to: publications.at(-1)!.sequence, publications }
     }
@@ -177,4 +184,8 @@ export class TopicState extends PagedState<Command> {
     }
     return { batches, end: Math.max(end, this.table.log.head) }
   }
+}
+
+function joined({ sequence, time, publisher, topic, head, bytes }: SplitPublication): StoredPublication {
+  return { sequence, time, publisher, topic, bytes: join(head, bytes) }
 }
