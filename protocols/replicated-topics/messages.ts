@@ -1,8 +1,8 @@
 /** The calls, replies and commands of replicated topics. */
 
-import type { Head } from '../envelope/header/head.ts'
 import * as b from '../envelope/control/binary-fields.ts'
 import * as f from '../envelope/control/fields.ts'
+import type { Head } from '../envelope/header/head.ts'
 import type { RemoteErrorShape } from '../errors.ts'
 import { type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
 import { MAX_AGENT_CHARS, MAX_ITEMS, MAX_REASON_LENGTH } from './constants.ts'

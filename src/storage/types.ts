@@ -59,6 +59,11 @@ export interface Store {
    * at close, without an fdatasync of its own. `onLost` is called if that write fails.
    */
   writeLater(changes: readonly Change[], kind?: WriteKind, onLost?: (changes: readonly Change[]) => void): void
+  /**
+   * Called first by `write`, `sync` and any `writeLater` other than a `drain`. The outbox submits its deferred records
+   * there, so that changes which may depend on them do not reach the disk first.
+   */
+  beforeWrite?: (() => void) | undefined
   /** Resolves once all earlier writes are on disk. Rejects with `ERR_STORAGE`. */
   sync(): Promise<void>
   /** Yields the entries with the prefix in key order. The set of keys is fixed when iteration starts. */

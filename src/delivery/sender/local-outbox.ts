@@ -73,6 +73,7 @@ export class LocalOutbox implements WriteAheadOwner {
 
   /** Resolves when the message may have another attempt. Undefined if it may now. */
   whenWritten({ numbering, copy }: TrackedSend): Promise<void> | undefined {
+    if (copy.deferred) this.#ahead.flush()
     return numbering.transmitted && copy.writes > 0 ? this.#ahead.ended() : undefined
   }
 
@@ -81,6 +82,7 @@ export class LocalOutbox implements WriteAheadOwner {
     const { numbers } = this.#components
     const { send, member, peer } = attempt
     const { numbering, copy } = send
+    if (copy.deferred) this.#ahead.flush()
     if (send.template.numbered && numbering.peer !== peer) {
       if (!numbering.transmitted || numbering.claim === undefined) numbering.coordinated = member.coordinated ?? ''
       numbers.abandon(numbering)
@@ -144,11 +146,13 @@ export class LocalOutbox implements WriteAheadOwner {
   /** Deletes a delivered message and remembers its id. The write may wait for others. */
   delivered(send: TrackedSend): void {
     const { numbers, store, rememberId } = this.#components
+    const hasRecord = send.copy.key !== '' && !send.copy.deferred
+    send.copy.deferred = false
     numbers.verify(send.numbering)
     numbers.release(send.numbering)
     const idChanges = send.identity === undefined ? undefined : rememberId(send)
     // Without an outbox record, a lost id would not be restored by a resend, so write it now.
-    if (send.copy.key !== '') this.#removals.add(send.copy, idChanges)
+    if (hasRecord) this.#removals.add(send.copy, idChanges)
     else if (idChanges !== undefined && idChanges.length > 0) void handled(store().write(idChanges))
   }
 
@@ -169,12 +173,14 @@ export class LocalOutbox implements WriteAheadOwner {
   /** Turns the message into a dead letter. Resolves with false if the node stopped first. */
   async deadLetter(send: TrackedSend, code: string, error: unknown): Promise<boolean> {
     const { template, draft, attempts, copy, numbering } = send
+    if (copy.deferred) this.#ahead.flush()
     const kept = await this.#components.deadLetter({ template, draft, attempts, copy, numbering }, code, error)
     if (kept && numbering.storedClaim !== numbering.claim) this.#components.numbers.forgetFormer(numbering)
     return kept
   }
 
   stop(): void {
+    this.#ahead.stop()
     this.#removals.stop()
   }
 }

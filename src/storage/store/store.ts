@@ -106,6 +106,7 @@ export async function openStore(disk: Disk, options: StoreOptions = {}): Promise
 class LogStore implements Store {
   readonly id: string
   readonly durable = true
+  beforeWrite: (() => void) | undefined
   readonly #disk: Disk
   readonly #log: SegmentLog
   /** The index of committed values. */
@@ -255,18 +256,22 @@ class LogStore implements Store {
 
   write(changes: readonly Change[], kind?: WriteKind): Promise<void> {
     if (this.#closed) return Promise.reject(closedError())
-    this.writeLater(changes, kind)
+    this.beforeWrite?.()
+    this.#place(changes, ++this.#version, kind ?? kindOf(changes))
     return this.#log.sync()
   }
 
   writeLater(changes: readonly Change[], kind: WriteKind = kindOf(changes), onLost?: OnLost): void {
     if (this.#closed) return
+    if (kind !== 'drain') this.beforeWrite?.()
     this.#place(changes, ++this.#version, kind)
     if (onLost !== undefined) this.#watched.push({ index: this.#log.last, changes, onLost })
   }
 
   sync(): Promise<void> {
-    return this.#closed ? Promise.reject(closedError()) : this.#log.sync()
+    if (this.#closed) return Promise.reject(closedError())
+    this.beforeWrite?.()
+    return this.#log.sync()
   }
 
   keys(prefix: string): string[] {

@@ -1,14 +1,19 @@
 /** Orders the disk writes of durable messages against their transmission. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
+import type { Change } from '../../../base/core/change.ts'
+import type { Clock } from '../../../base/ports.ts'
 import type { Store } from '../../../storage/types.ts'
 import type { Claim } from '../../core/sequence-allocator.ts'
 import type { Attempt } from '../sends/attempt.ts'
 import type { ProducerSequences, Reservation } from '../sends/producer-sequences.ts'
 import type { TrackedSend } from '../sends/tracked-send.ts'
+import { DeferredWrites } from './deferred-writes.ts'
 import type { OutboxStore } from './outbox-store.ts'
 
 export interface WriteAheadComponents {
+  self: string
+  clock: Clock
   store: () => Store
   numbers: ProducerSequences
   outboxStore: OutboxStore
@@ -59,7 +64,7 @@ class Group {
 
 /**
  * Releases messages in write order, normally once they are stored. The first attempt of an at-least-once message is
- * sent alongside its write, so disk and network latency overlap.
+ * sent alongside its write, so disk and network latency overlap. `DeferredWrites` may skip that write.
  *
  * This is safe because the caller gets 'stored' only after the write. An earlier crash leaves a message that may have
  * been delivered but is never resent, and its reserved number is never reused. A failed write rejects a message that
@@ -71,6 +76,7 @@ class Group {
 export class WriteAhead {
   readonly #components: WriteAheadComponents
   readonly #owner: WriteAheadOwner
+  readonly #deferred: DeferredWrites
   /** Pending groups, oldest first. */
   readonly #groups: Group[] = []
   /** The number of writes that an attempt waits for. */
@@ -81,21 +87,36 @@ export class WriteAhead {
   constructor(components: WriteAheadComponents, owner: WriteAheadOwner) {
     this.#components = components
     this.#owner = owner
+    this.#deferred = new DeferredWrites(components.clock, (send) => {
+      // The causal stamp belongs to the transmission, and must not be stored.
+      send.draft!.stamp = undefined
+      this.#submit(new PendingWrite(send, false), this.#put(send))
+    })
   }
 
   /** Stores the message's current state. Its draft must be in memory. */
   write(send: TrackedSend): PendingWrite {
+    this.flush()
     const held = isIntake(send) && (this.#held !== undefined || this.#components.store().full === true)
     const writing = new PendingWrite(send, !held && !send.copy.submitted && mayLeaveEarly(send))
-    const group = held ? this.#hold(send) : this.#put(send)
+    this.#submit(writing, held ? this.#hold(send) : this.#put(send))
+    return writing
+  }
+
+  #submit(writing: PendingWrite, group: Group): void {
+    const { send } = writing
     send.copy.submitted = true
     send.copy.writes++
     group.writings.push(writing)
-    return writing
   }
 
   /** Stores the message and transmits it as early as is safe. */
   send(attempt: Attempt<TrackedSend>): void {
+    if (this.#mayDefer(attempt)) {
+      this.#defer(attempt)
+      this.#owner.transmit(attempt)
+      return
+    }
     const writing = this.write(attempt.send)
     if (this.#waiting === 0 && this.#mayPrecede(writing)) {
       this.#owner.transmit(attempt)
@@ -105,8 +126,39 @@ export class WriteAhead {
     }
   }
 
+  /** A handler on this node may end the process, so its message needs a record to count that crash. */
+  #mayDefer({ send, peer }: Attempt<TrackedSend>): boolean {
+    const { self, store, numbers } = this.#components
+    const { claim } = send.numbering
+    if (!this.#deferred.accepts(send) || send.copy.submitted || !mayLeaveEarly(send) || peer === self) return false
+    const isBlocked = this.#waiting > 0 || this.#held !== undefined || store().full === true
+    return !isBlocked && send.template.group === undefined && claim !== undefined && numbers.for(peer).maySend(claim)
+  }
+
+  #defer({ send, peer }: Attempt<TrackedSend>): void {
+    const store = this.#components.store()
+    const changes: Change[] = []
+    const reservation = this.#components.numbers.reserve(peer, changes)
+    if (reservation !== undefined) {
+      // A reservation depends on no record, so it may overtake them.
+      store.beforeWrite = undefined
+      this.#groupOf(store.write(changes)).reservations.push(reservation)
+    }
+    store.beforeWrite = this.flush
+    send.copy.submitted = true
+    this.#deferred.add(send)
+  }
+
+  /** Submits the deferred records. Call it before a deferred message does anything other than being delivered. */
+  readonly flush = (): void => this.#deferred.flush()
+
+  stop(): void {
+    this.#deferred.stop()
+  }
+
   /** Stores its attempt counts. On a full disk that is done only for a crash that is recorded in advance. */
   update(send: TrackedSend): Promise<void> {
+    this.flush()
     return this.#components.store().full && !send.copy.precharged ? Promise.resolve() : this.#put(send).ended
   }
 
@@ -133,10 +185,15 @@ export class WriteAhead {
       changes,
       send.copy.stored || send.copy.body ? 'drain' : isIntake(send) ? 'intake' : 'normal'
     )
+    const group = this.#groupOf(written)
+    if (reservation !== undefined) group.reservations.push(reservation)
+    return group
+  }
+
+  #groupOf(written: Promise<void>): Group {
     let group = this.#groups.at(-1)
     // Writes in one fdatasync share a promise, so no promise is allocated per message.
     if (group?.written !== written) this.#groups.push((group = new Group(written, this.#notify)))
-    if (reservation !== undefined) group.reservations.push(reservation)
     return group
   }
 
@@ -161,6 +218,7 @@ export class WriteAhead {
     }
     for (const writing of group.writings) {
       writing.send.copy.writes--
+      if (writing.early && error === undefined) this.#deferred.observe(writing.send)
       if (error === undefined) this.#owner.stored(writing)
       else this.#owner.unstored(writing, error)
     }

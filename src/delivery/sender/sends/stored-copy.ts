@@ -5,8 +5,10 @@ import type { MessageBody } from './outbox-reference.ts'
 export class StoredCopy {
   /** Its key in the store, or `''`. */
   key = ''
-  /** Its first write has been submitted. */
+  /** Its first write has been submitted or deferred. */
   submitted = false
+  /** Its first write waits in `DeferredWrites`. */
+  deferred = false
   /** Pending writes of the record. */
   writes = 0
   /** The record is on disk. */

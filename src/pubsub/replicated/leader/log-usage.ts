@@ -111,7 +111,8 @@ export class LogUsage {
     if (spans.length < 2) return
     const sizes = new Map<string, number>()
     readSplitBatch(batch, (topic, rest, _stamp, head) => {
- sizes.set(topic, joinedLength(head, rest) + (sizes.get(topic) ?? 0))})
+      sizes.set(topic, joinedLength(head, rest) + (sizes.get(topic) ?? 0))
+    })
     this.weights.set(
       spans,
       spans.map(({ key }) => sizes.get(key) ?? 1)

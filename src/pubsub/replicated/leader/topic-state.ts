@@ -6,7 +6,13 @@ import { readSplitBatch } from '../../../../protocols/publish-subscribe/batch.ts
 import { TOPIC_CALLS } from '../../../../protocols/replicated-topics/call-codec.ts'
 import { decodeCommand } from '../../../../protocols/replicated-topics/command-codec.ts'
 import { COMMAND_VERSION } from '../../../../protocols/replicated-topics/constants.ts'
-import type { Command, EvictSection, Gap, SplitPublication, StoredPublication } from '../../../../protocols/replicated-topics/messages.ts'
+import type {
+  Command,
+  EvictSection,
+  Gap,
+  SplitPublication,
+  StoredPublication
+} from '../../../../protocols/replicated-topics/messages.ts'
 import type { PageFormat } from '../../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../../consensus/paged/paged-state.ts'
 import type { FetchCapacity } from '../../core/fetch-capacity.ts'
@@ -124,7 +130,12 @@ export class TopicState extends PagedState<Command> {
   }
 
   /** Reads the retained publications. It stops early at a batch that is evicted or moved meanwhile. */
-  async #read(after: number, wants: Selector, limit: FetchCapacity, maxBatches: number): Promise<ReadResult<SplitPublication>> {
+  async #read(
+    after: number,
+    wants: Selector,
+    limit: FetchCapacity,
+    maxBatches: number
+  ): Promise<ReadResult<SplitPublication>> {
     const { log } = this.table
     const { batches, end } = this.#select(after, wants, limit, maxBatches)
     const publications: SplitPublication[] = []
