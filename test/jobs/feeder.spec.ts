@@ -27,16 +27,14 @@ async function submitted(size: number) {
 }
 
 describe('the feeder of replicated jobs', () => {
-  it('starts a few jobs at once', async () => {
-    assert.deepEqual((await submitted(3)).started, [0, 1, 2])
-  })
-
-  it('starts many jobs in order at the end of the event loop iteration', async () => {
-    const { started, endIteration } = await submitted(100)
-    assert.deepEqual(started, [])
-    endIteration()
-    assert.deepEqual(started, [...Array(100).keys()])
-  })
+  for (const count of [1, 100]) {
+    it(`starts ${count} in order at the end of the event loop iteration, after the answer to their submitter`, async () => {
+      const { started, endIteration } = await submitted(count)
+      assert.deepEqual(started, [])
+      endIteration()
+      assert.deepEqual(started, [...Array(count).keys()])
+    })
+  }
 
   it('starts none of them if the leadership ends first', async () => {
     const { feeder, started, endIteration } = await submitted(100)

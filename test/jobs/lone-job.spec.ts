@@ -5,12 +5,18 @@ import { Replica } from '../../src/consensus/replica/replica.ts'
 import { jobsMesh, REPLICATED } from './kit.ts'
 
 /** The calls, commits and quorum reads of one job on a pool that has run such a job before. */
-async function costOf(work) {
+async function costOf() {
   await using kit = await jobsMesh()
-  await kit.mesh.nodes[4]!.agent('worker', { handle: { work } })
+  let outcome: PromiseWithResolvers<number>
+  await kit.mesh.nodes[4]!.agent('worker', { handle: { work: () => outcome.promise } })
   const run = async () => {
+    outcome = Promise.withResolvers()
     const { id } = await kit.front.send('worker', 1, REPLICATED)
-    return kit.jobs.result('worker', id).catch(({ code }) => code)
+    const result = kit.jobs.result('worker', id)
+    // The poll reaches the leader before the outcome.
+    await kit.mesh.advance(3)
+    outcome.resolve(7)
+    return result
   }
   await run()
   await kit.mesh.advance(3_000)
@@ -25,12 +31,20 @@ describe('a lone job', () => {
   afterEach(() => mock.reset())
 
   it('takes three calls, two commits and no quorum read from send() to its result', async () => {
-    assert.deepEqual(await costOf(() => 7), { result: 7, ops: ['poll', 'report', 'submit'], commits: 2, reads: 0 })
+    assert.deepEqual(await costOf(), { result: 7, ops: ['poll', 'report', 'submit'], commits: 2, reads: 0 })
   })
 
-  it('has its failure confirmed by a quorum, because another leader may have retried it', async () => {
-    const { result, reads } = await costOf((_, ctx) => ctx.term('no'))
-    assert.deepEqual({ result, reads }, { result: 'ERR_TERMINATED', reads: 1 })
+  it('has no result at a leader that is cut off, even just after its success', async () => {
+    await using kit = await jobsMesh()
+    await kit.mesh.nodes[4]!.agent('worker', { handle: { work: () => 7 } })
+    const leader = await kit.leader()
+    const { id } = await kit.front.send('worker', 1, REPLICATED)
+    assert.equal(await kit.jobs.result('worker', id), 7)
+    kit.mesh.partition(
+      [leader, 3],
+      [0, 1, 2, 4].filter((i) => i !== leader)
+    )
+    await assert.rejects(kit.jobs.result('worker', id, { timeout: 2_000 }), { code: 'ERR_NO_QUORUM' })
   })
 
   it('has an earlier success confirmed by a quorum, because its id may have been reused', async () => {

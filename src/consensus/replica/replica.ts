@@ -89,6 +89,17 @@ export class Replica {
     return index
   }
 
+  /**
+   * Returns a test of whether this leader has applied an entry that it appended after this call. A majority has then
+   * followed it since, which proves what `readIndex` does without another round trip.
+   */
+  markLog(): () => boolean {
+    const { view } = this.#engine
+    const { term, log } = view
+    const { last } = log
+    return () => view.role === 'leader' && view.term === term && this.applied > last
+  }
+
   /** Resolves once `index` is applied locally. Rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
   reached(index: number, wait: WaitBounds = {}): Promise<void> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)

@@ -13,8 +13,6 @@ import { MAX_JOBS, Window } from './window.ts'
 /** The loaded jobs of all flows that have not started. Each flow gets the minimum. */
 const TOTAL = { jobs: 32_768, bytes: 32 * 2 ** 20 }
 const MINIMUM = { jobs: 8, bytes: 1 }
-/** So many jobs are sent only after the answer to their submitter, which can then work at the same time. */
-const MANY_JOBS = 32
 /** A new leader waits this long for all workers, so that jobs keep their order. Then later jobs go ahead. */
 const REPORT_GRACE_MS = 300
 /** How long a job whose page cannot be read is passed over. */
@@ -128,8 +126,8 @@ export class Feeder {
     if (state.table.limits.size > 0)
       due.sort(({ queue: a }, { queue: b }) => a.flow.rank - b.flow.rank || a.servedAt - b.servedAt)
     for (const window of due) {
-      const { flow, taken, scopes } = window.queue
-      if (flow.queue.size - taken < MANY_JOBS || scopes.length > 0) this.#fill(window)
+      // The answer to the submitter goes first, so that its next call overlaps with the jobs.
+      if (window.queue.scopes.length > 0) this.#fill(window)
       else clock.endOfIteration(() => this.#fill(window))
     }
     if (scheduler.places.wakeAt < Number.POSITIVE_INFINITY) this.#wakeup.arm()

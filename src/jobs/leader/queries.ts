@@ -53,7 +53,6 @@ interface Check {
 const LIST_RECORDS = 100
 const PAGE_GROUPS = 500
 const LISTED_VALUE_BYTES = 4_096
-const JUST_SUCCEEDED_MS = 100
 const POLL_PARTS = 1_024
 const POLL_BYTES = 1_048_576
 /** The calls that may read pages at a time. Each may hold a few in memory. */
@@ -151,13 +150,16 @@ export class Queries {
   }
 
   async poll(peer: string, call: CallOf<'poll'>, isWanted: () => boolean): Promise<PollReply> {
-    const { state, confirm } = this.#components
+    const { state, replica, confirm, checkLeading } = this.#components
     const { agent, id, after, seen } = call
-    const row = await this.ownRow(peer, call)
+    const isConfirmed = replica.markLog()
+    const row = state.table.find(agent, id)
     const check = this.#check(row, call, call.pauses === true)
-    if (seen !== undefined || call.mayHold)
+    const isAllowed = row !== NONE && (await this.rights(peer, call, true).allows(row))
+    if (isAllowed && (seen !== undefined || call.mayHold))
       await this.#hold([check], seen === undefined ? FIRST_POLL_MS : POLL_MS).ended
-    if (!this.#hasJustSucceeded(state.table.find(agent, id))) await confirm()
+    if (isConfirmed()) checkLeading()
+    else await confirm()
     if (!isWanted()) return { record: undefined, parts: [], last: 0 }
     return this.#reads.run(async () => {
       const record = await this.#find(peer, call, false, after !== undefined && !call.note)
@@ -170,16 +172,6 @@ export class Queries {
         throw new MeshError('ERR_NO_JOB', "The task's output was deleted to make room for newer jobs of its agent.")
       return { record, last, dropped, parts: after === undefined ? [] : await this.#partsAfter(current, after) }
     })
-  }
-
-  /**
-   * Such a job can be read without asking the other members. A success is final, and a majority has just stored it.
-   * To outdate it, a successor would have to be elected and asked to delete the job within `JUST_SUCCEEDED_MS`.
-   */
-  #hasJustSucceeded(row: number): boolean {
-    const { clock, state } = this.#components
-    const { status, endsAt } = state.table.rows
-    return status[row] === Status.succeeded && Math.abs(clock.now() - endsAt[row]!) < JUST_SUCCEEDED_MS
   }
 
   /** Resolves with the positions of the jobs that have news. An unknown or forbidden job always has. */
