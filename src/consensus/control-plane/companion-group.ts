@@ -175,7 +175,9 @@ export class CompanionGroup {
 
   async #openReplica(voters: readonly string[]): Promise<void> {
     const { companion, id, control, replicas, emit, changed } = this.#components
-    const { name, options } = companion
+    const { name } = companion
+    // Only the leader of a companion group serves reads, so its followers may lag for longer.
+    const options = { entryDelay: 10, ...companion.options }
     const group = companionGroup(name)
     try {
       const state = await companion.open()

@@ -10,8 +10,6 @@ import type { Message, MessageOf } from '../core/raft/types.ts'
 type Append = MessageOf<'append'>
 
 const COMMIT_DELAY_MS = 5
-/** This is also the most that a commit loses if one of the faster followers stalls. */
-const ENTRY_DELAY_MS = 10
 /** Merging larger appends would save little, and would slow down a follower that is catching up. */
 const MAX_HELD_BYTES = 65_536
 
@@ -25,7 +23,7 @@ interface Held {
  * Two kinds of append can wait for the next one to the same follower:
  *
  * - One that carries only the commit index, like `CommitTimeout` in HashiCorp's Raft.
- * - Entries for a follower that the last majority did not need, if commits follow each other within `ENTRY_DELAY_MS`.
+ * - Entries for a follower that the last majority did not need, if commits follow each other within `entryDelay`.
  *   This saves a message, a reply and a sync for most of them. The first entries of each such period go to all followers
  *   at once, so a quiet group delays no entry, and a follower that has become faster takes its place in the majority.
  *
@@ -34,21 +32,24 @@ interface Held {
 export class AppendBatcher {
   readonly #clock: Clock
   readonly #raft: Pick<RaftView, 'id' | 'configuration' | 'progress' | 'options'>
+  /** In ms. It is also the most that a commit loses if one of the faster followers stalls. */
+  readonly #entryDelay: number
   readonly #send: (message: Message) => void
   readonly #held = new Map<string, Held>()
   /** When entries last went to all followers, in monotonic ms. */
   #sentToAllAt = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock, raft: RaftView, send: (message: Message) => void) {
+  constructor(clock: Clock, raft: RaftView, entryDelay: number, send: (message: Message) => void) {
     this.#clock = clock
     this.#raft = raft
+    this.#entryDelay = entryDelay
     this.#send = send
   }
 
   /** Takes the `atOnce` messages of one `Ready`. */
   send(messages: readonly Message[]): void {
     const now = this.#clock.monotonic()
-    const isBurst = now - this.#sentToAllAt < ENTRY_DELAY_MS
+    const isBurst = now - this.#sentToAllAt < this.#entryDelay
     for (const message of messages) {
       if (message.kind === 'append') {
         const hasEntries = message.entries.length > 0
@@ -91,7 +92,7 @@ export class AppendBatcher {
     if (held !== undefined) this.#release(to, held.bytes === 0)
     if (!mayWait || bytes > limit) this.#send(append)
     else {
-      const timer = this.#clock.after(bytes === 0 ? COMMIT_DELAY_MS : ENTRY_DELAY_MS, () => this.#release(to))
+      const timer = this.#clock.after(bytes === 0 ? COMMIT_DELAY_MS : this.#entryDelay, () => this.#release(to))
       this.#held.set(to, { append, bytes, timer })
     }
   }

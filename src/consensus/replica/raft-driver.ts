@@ -83,7 +83,7 @@ export class RaftDriver {
     this.proposals = new LeaderProposals(options.proposals, options.proposalBytes)
     const latest = (): Snapshot => this.snapshots.latest
     this.applier = new Applier({ clock, state, proposals: this.proposals, index: snapshot.index, latest })
-    this.#appends = new AppendBatcher(clock, this.#raft.view, components.send)
+    this.#appends = new AppendBatcher(clock, this.#raft.view, options.entryDelay, components.send)
     this.#persistence = new RaftPersistence({
       store,
       send: components.send,
@@ -204,6 +204,8 @@ export class RaftDriver {
 
   /** Like `input`, but throws if Raft refuses. */
   ask(input: RaftInput): void {
+    // A transfer or a change of members may need any follower.
+    this.#appends.flush()
     const effects: RaftEffect[] = []
     this.input(input, effects)
     this.checkAlive()

@@ -79,6 +79,8 @@ export interface ReplicaOptions {
   proposals: number
   /** Maximum size of the pending proposals. Default 64 MiB. */
   proposalBytes: number
+  /** How long entries may wait for a member that no commit needs, in ms. Its reads and watches lag as much. Default 5. */
+  entryDelay: number
   raft: Partial<RaftOptions>
 }
 
@@ -91,6 +93,7 @@ export const DEFAULT_OPTIONS: ReplicaOptions = {
   trailingBytes: 32 * 2 ** 20,
   proposals: 10_000,
   proposalBytes: 64 * 2 ** 20,
+  entryDelay: 5,
   raft: {}
 }
 

@@ -41,7 +41,7 @@ describe('the appends of sequential commits', () => {
       assert.ok(Math.max(...durations) < 3, `${durations}`)
       const appends = group.cluster.frames.filter(({ kind }) => kind === Kind.append).length
       assert.ok(appends < 100 * Math.floor(voters / 2) + 40, `${appends} appends`)
-      await group.time.advance(12)
+      await group.time.advance(7)
       for (const { ledger } of group.cluster.hosts) assert.deepEqual(ledger.lines, group.lines)
     })
   }
@@ -55,14 +55,14 @@ describe('the appends of sequential commits', () => {
     }
   })
 
-  it('delay one commit by 10 ms at most if the faster follower stops answering', async () => {
+  it('delay one commit by 5 ms at most if the faster follower stops answering', async () => {
     await using group = await idleGroup(3)
     await group.commit(3)
     const [spare] = group.behind()
     assert.ok(spare)
     group.cluster.hosts.find((host) => host !== spare && host !== group.leader)!.replicas.stop()
     const [first, ...later] = await group.commit(50)
-    assert.ok(first! < 12 && Math.max(...later) < 3, `${first}, then ${later}`)
+    assert.ok(first! < 7 && Math.max(...later) < 3, `${first}, then ${later}`)
   })
 
   it('are released by a read, which a member serves from its own log', async () => {
