@@ -5,11 +5,11 @@ import { encodeChecksums } from '../../protocols/paged-groups/checksums.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import { PageStore } from '../../src/consensus/paged/page-store.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
-import { BLOCK_SLOTS } from '../../src/jobs/core/prefix-block.ts'
-import { PrefixIndex } from '../../src/jobs/core/prefix-index.ts'
 import { JobReplica } from '../../src/jobs/replica/job-replica.ts'
 import { JobState } from '../../src/jobs/replica/job-state.ts'
-import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
+import { BLOCK_SLOTS } from '../../src/jobs/replica/prefix-block.ts'
+import { PrefixIndex } from '../../src/jobs/replica/prefix-index.ts'
+import { decodeTable, encodeTable, prefixesIn } from '../../src/jobs/replica/table-snapshot.ts'
 import { collect, jobsMesh, REPLICATED } from './kit.ts'
 
 type Series = (i: number, chance: SeededRandom) => string
@@ -92,7 +92,7 @@ describe('the prefix index of job ids', () => {
   it('is taken from a snapshot only if it is readable and belongs to that table', () => {
     const table = Object.assign(new JobTable(), { sequence: 1 })
     const isUsed = (...fragments: Uint8Array[]): boolean =>
-      !decodeTable(encodeTable({ table, fragments })).table.prefixes.search('b')(1)
+      prefixesIn(decodeTable(encodeTable({ table, fragments })).fragments, table.sequence)?.search('b')(1) === false
     const [checksums, index] = [encodeChecksums(new Map()), indexOf(['a']).encode()]
     assert.ok(isUsed(checksums, index))
     assert.ok(!isUsed(checksums) && !isUsed(Uint8Array.of(1), index))

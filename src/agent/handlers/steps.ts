@@ -1,6 +1,5 @@
 /** Implements `ctx.step()`, `ctx.child()`, `ctx.sleep()` and `ctx.waitFor()` for one call of a handler. */
 
-import nodeCrypto from 'node:crypto'
 import type { Message, Payload } from '../../../protocols/envelope/message/message.ts'
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { ExistingJob } from '../../../protocols/replicated-jobs/messages.ts'
@@ -10,6 +9,7 @@ import { handled } from '../../base/deadline.ts'
 import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
 import { childTarget } from '../../contracts/job-values.ts'
 import type { AgentContract } from '../../contracts/types.ts'
+import { hexDigestOf } from '../../delivery/sender/ids/digest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
 import { amountsOf, usedAmounts } from '../../messaging/options/terms.ts'
@@ -200,7 +200,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
 
 /** A UUID of version 8. `origin` identifies the job or message. */
 export function keyOf({ path }: Step, origin: string): string {
-  const hex = nodeCrypto.hash('sha256', origin + path)
+  const hex = hexDigestOf(origin + path)
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
 }
 

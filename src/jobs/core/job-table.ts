@@ -28,7 +28,6 @@ import { KeyRivals } from './key-rivals.ts'
 import { LimitTable, type Subject } from './limit-table.ts'
 import { Owners } from './owners.ts'
 import { PauseTable } from './pause-table.ts'
-import { PrefixIndex } from './prefix-index.ts'
 import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
@@ -119,7 +118,8 @@ function partOverhead(item: number): number {
 export class JobTable {
   readonly rows = new Rows()
   readonly ids = new IdIndex(this.rows)
-  prefixes: PrefixIndex = new PrefixIndex()
+  /** Is told the id of each new job, in the order of their sequence numbers. */
+  prefixes: { add(id: string): void; delete(sequence: number): void } | undefined
   readonly due = new DueHeap(this.rows)
   readonly owners = new Owners()
   /** The number 0 stands for no tenant. */
@@ -302,7 +302,7 @@ export class JobTable {
     const dueAt = Math.min(job.at > 0 ? job.at : time + job.delay, deadline)
     for (let i = 0; i < 3; i++) rows.hash[3 * row + i] = hash[i]!
     rows.sequence[row] = ++this.sequence
-    this.prefixes.add(job.id)
+    this.prefixes?.add(job.id)
     this.#recent[this.sequence % RECENT_JOBS] = row
     rows.flow[row] = flow.index
     rows.owner[row] = this.owners.retain(owner)
@@ -793,7 +793,7 @@ export class JobTable {
     const { rows } = this
     this.#dropProgress(row)
     this.progress.delete(row)
-    this.prefixes.delete(rows.sequence[row]!)
+    this.prefixes?.delete(rows.sequence[row]!)
     this.#dropSteps(row)
     for (const [page] of this.inboxes.get(row)?.unread.values() ?? []) this.#release(page)
     this.inboxes.delete(row)

@@ -35,9 +35,9 @@ export class JobReplica extends PagedReplica<Call, JobState, JobProposer, Leader
 
   async #completeIndex(replica: Replica): Promise<void> {
     if (this.#stopped) return
-    const { table, pages } = this.state
+    const { table, pages, prefixes } = this.state
     this.#backfill?.stop()
-    this.#backfill = new PrefixBackfill({ clock: this.#clock, table, pages })
+    this.#backfill = new PrefixBackfill({ clock: this.#clock, table, pages, prefixes })
     // A quiet group may take no snapshot before its next restart, which would then read the pages again.
     if (await this.#backfill.run()) await replica.snapshot().catch(() => {})
   }

@@ -13,7 +13,8 @@ import { ALIAS_PREFIX, aliasOf } from '../core/id-index.ts'
 import { type AgentUsage, JobTable } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
 import { MAY_HAVE_COMMITTED } from '../records.ts'
-import { decodeTable, encodeTable } from './table-snapshot.ts'
+import { PrefixIndex } from './prefix-index.ts'
+import { decodeTable, encodeTable, prefixesIn } from './table-snapshot.ts'
 
 /** What the pages say about a job. */
 export interface StoredJob extends SubmittedJob {
@@ -56,6 +57,7 @@ const FORMAT: PageFormat<Command> = {
 export class JobState extends PagedState<Command> {
   /** Replaced by `restore`. */
   table = new JobTable()
+  prefixes: PrefixIndex = (this.table.prefixes = new PrefixIndex())
   /** Called when `table` has been replaced. */
   onRestored: () => void = () => {}
 
@@ -103,7 +105,7 @@ export class JobState extends PagedState<Command> {
   /** The prefix index follows the checksums, where earlier releases discard it. It never makes a snapshot too large. */
   protected encodeSnapshot(fragments: readonly Uint8Array[]): Uint8Array {
     const { table } = this
-    const indexed = encodeTable({ table, fragments: [...fragments, table.prefixes.encode()] })
+    const indexed = encodeTable({ table, fragments: [...fragments, this.prefixes.encode()] })
     return indexed.length <= MAX_SNAPSHOT_BYTES ? indexed : encodeTable({ table, fragments })
   }
 
@@ -111,6 +113,7 @@ export class JobState extends PagedState<Command> {
     const { table, fragments } = decodeTable(bytes)
     table.onReleased = this.#release
     this.table = table
+    this.prefixes = table.prefixes = prefixesIn(fragments, table.sequence) ?? new PrefixIndex(table.sequence)
     return fragments
   }
 
@@ -125,8 +128,8 @@ export class JobState extends PagedState<Command> {
    */
   candidatesFor(prefix: string): (row: number) => boolean {
     if (prefix === '' || prefix.startsWith(ALIAS_PREFIX)) return () => true
-    const { rows, prefixes } = this.table
-    const mayMatch = prefixes.search(prefix)
+    const { rows } = this.table
+    const mayMatch = this.prefixes.search(prefix)
     const matchesAliases = ALIAS_PREFIX.startsWith(prefix)
     return (row) => mayMatch(rows.sequence[row]!) || (matchesAliases && this.pages.missing.has(rows.page[row]!))
   }

@@ -5,8 +5,9 @@ import type { Command, SubmittedJob } from '../../../protocols/replicated-jobs/m
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { PageStore } from '../../consensus/paged/page-store.ts'
 import type { JobTable } from '../core/job-table.ts'
-import { BLOCK_SLOTS } from '../core/prefix-block.ts'
 import { NONE } from '../core/rows.ts'
+import { BLOCK_SLOTS } from './prefix-block.ts'
+import type { PrefixIndex } from './prefix-index.ts'
 
 /** The backfill works for this long, and then pauses for as long. */
 const SLICE_MS = 3
@@ -15,6 +16,7 @@ const RETRY_MS = 1_000
 export interface PrefixBackfillComponents {
   readonly clock: Clock
   readonly table: JobTable
+  readonly prefixes: PrefixIndex
   readonly pages: PageStore<Command>
 }
 
@@ -49,7 +51,8 @@ export class PrefixBackfill {
 
   /** The rows of each block that the index lacks, newest first. */
   #unknownBlocks(): Map<number, number[]> {
-    const { rows, prefixes } = this.#components.table
+    const { table, prefixes } = this.#components
+    const { rows } = table
     const blocks = new Map<number, number[]>()
     for (let row = rows.newest; row !== NONE; row = rows.older[row]!) {
       const name = prefixes.blockOf(rows.sequence[row]!)
@@ -62,8 +65,8 @@ export class PrefixBackfill {
 
   /** Resolves with false if a page must first be copied from another member. Rejects with `ERR_STORAGE`. */
   async #fill(name: number, blockRows: readonly number[]): Promise<boolean> {
-    const { table, pages } = this.#components
-    const { rows, prefixes } = table
+    const { table, pages, prefixes } = this.#components
+    const { rows } = table
     // During any wait, a job may be evicted and its row used again.
     const isKept = (row: number): boolean =>
       rows.sequence[row] !== 0 && rows.sequence[row]! <= name && !rows.hasOnlyId(row)

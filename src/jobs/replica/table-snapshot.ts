@@ -14,11 +14,11 @@ import { RESERVE } from '../../base/core/flow/fair-share.ts'
 import { readOrFail, type TableSnapshot } from '../../consensus/paged/paged-state.ts'
 import { Inbox } from '../core/inbox.ts'
 import { type Flow, JobTable } from '../core/job-table.ts'
-import { PrefixIndex } from '../core/prefix-index.ts'
 import { Progress } from '../core/progress.ts'
 import { NONE, RowList, Status } from '../core/rows.ts'
 import { Steps } from '../core/steps.ts'
 import { readLimits, writeLimits } from './limits-snapshot.ts'
+import { PrefixIndex } from './prefix-index.ts'
 
 /**
  * The room reserved for a row, which usually takes about 25 bytes. Memory that is never written takes no space, and
@@ -156,7 +156,7 @@ function readTable(input: ByteReader): TableSnapshot<JobTable> {
   table.version = input.number(COMMAND_VERSION, 1)
   table.sequence = input.number()
   const fragments = times(input.left, () => new Uint8Array(input.bytes(input.left)))
-  table.prefixes = prefixesIn(fragments, table.sequence) ?? new PrefixIndex(table.sequence)
+
   times(input.left, () => {
     const agent = text()
     times(input.left, () => table.setWorker(agent, text(), true))
@@ -211,7 +211,7 @@ function readTable(input: ByteReader): TableSnapshot<JobTable> {
 }
 
 /** The pages can replace an index that is absent or has another format, so that is no reason to stop the replica. */
-function prefixesIn([first, second]: readonly Uint8Array[], sequence: number): PrefixIndex | undefined {
+export function prefixesIn([first, second]: readonly Uint8Array[], sequence: number): PrefixIndex | undefined {
   if (!isChecksums(first) || second === undefined) return undefined
   try {
     const index = PrefixIndex.decode(second)

@@ -7,6 +7,11 @@ export function digestOf(text: string | Uint8Array): Buffer {
   return nodeCrypto.hash('sha256', text, 'buffer').subarray(0, DIGEST_BYTES)
 }
 
+/** The same digest in hexadecimal, which needs no buffer. */
+export function hexDigestOf(text: string): string {
+  return nodeCrypto.hash('sha256', text).slice(0, 2 * DIGEST_BYTES)
+}
+
 export const DIGEST_BYTES = 16
 
 /** Two Latin-1 digests of a message's type and data, by which a repeat is told from a reused id. */
