@@ -114,7 +114,7 @@ describe('dead letters of replicated publications', () => {
     assert.deepEqual([letters.length, kit.kinds('dead-letter-dropped').length], [3, 3])
     await client.positions.declare({ queue: 'idle', pattern: 'orders.eu' })
     const fill = async (): Promise<never> => {
-      for (;;) await kit.publish([new Uint8Array(30_000)])
+      for (;;) await kit.publish([randomBytes(30_000)])
     }
     await assert.rejects(fill, { code: 'ERR_QUEUE_FULL' })
     await assert.rejects(client.deadLetters.replay(letters[0]!.id), { code: 'ERR_QUEUE_FULL', message: /disks/ })

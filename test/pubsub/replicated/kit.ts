@@ -30,10 +30,13 @@ export function read(subscription: Subscription, handle?: (message: Message<Payl
   return { subscription, got, errors, ended }
 }
 
-/** Three voters, a publisher at index 3, and other nodes from index 4 on. */
-export async function topicsMesh({ others = 1, limits = {}, seed = 1, options = {} } = {}) {
+/**
+ * Three voters, a publisher at index 3, and other nodes from index 4 on. A test that simulates minutes and leaves the
+ * voters alone is cheaper with one of them, which sends no heartbeats.
+ */
+export async function topicsMesh({ voters = 3, others = 1, limits = {}, seed = 1, options = {} } = {}) {
   const nodes = Array.from({ length: 4 + others }, () => ({ limits, ...options }))
-  const mesh = await createMesh({ nodes, seed, disks: true, controlPlane: { voters: [0, 1, 2] } })
+  const mesh = await createMesh({ nodes, seed, disks: true, controlPlane: { voters: range(0, voters) } })
   const events: NodeEvent[] = []
   for (const node of mesh.nodes) {
     void (async () => {

@@ -30,7 +30,7 @@ describe('the successor of a subscription', () => {
     [ON_DISK, {}]
   ] as const) {
     it(`repeats only unfinished messages: ${JSON.stringify([options, publishing])}`, async () => {
-      await using kit = await topicsMesh()
+      await using kit = await topicsMesh({ voters: 1 })
       const { mesh } = kit
       const deploy = async (...held: number[]): Promise<number[]> => {
         await mesh.restart(4)
@@ -69,7 +69,7 @@ describe('the successor of a subscription', () => {
     [{ durable: true }, [3]]
   ] as const) {
     it(`skips no new publication that has the number of a finished one: ${JSON.stringify(publishing)}`, async () => {
-      await using kit = await topicsMesh()
+      await using kit = await topicsMesh({ voters: 1 })
       const { mesh } = kit
       const first = await start(kit, 4, ON_DISK, (data) => data === 1)
       await send(kit, [0, 1], publishing)
@@ -90,7 +90,7 @@ describe('the successor of a subscription', () => {
   }
 
   it('gets a replayed letter only once every voter reads version 2', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const agent = await kit.mesh.nodes[4]!.agent('reader')
     const first = agent.subscribe('orders.>', (_, ctx) => ctx.term(), NAMED)
     await first.ready
@@ -109,7 +109,7 @@ describe('the successor of a subscription', () => {
 
   for (const form of ['handler', 'loop']) {
     it(`reports once what its predecessor had queued from a publisher that is gone: ${form}`, async () => {
-      await using kit = await topicsMesh({ others: 3 })
+      await using kit = await topicsMesh({ voters: 1, others: 3 })
       const { mesh } = kit
       const open = async (i: number): Promise<() => unknown[]> => {
         if (form === 'loop') {
@@ -147,7 +147,7 @@ describe('a subscription whose queue holds postponed messages', () => {
     [{}, undefined]
   ] as const) {
     it(`reports that they block the others: ${JSON.stringify(publishing)}`, async () => {
-      await using kit = await topicsMesh()
+      await using kit = await topicsMesh({ voters: 1 })
       const end = kit.mesh.now + HOUR / 60
       const agent = await kit.mesh.nodes[4]!.agent('reader')
       await agent.subscribe('orders.>', (_, ctx) => kit.mesh.now < end && ctx.postpone(HOUR / 60), SMALL).ready
@@ -161,7 +161,7 @@ describe('a subscription whose queue holds postponed messages', () => {
   }
 
   it('serves other keys after a burst, although it stays above its low watermark', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const done = await start(kit, 4, SMALL, (data) => data === 0)
     await send(kit, range(0, 10), { ...REPLICATED, key: 'A' })
     await send(kit, range(10, 200), { ...REPLICATED, key: 'B' })

@@ -86,7 +86,7 @@ describe('a subscription with a handler', () => {
     })
 
     it(`holds its backlog while every message fails: ${kind}`, async () => {
-      await using kit = await topicsMesh()
+      await using kit = await topicsMesh({ voters: 1 })
       const end = kit.mesh.now + 120_000
       const reader = await handle(kit, 4, { ...options, concurrency: 4 }, ({ data }) => {
         if (data > 0 && kit.mesh.now < end) fail()
@@ -101,7 +101,7 @@ describe('a subscription with a handler', () => {
     })
 
     it(`postpones, terminates and times out single messages: ${kind}`, async () => {
-      await using kit = await topicsMesh()
+      await using kit = await topicsMesh({ voters: 1 })
       const times: number[] = []
       const reader = await handle(kit, 4, { ...options, maxDuration: 1_000 }, async ({ data }, ctx) => {
         if (data === 0 && times.push(kit.mesh.now) <= 5) ctx.postpone(2_000)
@@ -121,7 +121,7 @@ describe('a subscription with a handler', () => {
     })
 
     it(`drains its handlers at a stop, and can be ended from one: ${kind}`, async () => {
-      await using kit = await topicsMesh({ others: 3 })
+      await using kit = await topicsMesh({ voters: 1, others: 3 })
       const slow = await handle(kit, 4, { ...options, concurrency: 3 }, () => kit.mesh.sleep(8_000))
       await send(kit, range(0, 10), publishing)
       await kit.until(() => slow.runs.length === 3)
@@ -146,7 +146,7 @@ describe('a subscription with a handler', () => {
 
   it('keeps the letter of a replicated publication when its process is gone', async () => {
     for (const options of [NAMED, SHARED]) {
-      await using kit = await topicsMesh({ others: 2 })
+      await using kit = await topicsMesh({ voters: 1, others: 2 })
       await handle(kit, 4, options, (_, ctx) => ctx.term())
       await kit.publish([7])
       await kit.until(() => kit.kinds('dead-letter').length > 0)
@@ -162,7 +162,7 @@ describe('a subscription with a handler', () => {
   })
 
   it('replays to one of two handlers of a pattern, and keeps the letter without one', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const healthy = await handle(kit, 4, {})
     const broken = await handle(kit, 4, {}, (_, ctx) => ctx.term())
     const { deadLetters } = kit.mesh.nodes[4]!
@@ -179,7 +179,7 @@ describe('a subscription with a handler', () => {
 
   it('stores no position beyond an unfinished message', async () => {
     for (const options of [NAMED, { durable: true, name: 'audit' }]) {
-      await using kit = await topicsMesh()
+      await using kit = await topicsMesh({ voters: 1 })
       const first = await handle(kit, 4, { ...options, concurrency: 4 }, ({ data }, ctx) => {
         if (data === 5) ctx.postpone(60_000)
         return data === 3 && new Promise(() => {})
@@ -195,7 +195,7 @@ describe('a subscription with a handler', () => {
   })
 
   it('keeps the order of each key across retries, while other keys go on', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const reader = await handle(kit, 4, { ...NAMED, concurrency: 8 }, async ({ data }, ctx) => {
       await kit.mesh.sleep(20 - data)
       if (data === 2 && ctx.attempt < 4) fail()
@@ -209,7 +209,7 @@ describe('a subscription with a handler', () => {
   })
 
   it('raises an event for a gap and continues', async () => {
-    await using kit = await topicsMesh({ limits: { topicRetention: 5_000 } })
+    await using kit = await topicsMesh({ voters: 1, limits: { topicRetention: 5_000 } })
     await (await handle(kit, 4, NAMED)).subscription.close()
     await kit.publish([0, 1])
     await kit.mesh.advance(10_000)
@@ -254,7 +254,7 @@ describe('a subscription with a handler', () => {
   })
 
   it('leaves the backlog to its group while it postpones everything, and obeys the delay of `nak`', async () => {
-    await using kit = await topicsMesh({ others: 2 })
+    await using kit = await topicsMesh({ voters: 1, others: 2 })
     const limited = await handle(kit, 4, { queue: 'workers' }, (_, ctx) => ctx.postpone(600_000))
     await send(kit, range(0, 2_000), {})
     await kit.mesh.advance(5_000)
@@ -268,7 +268,7 @@ describe('a subscription with a handler', () => {
   })
 
   it('commits state, and closes gracefully when its signal aborts', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const abort = new AbortController()
     const reader = await handle(kit, 4, { ...NAMED, signal: abort.signal }, async ({ data }, ctx) => {
       if (data === 2) abort.abort()
@@ -283,7 +283,7 @@ describe('a subscription with a handler', () => {
   })
 
   it('does not retry at most once, and reports what a live subscription drops', async () => {
-    await using kit = await topicsMesh({ others: 2 })
+    await using kit = await topicsMesh({ voters: 1, others: 2 })
     const once = await handle(kit, 4, { overflow: 'drop-oldest' }, fail)
     const live = await handle(kit, 5, {}, (_, ctx) => ctx.postpone(60_000))
     await send(kit, [1], {})
