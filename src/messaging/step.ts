@@ -107,6 +107,8 @@ export class Step {
   readonly #series: Series
   readonly #number: number
   #calls: Map<string, Series> | undefined
+  /** The series whose `thrown` has got a number from the latest outcome of its nested calls. */
+  #justThrown: Series | undefined
 
   constructor(outer?: Step, name = '', series: Series = { count: 0, open: 0, thrown: [] }) {
     const number = (this.#number = ++series.count)
@@ -130,14 +132,18 @@ export class Step {
   }
 
   /** Call on the root. Throws in a function whose call has been given up, because another call may have its names. */
-  next(name: string): Step {
+  next(name: string, timing?: CallTiming): Step {
     const running = current.getStore()
     const frame = running !== undefined && running.step.#root === this ? running : undefined
     const outer = frame?.step ?? this
     frame?.expiry?.throwIfAborted()
     if (frame !== undefined && frame.failures !== outer.#failures)
       throw new MeshError('ERR_ABORTED', `This call of step "${outer.name}" has failed, so it cannot begin "${name}".`)
-    const step = new Step(outer, name, outer.#calls?.get(name))
+    const series = outer.#calls?.get(name)
+    // For the handler, the failed call was still open. It will be in a replay too, which must give the same paths.
+    if (timing === 'crossed' && series === outer.#justThrown && series?.thrown.at(-1) === series?.count)
+      series?.thrown.pop()
+    const step = new Step(outer, name, series)
     step.expiry = frame?.expiry
     outer.#calls = (outer.#calls ?? new Map()).set(name, step.#series)
     return step
@@ -149,13 +155,16 @@ export class Step {
    */
   async follow<T>(call: Promise<T>): Promise<T> {
     const series = this.#series
+    let threwAlone = false
     try {
       return await call
     } catch (error) {
-      if (series.open === 1 && series.count === this.#number) series.thrown.push(this.#number)
+      threwAlone = series.open === 1 && series.count === this.#number
+      if (threwAlone) series.thrown.push(this.#number)
       throw error
     } finally {
       series.open--
+      this.outer!.#justThrown = threwAlone ? series : undefined
     }
   }
 

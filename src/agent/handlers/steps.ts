@@ -78,7 +78,7 @@ export class Steps {
     if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
     if (options !== undefined) checkStepOptions(options)
     const uses = options?.uses === undefined ? undefined : amountsOf('uses', options.uses)
-    const step = this.#root.next(name)
+    const step = this.#next(name)
     const timeout = options?.timeout
     step.retries = options?.retries ?? 0
     step.uses = uses?.length ? uses : undefined
@@ -104,8 +104,12 @@ export class Steps {
     return this.#wait(name ?? `wait for ${names[0]}`, names, timeoutOf(options, this.#host.clock.now()))
   }
 
+  #next(name: string): Step {
+    return this.#root.next(name, this.#item.job?.remote?.timing)
+  }
+
   #wait<T>(name: string, names: readonly string[], time: WaitCall['time']): OpenWait<T> {
-    const step = this.#root.next(name)
+    const step = this.#next(name)
     const interest = new WaitInterest()
     const wait = { names, time, interest, check: this.#host.notificationCheck?.(this.#item.message) }
     step.isWait = true
@@ -129,7 +133,7 @@ export class Steps {
     if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
     if ((options as SendOptions).onKey !== undefined)
       throw invalidOption('onKey', 'omitted, because a parent awaits its own child')
-    const step = this.#root.next(name)
+    const step = this.#next(name)
     const priority = rest.priority ?? (job && message.routing?.priority)
     const submit: ChildCall['submit'] = async ({ idempotencyKey, signal: own }, parent, failedBy) => {
       const id = step.childId(message.id, idempotencyKey)
