@@ -50,7 +50,12 @@ needs('git', 'tar').describe('the prefix index of job ids during an upgrade [slo
       await restartAs(old.JobState)
       apply(submission('c'))
       await restartAs(JobState)
-      const done = new PrefixBackfill({ clock: systemClock, table: state.table, pages: state.pages }).run()
+      const done = new PrefixBackfill({
+        clock: systemClock,
+        table: state.table,
+        pages: state.pages,
+        prefixes: state.prefixes
+      }).run()
       const address = { agent: 'worker', id: 'a', sequence: 1, attempt: 1, worker: 'w' }
       apply({ kind: 'succeeded', ...address, amount: 0, setbacks: undefined, ...NO_VALUE })
       apply(submission('d'))
