@@ -131,11 +131,9 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
       try {
         for (let at = from; at < bytes.length; at += FRAME_BYTES) {
           const piece = bytes.subarray(at, at + FRAME_BYTES)
-          if (link.send(kind, encodePiece({ number, left: bytes.length - at - piece.length, bytes: piece }), true))
-            continue
-          return withDeadline(link.drained(), clock, { timeout: limits.readTimeout }).then(() =>
-            write(at + FRAME_BYTES)
-          )
+          const end = at + piece.length
+          if (!link.send(kind, encodePiece({ number, left: bytes.length - end, bytes: piece }), true))
+            return withDeadline(link.drained(), clock, { timeout: limits.readTimeout }).then(() => write(end))
         }
         return undefined
       } catch (error) {
