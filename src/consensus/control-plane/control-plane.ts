@@ -20,6 +20,7 @@ import { readFormationRecord } from './formation-record.ts'
 import { CONTROL_PLANE, companionGroup, wireName } from './names.ts'
 import { ControlPlaneReporter } from './reporter.ts'
 import { statusOf } from './status.ts'
+import { StoredVersions } from './stored-versions.ts'
 import { VoterDisks } from './voter-disks.ts'
 import { VoterReplacer } from './voter-replacer.ts'
 
@@ -75,6 +76,7 @@ export class ControlPlane {
   #formation: FormationDriver | undefined
   #group: Group | undefined
   #replacer: VoterReplacer | undefined
+  #versions: StoredVersions | undefined
   #companionGroups: CompanionGroup[] = []
   /** Whether a call needs the group itself, and not only a companion. */
   #wanted = false
@@ -165,7 +167,9 @@ export class ControlPlane {
     const shared = { id, control: group.parts, announcements, replicas, store: store(), emit, changed: this.#schedule }
     const companions = marks === undefined || clientOnly ? [] : this.#companions
     const groups = companions.map((companion) => new CompanionGroup({ ...shared, companion }))
-    await Promise.all(groups.map((one) => one.load()))
+    const versions = groups.length === 0 ? undefined : new StoredVersions(shared.store, announcements.versions)
+    await Promise.all([versions, ...groups].map((one) => one?.load()))
+    this.#versions = versions
     this.#id = id
     this.#group = group
     this.#isClientOnly = clientOnly
@@ -272,6 +276,7 @@ export class ControlPlane {
     if (own !== undefined) {
       this.#announcements.publish(own)
       this.#distant.offer()
+      this.#versions?.update([...own.voters, ...this.#group!.parts.client.members.learners])
       this.#replacer?.update(Math.max(1, ...this.#companionGroups.map(({ version }) => version)))
     }
     if (this.#id !== undefined || isSeeking) this.#reporter.update(this.#situation, own, isForbidden, clock.monotonic())
