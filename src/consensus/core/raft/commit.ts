@@ -2,6 +2,7 @@ import { isJoint, isVoter, leaveJoint } from './configuration.ts'
 import { beginEarlyReads } from './read-index.ts'
 import { append, broadcast } from './replication.ts'
 import type { RaftState } from './state.ts'
+import { bestSuccessor } from './transfer.ts'
 
 /**
  * Advances the leader's commit index to what a quorum has on disk, if that entry is from the current term. An entry of
@@ -16,8 +17,10 @@ export function advanceCommit(state: RaftState): void {
   broadcast(state)
   // A removed leader steps down once its removal is committed and announced (thesis 4.2.2).
   const { configurations } = state.log
-  if (configurations.index <= state.commit && !isVoter(configurations.current, state.id))
-    state.becomeFollower(state.term, undefined)
+  if (configurations.index > state.commit || isVoter(configurations.current, state.id)) return
+  // Without a successor, the group would take no writes for an election timeout.
+  state.sendAtOnce(bestSuccessor(state)!, { kind: 'timeout-now' })
+  state.becomeFollower(state.term, undefined)
 }
 
 /** Any leader leaves a joint configuration as soon as it is committed (thesis 4.3). */

@@ -24,7 +24,7 @@ import { type Ready, ReadyBuilder } from './ready.ts'
 import { append, broadcast, onAppend } from './replication.ts'
 import { install, onSnapshot, onSnapshotReply } from './snapshot.ts'
 import { RaftState, type Start } from './state.ts'
-import { transferTo } from './transfer.ts'
+import { isHandingOver, transferTo } from './transfer.ts'
 import type { EntryContent, HardState, Message, Role, Snapshot, SnapshotMeta } from './types.ts'
 
 export type RaftInput =
@@ -238,7 +238,7 @@ export class Raft {
     const state = this.#state
     if (state.role !== 'leader') this.#refuse('not-leader', sink)
     else if (contents.length === 0) this.#refuse('invalid', sink)
-    else if (state.transfer !== undefined) this.#refuse('transferring', sink)
+    else if (isHandingOver(state)) this.#refuse('transferring', sink)
     else {
       sink.push({ kind: 'accepted', index: state.log.last + 1, term: state.term })
       append(state, contents)

@@ -27,9 +27,19 @@ export function transferIfDiskStalled(state: RaftState): void {
   if (stable >= state.awaited.index) state.awaited = { index: commit, ticks: 0 }
   if (stable >= commit || ++state.awaited.ticks < options.electionTicks) return
   state.awaited.ticks = 0
+  const successor = bestSuccessor(state)
+  if (successor !== undefined && state.transfer === undefined) transferTo(state, successor)
+}
+
+/** During a transfer or the leader's own removal the log must not grow, so that the successor has all of it. */
+export function isHandingOver(state: RaftState): boolean {
+  return state.transfer !== undefined || !isVoter(state.configuration, state.id)
+}
+
+/** The other voter that has acknowledged the most entries. */
+export function bestSuccessor(state: RaftState): string | undefined {
   const followers = [...state.progress].filter(([id]) => isVoter(state.configuration, id))
-  const [successor] = followers.sort(([, a], [, b]) => b.match - a.match)
-  if (successor !== undefined && state.transfer === undefined) transferTo(state, successor[0])
+  return followers.sort(([, a], [, b]) => b.match - a.match)[0]?.[0]
 }
 
 /** Tells the target to campaign once it has the whole log. */
