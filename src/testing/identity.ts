@@ -1,5 +1,6 @@
 import { publicKeyFromRaw } from '@libp2p/crypto/keys'
 import { peerIdFromPublicKey } from '@libp2p/peer-id'
+import { BoundedMap } from '../base/core/collections/bounded-map.ts'
 import type { RandomSource } from '../base/ports.ts'
 import { privateKeyOf } from '../system/private-key.ts'
 
@@ -12,12 +13,20 @@ export interface Identity {
   readonly secret: Uint8Array
 }
 
+/** Peer IDs by secret. A test suite uses few seeds, and importing a key is slow. */
+const peers = new BoundedMap<string, string>(1_024)
+
 export async function createIdentity(label: string, rng: RandomSource): Promise<Identity> {
   const secret = rng.bytes(32)
-  // libp2p derives the public key in JavaScript, which takes several times as long.
+  const key = Buffer.from(secret).toString('hex')
+  if (!peers.has(key)) peers.set(key, peerOf(secret))
+  return { label, peer: peers.get(key)!, secret }
+}
+
+/** libp2p derives the public key in JavaScript, which takes several times as long. */
+function peerOf(secret: Uint8Array): string {
   const { x } = privateKeyOf('ed25519', secret).export({ format: 'jwk' })
-  const key = publicKeyFromRaw(new Uint8Array(Buffer.from(x!, 'base64url')))
-  return { label, peer: peerIdFromPublicKey(key).toString(), secret }
+  return peerIdFromPublicKey(publicKeyFromRaw(new Uint8Array(Buffer.from(x!, 'base64url')))).toString()
 }
 
 /** Labels are unique within a simulation, so they serve as network addresses. */

@@ -1,16 +1,36 @@
+import zlib from 'node:zlib'
 import { sha256 } from 'multiformats/hashes/sha2'
+
+type Fields = [
+  time: number,
+  from: string,
+  to: string,
+  event: string,
+  protocol: string,
+  length: number,
+  sum: number | undefined
+]
+
+/** From this size on, a native checksum repays the cost of its call. */
+const NATIVE_BYTES = 256
 
 /**
  * A log of simulated network traffic and disk writes. Each line is `time from to event protocol bytes checksum`, with
  * the path as the protocol for disk writes. Runs with the same seed produce identical lines.
  */
 export class Trace {
-  readonly lines: string[] = []
+  #lines: string[] | undefined
+  /** Most traces are never read, so events are formatted only from the first use of `lines` on. */
+  readonly #unformatted: Fields[] = []
+
+  get lines(): string[] {
+    return (this.#lines ??= this.#unformatted.splice(0).map(format))
+  }
 
   add(time: number, from: string, to: string, event: string, protocol = '-', bytes?: Uint8Array): void {
-    const content = bytes === undefined ? '0 -' : `${bytes.length} ${checksum(bytes).toString(16)}`
-    // `join` makes one flat string. A template would retain a tree of a dozen for the garbage collector to copy.
-    this.lines.push([time.toFixed(3), from, to, event, protocol, content].join(' '))
+    const fields: Fields = [time, from, to, event, protocol, bytes?.length ?? 0, bytes && checksum(bytes)]
+    if (this.#lines === undefined) this.#unformatted.push(fields)
+    else this.#lines.push(format(fields))
   }
 
   /** SHA-256 of all lines, in hexadecimal. */
@@ -24,9 +44,17 @@ export class Trace {
   }
 }
 
-/** FNV-1a: enough to tell that two runs differ. */
+/** `join` makes one flat string. A template would retain a tree of a dozen for the garbage collector to copy. */
+function format([time, from, to, event, protocol, length, sum]: Fields): string {
+  return [time.toFixed(3), from, to, event, protocol, length, sum === undefined ? '-' : (sum >>> 0).toString(16)].join(
+    ' '
+  )
+}
+
+/** FNV-1a or CRC-32: enough to tell that two runs differ. */
 function checksum(bytes: Uint8Array): number {
+  if (bytes.length >= NATIVE_BYTES) return zlib.crc32(bytes) | 0
   let hash = 0x811c9dc5
   for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
-  return hash >>> 0
+  return hash
 }

@@ -13,6 +13,7 @@ import {
 import { Kind, MAX_BEATS, RAFT } from '../../../protocols/raft/constants.ts'
 import type { GroupMessage, GroupStoreList } from '../../../protocols/raft/messages.ts'
 import { encodeStoreList } from '../../../protocols/raft/stores.ts'
+import { microtask } from '../../base/microtask.ts'
 import type { Lane, Links } from '../../links/types.ts'
 import type { Message } from '../core/raft/types.ts'
 
@@ -62,7 +63,7 @@ export class RaftTransport {
 
   /** Flushes after the queued microtasks, so that one tick's heartbeats of all groups share a frame. */
   #beatsOf(peer: string): Beats {
-    if (this.#beats.size === 0) queueMicrotask(() => this.#flush())
+    if (this.#beats.size === 0) microtask(() => this.#flush())
     let beats = this.#beats.get(peer)
     if (beats === undefined) this.#beats.set(peer, (beats = { heartbeats: [], replies: [] }))
     return beats
