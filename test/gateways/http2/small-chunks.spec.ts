@@ -20,6 +20,8 @@ function crumb(): Buffer {
 async function leavesLittle(fill: () => void): Promise<void> {
   setFlagsFromString('--expose-gc')
   const collect: () => void = runInNewContext('gc')
+  // While a flag differs, V8 rejects the compile cache for the worker's remaining files.
+  setFlagsFromString('--no-expose-gc')
   collect()
   const before = process.memoryUsage().arrayBuffers
   fill()

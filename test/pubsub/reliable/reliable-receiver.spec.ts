@@ -43,6 +43,8 @@ describe('the at-least-once receiver', () => {
     await new Promise(setImmediate)
     setFlagsFromString('--expose-gc')
     runInNewContext('gc')()
+    // While a flag differs, V8 rejects the compile cache for the worker's remaining files.
+    setFlagsFromString('--no-expose-gc')
     assert.equal(link.deref(), undefined)
   })
 })
