@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { codePoint } from '../../kit/code-points.ts'
+import { webUrlWithQuery } from './web-url.ts'
 
 /** Ordinary and hostile text, with `$` tags, prototype keys, numbers and every Unicode plane. */
 const text = fc.oneof(
@@ -113,7 +114,7 @@ export const message: fc.Arbitrary<Message> = fc
     specversion: fc.constant('1.0'),
     id: fc.string({ minLength: 1 }),
     source: fc.oneof(
-      fc.webUrl({ withQueryParameters: true }),
+      webUrlWithQuery,
       word.map((name) => `/agents/${name}`),
       fc.constant('urn:a:b')
     ),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { CloudEvent } from 'cloudevents'
 import fc from 'fast-check'
 import { isMediaType, isTimestamp, isUri, isUriReference } from '../../../protocols/envelope/message/syntax.ts'
+import { webUrl } from './web-url.ts'
 
 const sdkTakes = (attributes: object): boolean => {
   try {
@@ -73,7 +74,7 @@ describe('envelope: CloudEvents string syntax', () => {
     )
     const texts = fc.oneof(
       fc.array(piece, { maxLength: 8 }).map((parts) => parts.join('')),
-      fc.webUrl(),
+      webUrl,
       fc.string()
     )
     let accepted = 0
