@@ -47,11 +47,20 @@ async function authority() {
   const certificateOf = (name: string) => certificatesIn(read(`${name}.crt`))[0]!
   const fieldsOf = (name: string) => parseCertificate(certificateOf(name)).tbsCertificate
 
-  /** OpenSSL writes the list's extensions. It cannot write those of entries, so the entries are added afterwards. */
-  const list = (extensions = '', entries: Entry[] = [], issuer = 'root'): string => {
+  const emptyLists = new Map<string, string>()
+  const emptyList = (extensions: string, issuer: string): string => {
+    const key = `${issuer} ${extensions}`
+    if (emptyLists.has(key)) return emptyLists.get(key)!
     writeFileSync(join(folder.path, 'cnf'), `[own]\ndatabase=db\ndefault_md=default\n[list]\n${extensions}\n`)
     const args = `-config cnf -name own -cert ${issuer}.crt -keyfile ${issuer}.key -crldays 1 -crlexts list`
     const pem = String(openssl(`ca -gencrl ${args}`))
+    emptyLists.set(key, pem)
+    return pem
+  }
+
+  /** OpenSSL writes the list's extensions. It cannot write those of entries, so the entries are added afterwards. */
+  const list = (extensions = '', entries: Entry[] = [], issuer = 'root'): string => {
+    const pem = emptyList(extensions, issuer)
     if (entries.length === 0) return pem
     const parsed = AsnConvert.parse(Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64'), CertificateList)
     parsed.tbsCertList.revokedCertificates = entries.map(([name, ...own]) => {
