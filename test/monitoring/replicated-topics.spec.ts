@@ -43,15 +43,15 @@ describe('monitoring of replicated topics', () => {
   })
 
   it('logs a standby, and gives report topics no replicated position', async () => {
-    await using kit = await topicsMesh({ others: 2 })
-    for (const i of [4, 5]) await kit.subscribe(i, NAMED)
+    await using kit = await topicsMesh({ voters: 1, others: 2 })
+    for (const i of [2, 3]) await kit.subscribe(i, NAMED)
     await kit.until(() => kit.kinds('subscription-standby').length > 0)
     assert.match(messageOf(kit.kinds('subscription-standby')[0]!), /"audit" of agent "reader" to "orders\.>" waits/)
     assert.throws(() => kit.shop.subscribe('phoenix.health.>', NAMED), { code: 'ERR_CONFIG', message: /live/ })
   })
 
   it('reports an invalid publication to a typed topic once, and moves the position past it', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const totals = defineTopic({ name: 'totals', schema: v.number() })
     await assert.rejects(kit.shop.publish(totals, 'x' as never, REPLICATED), { code: 'ERR_VALIDATION' })
     const got = []

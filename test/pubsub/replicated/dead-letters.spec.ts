@@ -8,16 +8,16 @@ import { REPLICATED, range, SHARED, sorted, topicsMesh } from './kit.ts'
 const lettersOf = (node: Node, query = {}) => Array.fromAsync(node.deadLetters.list(query))
 const dataOf = async (node: Node, query = {}) => (await lettersOf(node, query)).map(({ data }) => data)
 
-/** Node 4 has a member that fails the publications in `bad`. */
-async function start({ limits = {}, ...rest }: Parameters<typeof topicsMesh>[0] = {}) {
-  const kit = await topicsMesh({ limits: { maxRetries: 0, ...limits }, ...rest })
+/** The node after the publisher has a member that fails the publications in `bad`. */
+async function start({ voters = 3, limits = {}, ...rest }: Parameters<typeof topicsMesh>[0] = {}) {
+  const kit = await topicsMesh({ voters, limits: { maxRetries: 0, ...limits }, ...rest })
   const bad = new Set<unknown>()
   const done: unknown[] = []
   const work = ({ data }: Message): void => {
     assert.ok(!bad.has(data))
     done.push(data)
   }
-  const member = await kit.subscribe(4, SHARED, work)
+  const member = await kit.subscribe(voters + 1, SHARED, work)
   /** A good publication goes first, so that the pool never counts as failing. */
   const fail = async (values: readonly unknown[], topic = 'orders.eu'): Promise<void> => {
     for (const value of values) {
@@ -29,7 +29,7 @@ async function start({ limits = {}, ...rest }: Parameters<typeof topicsMesh>[0] 
     await kit.mesh.advance(100)
   }
   const finished = (): unknown[] => done.filter((data) => data !== 'good')
-  return { ...kit, member, bad, work, fail, finished, client: kit.mesh.nodes[3]! }
+  return { ...kit, member, bad, work, fail, finished, client: kit.mesh.nodes[voters]! }
 }
 
 describe('dead letters of replicated publications', () => {
@@ -60,12 +60,12 @@ describe('dead letters of replicated publications', () => {
   })
 
   it('stay while their group has no position', async () => {
-    await using kit = await start()
+    await using kit = await start({ voters: 1 })
     await kit.fail([1])
     await kit.member.subscription.unsubscribe()
     const [{ id }] = await lettersOf(kit.client)
     await assert.rejects(kit.client.deadLetters.replay(id), { code: 'ERR_NO_RESPONDERS' })
-    const { got } = await kit.subscribe(4, SHARED)
+    const { got } = await kit.subscribe(2, SHARED)
     await kit.client.deadLetters.replay(id)
     await kit.until(() => got.length === 1)
   })
@@ -93,8 +93,8 @@ describe('dead letters of replicated publications', () => {
   })
 
   it('are evicted from the group that has the most, with an event', async () => {
-    await using kit = await start({ limits: { deadLetters: 3 } })
-    await kit.subscribe(4, { ...SHARED, queue: 'refunds' }, kit.work, 'refunds')
+    await using kit = await start({ voters: 1, limits: { deadLetters: 3 } })
+    await kit.subscribe(2, { ...SHARED, queue: 'refunds' }, kit.work, 'refunds')
     await kit.fail([0], 'refunds')
     await kit.fail([1, 2, 3])
     assert.deepEqual(await dataOf(kit.client), [0, 2, 3])
@@ -130,7 +130,7 @@ describe('dead letters of replicated publications', () => {
   })
 
   it('are listed in pages if they are large', async () => {
-    await using kit = await start()
+    await using kit = await start({ voters: 1 })
     const values = range(0, 3).map(
       (n) =>
         Buffer.from(crypto.getRandomValues(new Uint8Array(60_000)))
@@ -214,17 +214,17 @@ describe('replicated publications that every filter rejects', () => {
   })
 
   it('are finished at once if no member has left', async () => {
-    await using kit = await topicsMesh()
-    await kit.subscribe(4, even)
+    await using kit = await topicsMesh({ voters: 1 })
+    await kit.subscribe(2, even)
     await kit.publish([1])
     await kit.mesh.advance(1_000)
     assert.deepEqual([backlogOf(kit.mesh.nodes[await kit.leader()]!), kit.kinds('queue-dropped')], [0, []])
   })
 
   it('are dropped with an event after ten minutes, although members keep leaving [slow]', async () => {
-    await using kit = await topicsMesh()
-    const { errors } = await kit.subscribe(4, even)
-    const restart = async () => (await kit.subscribe(4, even)).subscription.close()
+    await using kit = await topicsMesh({ voters: 1 })
+    const { errors } = await kit.subscribe(2, even)
+    const restart = async () => (await kit.subscribe(2, even)).subscription.close()
     await restart()
     await kit.shop.publish('orders.eu', 1, REPLICATED)
     await kit.mesh.advance(590_000)

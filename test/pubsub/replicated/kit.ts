@@ -31,11 +31,11 @@ export function read(subscription: Subscription, handle?: (message: Message<Payl
 }
 
 /**
- * Three voters, a publisher at index 3, and other nodes from index 4 on. A test that simulates minutes and leaves the
- * voters alone is cheaper with one of them, which sends no heartbeats.
+ * The voters, then a publisher, then the other nodes. By default the publisher is node 3. With `voters: 1` it is node 1,
+ * which is much cheaper for a test that does not depend on replication.
  */
 export async function topicsMesh({ voters = 3, others = 1, limits = {}, seed = 1, options = {} } = {}) {
-  const nodes = Array.from({ length: 4 + others }, () => ({ limits, ...options }))
+  const nodes = Array.from({ length: voters + 1 + others }, () => ({ limits, ...options }))
   const mesh = await createMesh({ nodes, seed, disks: true, controlPlane: { voters: range(0, voters) } })
   const events: NodeEvent[] = []
   for (const node of mesh.nodes) {
@@ -49,11 +49,11 @@ export async function topicsMesh({ voters = 3, others = 1, limits = {}, seed = 1
   }
   const leads = (i: number): boolean =>
     mesh.nodes[i]!.controlPlane().groups.some(({ group, role }) => group === TOPICS_GROUP && role === 'leader')
-  const leader = async (among = [0, 1, 2]): Promise<number> => {
+  const leader = async (among = range(0, voters)): Promise<number> => {
     await until(() => among.some(leads))
     return among.find(leads)!
   }
-  const shop = await mesh.nodes[3]!.agent('shop')
+  const shop = await mesh.nodes[voters]!.agent('shop')
   await leader()
   await mesh.advance(500)
   const publish = (values: readonly unknown[], topic = 'orders.eu') =>

@@ -114,8 +114,8 @@ describe('the positions of replicated topics', () => {
   })
 
   it('are not deleted under another name, or declared with a misplaced start', async () => {
-    await using kit = await topicsMesh()
-    const { positions } = kit.mesh.nodes[3]!
+    await using kit = await topicsMesh({ voters: 1 })
+    const { positions } = kit.mesh.nodes[1]!
     const group = { queue: 'q', pattern: 'orders.>' }
     await assert.rejects(positions.declare({ ...group, from: 'start' } as never), { message: /second argument/ })
     await positions.declare({ ...group, name: 'v2' })
@@ -125,16 +125,16 @@ describe('the positions of replicated topics', () => {
   })
 
   it('report once what they skip when a subscriber creates them', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     await kit.publish([0, 1, 2])
     await kit.publish([0], 'other')
     for (const options of [NAMED, SHARED, NAMED, SHARED]) {
-      const { subscription } = await kit.subscribe(4, options)
+      const { subscription } = await kit.subscribe(2, options)
       await kit.mesh.advance(500)
       await subscription.close()
     }
-    await kit.subscribe(4, { ...SHARED, queue: 'all', from: 'start' })
-    await kit.subscribe(4, { ...NAMED, name: 'unrelated' }, undefined, 'bills')
+    await kit.subscribe(2, { ...SHARED, queue: 'all', from: 'start' })
+    await kit.subscribe(2, { ...NAMED, name: 'unrelated' }, undefined, 'bills')
     await kit.mesh.advance(500)
     assert.deepEqual(
       kit.kinds('publications-skipped').map(({ owner, messages }) => `${owner} ${messages}`),
@@ -174,8 +174,8 @@ describe('the positions of replicated topics', () => {
   })
 
   it('refuse invalid names, and fail at once on a leader without the calls', async () => {
-    await using kit = await topicsMesh()
-    const node = kit.mesh.nodes[3]!
+    await using kit = await topicsMesh({ voters: 1 })
+    const node = kit.mesh.nodes[1]!
     const { pattern } = AUDIT
     const agents = ['', 7, 'a'.repeat(256)].map((agent) => ({ ...AUDIT, agent }))
     for (const position of [
@@ -197,7 +197,7 @@ describe('the positions of replicated topics', () => {
     for (const call of [() => list(node), () => node.positions.declare(AUDIT), () => node.positions.delete(AUDIT)])
       await assert.rejects(call(), { code: 'ERR_UNSUPPORTED', message: /later release on the leader/ })
     assert.ok(kit.mesh.now - began < 1_000)
-    const reader = await kit.subscribe(4, NAMED)
+    const reader = await kit.subscribe(2, NAMED)
     await kit.publish([1])
     await kit.until(() => reader.got.length === 1)
   })

@@ -75,8 +75,8 @@ describe("subscriptions with durable: 'replicated'", () => {
 
   for (const [kind, options] of Object.entries({ subscription: NAMED, 'queue group': SHARED })) {
     it(`throw the error that closed a ${kind} once, so that a retry loop ends`, async () => {
-      await using kit = await topicsMesh()
-      const agent = await kit.mesh.nodes[4]!.agent('reader')
+      await using kit = await topicsMesh({ voters: 1 })
+      const agent = await kit.mesh.nodes[2]!.agent('reader')
       await agent.subscribe('orders.>', options).ready
       for (const isWaiting of [true, false]) {
         const refused = agent.subscribe('other', options)
@@ -132,13 +132,13 @@ describe("subscriptions with durable: 'replicated'", () => {
   })
 
   it('keep their pattern until they are deleted', async () => {
-    await using kit = await topicsMesh()
-    const { subscription } = await kit.subscribe(4, NAMED)
+    await using kit = await topicsMesh({ voters: 1 })
+    const { subscription } = await kit.subscribe(2, NAMED)
     await subscription.close()
-    await assert.rejects(kit.subscribe(4, NAMED, undefined, 'other'), { code: 'ERR_CONFIG', message: /"orders\.>"/ })
+    await assert.rejects(kit.subscribe(2, NAMED, undefined, 'other'), { code: 'ERR_CONFIG', message: /"orders\.>"/ })
     await kit.publish([0])
     await subscription.unsubscribe()
-    const fresh = await kit.subscribe(4, NAMED)
+    const fresh = await kit.subscribe(2, NAMED)
     await kit.publish([1])
     await kit.until(() => fresh.got.length > 0)
     assert.deepEqual(fresh.got, [1])

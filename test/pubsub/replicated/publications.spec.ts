@@ -217,7 +217,7 @@ describe('replicated publications', () => {
   })
 
   it('refuse what they cannot keep', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     const publish = (options: object) => kit.shop.publish('orders.eu', 0, { ...REPLICATED, ...options })
     await assert.rejects(publish({ authenticate: true }), { code: 'ERR_UNSUPPORTED' })
     await assert.rejects(publish({ sign: true, encrypt: true }), { code: 'ERR_UNSUPPORTED' })

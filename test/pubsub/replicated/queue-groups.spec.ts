@@ -24,17 +24,17 @@ describe('queue groups on replicated publications', () => {
   })
 
   it('start a new group in the past with from', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     await kit.publish([0, 1])
-    kit.mesh.crash(3)
-    const member = await kit.subscribe(4, { queue: 'late', from: 'start' })
+    kit.mesh.crash(1)
+    const member = await kit.subscribe(2, { queue: 'late', from: 'start' })
     await kit.until(() => member.got.length === 2)
     assert.deepEqual(member.got, [0, 1])
   })
 
   it('also get ordinary publications', async () => {
-    await using kit = await topicsMesh()
-    const member = await kit.subscribe(4, SHARED)
+    await using kit = await topicsMesh({ voters: 1 })
+    const member = await kit.subscribe(2, SHARED)
     await kit.shop.publish('orders.eu', 0)
     await kit.publish([1])
     await kit.mesh.advance(500)
@@ -118,9 +118,9 @@ describe('queue groups on replicated publications', () => {
   }
 
   it('give up a few publications after 20 s if no member has ever finished one', async () => {
-    await using kit = await topicsMesh()
+    await using kit = await topicsMesh({ voters: 1 })
     await kit.publish(range(0, 5))
-    await kit.subscribe(4, { ...SHARED, from: 'start' }, () => assert.fail('bad'))
+    await kit.subscribe(2, { ...SHARED, from: 'start' }, () => assert.fail('bad'))
     await kit.mesh.advance(19_000)
     assert.deepEqual(kit.kinds('queue-poisoned'), [])
     await kit.until(() => kit.kinds('queue-poisoned').length === 5, 8_000)
@@ -162,10 +162,10 @@ describe('queue groups on replicated publications', () => {
   })
 
   it('tell one member about publications that were evicted unread', async () => {
-    await using kit = await topicsMesh({ limits: { topicBytes: 10_000 } })
-    await (await kit.subscribe(4, SHARED)).subscription.close()
+    await using kit = await topicsMesh({ voters: 1, limits: { topicBytes: 10_000 } })
+    await (await kit.subscribe(2, SHARED)).subscription.close()
     for (const n of range(0, 10)) await kit.publish([n])
-    const member = await kit.subscribe(4, SHARED)
+    const member = await kit.subscribe(2, SHARED)
     await kit.until(() => member.got.includes(9) && member.errors.length > 0)
     assert.deepEqual(member.got, [7, 8, 9])
     assert.deepEqual(gaps(member.errors), [['ERR_GAP', 'evicted', 7]])

@@ -33,19 +33,19 @@ describe('the successor of a subscription', () => {
       await using kit = await topicsMesh({ voters: 1 })
       const { mesh } = kit
       const deploy = async (...held: number[]): Promise<number[]> => {
-        await mesh.restart(4)
-        const done = await start(kit, 4, options, (data) => held.includes(data))
+        await mesh.restart(2)
+        const done = await start(kit, 2, options, (data) => held.includes(data))
         await mesh.advance(15_000)
         return done
       }
-      const first = await start(kit, 4, options, (data) => [0, 7, 25].includes(data))
+      const first = await start(kit, 2, options, (data) => [0, 7, 25].includes(data))
       await Promise.all(range(0, 40).map((n) => kit.shop.publish(`orders.${n}`, n, publishing)))
       await kit.until(() => first.length === 37)
-      await mesh.nodes[4]!.stop()
+      await mesh.nodes[2]!.stop()
       // It has room for few messages, so it does not read as far as its predecessor.
-      await mesh.restart(4)
+      await mesh.restart(2)
       const small = { ...options, maxQueue: { messages: 2 }, highWatermark: 2, lowWatermark: 1 }
-      const stuck = await start(kit, 4, small, () => true)
+      const stuck = await start(kit, 2, small, () => true)
       await mesh.advance(15_000)
       assert.deepEqual([stuck, await deploy(0, 25), await deploy(), await deploy()], [[], [7], [0, 25], []])
     })
@@ -65,25 +65,25 @@ describe('the successor of a subscription', () => {
   })
 
   for (const [publishing, restored] of [
-    [REPLICATED, [0, 1, 2]],
-    [{ durable: true }, [3]]
+    [REPLICATED, 0],
+    [{ durable: true }, 1]
   ] as const) {
     it(`skips no new publication that has the number of a finished one: ${JSON.stringify(publishing)}`, async () => {
       await using kit = await topicsMesh({ voters: 1 })
       const { mesh } = kit
-      const first = await start(kit, 4, ON_DISK, (data) => data === 1)
+      const first = await start(kit, 2, ON_DISK, (data) => data === 1)
       await send(kit, [0, 1], publishing)
       await mesh.advance(500)
-      const backups = restored.map((i) => mesh.snapshot(i))
+      const backup = mesh.snapshot(restored)
       await send(kit, [2, 3], publishing)
       await kit.until(() => first.length === 3)
-      await mesh.nodes[4]!.stop()
-      for (const [n, i] of restored.entries()) mesh.restore(i, backups[n]!)
-      for (const i of restored) await mesh.restart(i)
-      const shop = await mesh.nodes[3]!.agent('other')
+      await mesh.nodes[2]!.stop()
+      mesh.restore(restored, backup)
+      await mesh.restart(restored)
+      const shop = await mesh.nodes[1]!.agent('other')
       for (const n of [4, 5, 6]) await shop.publish('orders.eu', n, { ...publishing, timeout: 60_000 })
-      await mesh.restart(4)
-      const second = await start(kit, 4, ON_DISK, () => false)
+      await mesh.restart(2)
+      const second = await start(kit, 2, ON_DISK, () => false)
       await mesh.advance(10_000)
       assert.deepEqual(second, [1, 4, 5, 6])
     })
@@ -91,19 +91,19 @@ describe('the successor of a subscription', () => {
 
   it('gets a replayed letter only once every voter reads version 2', async () => {
     await using kit = await topicsMesh({ voters: 1 })
-    const agent = await kit.mesh.nodes[4]!.agent('reader')
+    const agent = await kit.mesh.nodes[2]!.agent('reader')
     const first = agent.subscribe('orders.>', (_, ctx) => ctx.term(), NAMED)
     await first.ready
     await kit.publish([7])
     await kit.until(() => kit.kinds('dead-letter').length > 0)
     await first.close()
-    const replay = () => kit.mesh.nodes[4]!.deadLetters.replay(kit.kinds('dead-letter')[0]!.id)
+    const replay = () => kit.mesh.nodes[2]!.deadLetters.replay(kit.kinds('dead-letter')[0]!.id)
     const older = mock.getter(Proposer.prototype, 'version', () => 1)
     await assert
       .rejects(replay(), { code: 'ERR_UNSUPPORTED', message: /every voter/ })
       .finally(() => older.mock.restore())
     await replay()
-    const second = await start(kit, 4, NAMED, () => false)
+    const second = await start(kit, 2, NAMED, () => false)
     await kit.until(() => second.includes(7))
   })
 
@@ -120,19 +120,19 @@ describe('the successor of a subscription', () => {
         await (await mesh.nodes[i]!.agent('reader')).subscribe('orders.>', () => mesh.sleep(1_000), NAMED).ready
         return () => kit.kinds('subscription-gap').flatMap(({ details }, n) => (n < before ? [] : details))
       }
-      await open(4)
+      await open(2)
       await send(kit, range(0, 100), {})
       await mesh.advance(500)
-      const publisher = String(mesh.nodes[3]!.peerId)
-      await mesh.nodes[3]!.stop()
-      await mesh.nodes[4]!.stop()
-      const second = await open(5)
+      const publisher = String(mesh.nodes[1]!.peerId)
+      await mesh.nodes[1]!.stop()
+      await mesh.nodes[2]!.stop()
+      const second = await open(3)
       await mesh.advance(20_000)
       const [{ messages, ...gap }, ...more] = second() as [{ messages: number }]
       assert.deepEqual([gap, more], [{ publisher, reason: 'publisher-gone' }, []])
       assert.ok(messages > 90 && messages < 100, `${messages}`)
-      await mesh.nodes[5]!.stop()
-      const third = await open(6)
+      await mesh.nodes[3]!.stop()
+      const third = await open(4)
       await mesh.advance(20_000)
       assert.deepEqual(third(), [])
     })
@@ -149,7 +149,7 @@ describe('a subscription whose queue holds postponed messages', () => {
     it(`reports that they block the others: ${JSON.stringify(publishing)}`, async () => {
       await using kit = await topicsMesh({ voters: 1 })
       const end = kit.mesh.now + HOUR / 60
-      const agent = await kit.mesh.nodes[4]!.agent('reader')
+      const agent = await kit.mesh.nodes[2]!.agent('reader')
       await agent.subscribe('orders.>', (_, ctx) => kit.mesh.now < end && ctx.postpone(HOUR / 60), SMALL).ready
       const reports = () => kit.kinds('subscription-failing').map((one) => [one.reason, one.key, one.released])
       await send(kit, range(0, 60), publishing)
@@ -162,7 +162,7 @@ describe('a subscription whose queue holds postponed messages', () => {
 
   it('serves other keys after a burst, although it stays above its low watermark', async () => {
     await using kit = await topicsMesh({ voters: 1 })
-    const done = await start(kit, 4, SMALL, (data) => data === 0)
+    const done = await start(kit, 2, SMALL, (data) => data === 0)
     await send(kit, range(0, 10), { ...REPLICATED, key: 'A' })
     await send(kit, range(10, 200), { ...REPLICATED, key: 'B' })
     await kit.until(() => done.length === 190, 15_000)

@@ -52,15 +52,17 @@ function send(kit: Kit, values: number[], options: object): Promise<unknown> {
 describe('a subscription with a handler', () => {
   for (const [kind, [options, publishing]] of Object.entries(KINDS)) {
     const isQueue = 'queue' in options
-    const keeper = isQueue && publishing !== REPLICATED ? 3 : 4
 
     it(`retries a bad message, keeps its dead letter and replays it to this reader only: ${kind}`, async () => {
-      await using kit = await topicsMesh({ others: 2 })
+      const voters = publishing === REPLICATED ? 3 : 1
+      const [publisher, subscriber, bystander] = [voters, voters + 1, voters + 2]
+      const keeper = isQueue && publishing !== REPLICATED ? publisher : subscriber
+      await using kit = await topicsMesh({ voters, others: 2 })
       let isFixed = false
-      const reader = await handle(kit, 4, options, ({ data }) => {
+      const reader = await handle(kit, subscriber, options, ({ data }) => {
         if (data === 1 && !isFixed) fail()
       })
-      const other = await handle(kit, 5, {})
+      const other = await handle(kit, bystander, {})
       await send(kit, range(0, 4), publishing)
       await kit.until(() => kit.kinds('dead-letter').length > 0)
       assert.deepEqual(sorted(reader.done), [0, 2, 3])
@@ -88,7 +90,7 @@ describe('a subscription with a handler', () => {
     it(`holds its backlog while every message fails: ${kind}`, async () => {
       await using kit = await topicsMesh({ voters: 1 })
       const end = kit.mesh.now + 120_000
-      const reader = await handle(kit, 4, { ...options, concurrency: 4 }, ({ data }) => {
+      const reader = await handle(kit, 2, { ...options, concurrency: 4 }, ({ data }) => {
         if (data > 0 && kit.mesh.now < end) fail()
       })
       await send(kit, range(0, 100), publishing)
@@ -103,7 +105,7 @@ describe('a subscription with a handler', () => {
     it(`postpones, terminates and times out single messages: ${kind}`, async () => {
       await using kit = await topicsMesh({ voters: 1 })
       const times: number[] = []
-      const reader = await handle(kit, 4, { ...options, maxDuration: 1_000 }, async ({ data }, ctx) => {
+      const reader = await handle(kit, 2, { ...options, maxDuration: 1_000 }, async ({ data }, ctx) => {
         if (data === 0 && times.push(kit.mesh.now) <= 5) ctx.postpone(2_000)
         if (data === 1) ctx.term('no such customer')
         if (data === 2 && ctx.attempt === 1) await new Promise(() => {})
@@ -112,7 +114,7 @@ describe('a subscription with a handler', () => {
       await kit.until(() => times.length === 6)
       assert.ok(times[5]! - times[0]! >= 10_000)
       assert.deepEqual(range(0, 4).map(reader.attempts), [range(1, 7), [1], [1, 2], [1]])
-      const letters = await collect(kit.mesh.nodes[4]!.deadLetters.list())
+      const letters = await collect(kit.mesh.nodes[2]!.deadLetters.list())
       assert.deepEqual(
         letters.map(({ data, code, reason }) => [data, code, reason]),
         [[1, 'ERR_TERMINATED', 'no such customer']]
@@ -122,15 +124,15 @@ describe('a subscription with a handler', () => {
 
     it(`drains its handlers at a stop, and can be ended from one: ${kind}`, async () => {
       await using kit = await topicsMesh({ voters: 1, others: 3 })
-      const slow = await handle(kit, 4, { ...options, concurrency: 3 }, () => kit.mesh.sleep(8_000))
+      const slow = await handle(kit, 2, { ...options, concurrency: 3 }, () => kit.mesh.sleep(8_000))
       await send(kit, range(0, 10), publishing)
       await kit.until(() => slow.runs.length === 3)
-      await kit.mesh.nodes[4]!.stop()
+      await kit.mesh.nodes[2]!.stop()
       assert.deepEqual([slow.runs.length, slow.done.length], [3, 3])
 
       for (const [i, end] of [
-        [5, 'unsubscribe'],
-        [6, 'agent']
+        [3, 'unsubscribe'],
+        [4, 'agent']
       ] as const) {
         const reader = await handle(kit, i, options, async () => {
           await kit.mesh.sleep(500)
@@ -147,15 +149,15 @@ describe('a subscription with a handler', () => {
   it('keeps the letter of a replicated publication when its process is gone', async () => {
     for (const options of [NAMED, SHARED]) {
       await using kit = await topicsMesh({ voters: 1, others: 2 })
-      await handle(kit, 4, options, (_, ctx) => ctx.term())
+      await handle(kit, 2, options, (_, ctx) => ctx.term())
       await kit.publish([7])
       await kit.until(() => kit.kinds('dead-letter').length > 0)
       await kit.mesh.advance(1_000)
-      kit.mesh.crash(4)
-      const { deadLetters } = kit.mesh.nodes[5]!
+      kit.mesh.crash(2)
+      const { deadLetters } = kit.mesh.nodes[3]!
       const [letter] = await collect(deadLetters.list())
       await deadLetters.replay(letter!.id)
-      const next = await handle(kit, 5, options)
+      const next = await handle(kit, 3, options)
       await kit.mesh.advance(20_000)
       assert.deepEqual(next.done, [7])
     }
@@ -163,16 +165,16 @@ describe('a subscription with a handler', () => {
 
   it('replays to one of two handlers of a pattern, and keeps the letter without one', async () => {
     await using kit = await topicsMesh({ voters: 1 })
-    const healthy = await handle(kit, 4, {})
-    const broken = await handle(kit, 4, {}, (_, ctx) => ctx.term())
-    const { deadLetters } = kit.mesh.nodes[4]!
+    const healthy = await handle(kit, 2, {})
+    const broken = await handle(kit, 2, {}, (_, ctx) => ctx.term())
+    const { deadLetters } = kit.mesh.nodes[2]!
     const replay = async () => deadLetters.replay((await collect(deadLetters.list()))[0]!.id)
     await send(kit, [1], {})
     await kit.until(() => kit.kinds('dead-letter').length > 0)
     await assert.rejects(replay(), { code: 'ERR_MAX_RETRIES' })
     await broken.subscription.close()
     await assert.rejects(replay(), { code: 'ERR_NO_RESPONDERS' })
-    const fixed = await handle(kit, 4, {})
+    const fixed = await handle(kit, 2, {})
     await replay()
     assert.deepEqual([healthy.done, fixed.done, await collect(deadLetters.list())], [[1], [1], []])
   })
@@ -180,15 +182,15 @@ describe('a subscription with a handler', () => {
   it('stores no position beyond an unfinished message', async () => {
     for (const options of [NAMED, { durable: true, name: 'audit' }]) {
       await using kit = await topicsMesh({ voters: 1 })
-      const first = await handle(kit, 4, { ...options, concurrency: 4 }, ({ data }, ctx) => {
+      const first = await handle(kit, 2, { ...options, concurrency: 4 }, ({ data }, ctx) => {
         if (data === 5) ctx.postpone(60_000)
         return data === 3 && new Promise(() => {})
       })
       await send(kit, range(0, 10), { durable: options.durable })
       await kit.until(() => first.runs.length === 10)
       await kit.mesh.advance(1_000)
-      await kit.mesh.restart(4)
-      const second = await handle(kit, 4, options)
+      await kit.mesh.restart(2)
+      const second = await handle(kit, 2, options)
       await kit.mesh.advance(20_000)
       assert.deepEqual(second.done, [3, 5])
     }
@@ -196,7 +198,7 @@ describe('a subscription with a handler', () => {
 
   it('keeps the order of each key across retries, while other keys go on', async () => {
     await using kit = await topicsMesh({ voters: 1 })
-    const reader = await handle(kit, 4, { ...NAMED, concurrency: 8 }, async ({ data }, ctx) => {
+    const reader = await handle(kit, 2, { ...NAMED, concurrency: 8 }, async ({ data }, ctx) => {
       await kit.mesh.sleep(20 - data)
       if (data === 2 && ctx.attempt < 4) fail()
     })
@@ -210,10 +212,10 @@ describe('a subscription with a handler', () => {
 
   it('raises an event for a gap and continues', async () => {
     await using kit = await topicsMesh({ voters: 1, limits: { topicRetention: 5_000 } })
-    await (await handle(kit, 4, NAMED)).subscription.close()
+    await (await handle(kit, 2, NAMED)).subscription.close()
     await kit.publish([0, 1])
     await kit.mesh.advance(10_000)
-    const reader = await handle(kit, 4, NAMED)
+    const reader = await handle(kit, 2, NAMED)
     await kit.publish([2])
     await kit.until(() => reader.done.length === 1)
     assert.deepEqual(
@@ -255,12 +257,12 @@ describe('a subscription with a handler', () => {
 
   it('leaves the backlog to its group while it postpones everything, and obeys the delay of `nak`', async () => {
     await using kit = await topicsMesh({ voters: 1, others: 2 })
-    const limited = await handle(kit, 4, { queue: 'workers' }, (_, ctx) => ctx.postpone(600_000))
+    const limited = await handle(kit, 2, { queue: 'workers' }, (_, ctx) => ctx.postpone(600_000))
     await send(kit, range(0, 2_000), {})
     await kit.mesh.advance(5_000)
     assert.ok(limited.runs.length <= 512, `${limited.runs.length} runs`)
     await limited.subscription.close()
-    const other = await handle(kit, 5, { queue: 'workers' }, ({ data }, ctx) => data === 1_999 && ctx.nak(30_000))
+    const other = await handle(kit, 3, { queue: 'workers' }, ({ data }, ctx) => data === 1_999 && ctx.nak(30_000))
     await kit.mesh.advance(20_000)
     assert.deepEqual(sorted(other.done), range(0, 2_000))
     await kit.mesh.advance(20_000)
@@ -270,22 +272,22 @@ describe('a subscription with a handler', () => {
   it('commits state, and closes gracefully when its signal aborts', async () => {
     await using kit = await topicsMesh({ voters: 1 })
     const abort = new AbortController()
-    const reader = await handle(kit, 4, { ...NAMED, signal: abort.signal }, async ({ data }, ctx) => {
+    const reader = await handle(kit, 2, { ...NAMED, signal: abort.signal }, async ({ data }, ctx) => {
       if (data === 2) abort.abort()
       await kit.mesh.sleep(1_000)
       await ctx.commit([{ type: 'put', key: 'last', value: data }])
     })
     await kit.publish([1, 2, 3])
     await kit.mesh.advance(5_000)
-    const next = await handle(kit, 4, NAMED)
+    const next = await handle(kit, 2, NAMED)
     await kit.mesh.advance(1_000)
     assert.deepEqual([reader.done, next.done, await reader.agent.state.get('last')], [[1, 2], [3], 2])
   })
 
   it('does not retry at most once, and reports what a live subscription drops', async () => {
     await using kit = await topicsMesh({ voters: 1, others: 2 })
-    const once = await handle(kit, 4, { overflow: 'drop-oldest' }, fail)
-    const live = await handle(kit, 5, {}, (_, ctx) => ctx.postpone(60_000))
+    const once = await handle(kit, 2, { overflow: 'drop-oldest' }, fail)
+    const live = await handle(kit, 3, {}, (_, ctx) => ctx.postpone(60_000))
     await send(kit, [1], {})
     await kit.mesh.advance(5_000)
     await live.subscription.close()
@@ -333,7 +335,7 @@ describe('a subscription with a handler', () => {
     for (const options of [NAMED, SHARED, { queue: 'workers' }]) {
       it(`survives a deployment, a crash and a broken worker: ${JSON.stringify(options)} ${label}`, async () => {
         for (const seed of seeds) {
-          await using kit = await topicsMesh({ others: 5, seed })
+          await using kit = await topicsMesh({ others: 'queue' in options ? 5 : 4, seed })
           const { mesh } = kit
           const work: Receiver = async ({ data }, ctx) => {
             await mesh.sleep(50 + ((data * seed * 37) % 400))
@@ -351,7 +353,7 @@ describe('a subscription with a handler', () => {
           }
           const good = range(0, 150).filter((n) => n !== 13)
           const done = () => sorted([...new Set(readers.flatMap((reader) => reader.done))])
-          await kit.until(() => done().length === good.length && kit.kinds('dead-letter').length > 0, 600_000)
+          await kit.until(() => kit.kinds('dead-letter').length > 0 && done().length === good.length, 600_000)
           assert.deepEqual(done(), good)
           await mesh.advance(1_000)
           const letters = await collect(mesh.nodes[3]!.deadLetters.list())
