@@ -5,17 +5,19 @@ import { collect, jobsMesh, REPLICATED } from '../jobs/kit.ts'
 type Work = (data: number, ctx: Context, run: number, host: number) => Promise<void>
 
 async function fixture(coordinated: boolean) {
-  const kit = await jobsMesh({ workers: 2 })
+  // Local state has one host, and its commits do not reach the voters.
+  const kit = await jobsMesh(coordinated ? { workers: 2 } : { voters: 1 })
   const runs = new Map<number, number>()
   const hosts: Agent[] = []
   const start = async (work: Work): Promise<void> => {
-    for (const host of coordinated ? [4, 5] : [4]) {
+    for (const node of kit.workers) {
+      const host = kit.mesh.nodes.indexOf(node)
       const handler: Receiver = ({ data }, ctx) => {
         runs.set(data, (runs.get(data) ?? 0) + 1)
         return work(data, ctx, runs.get(data)!, host)
       }
       const options = { concurrency: 32, delivery: 'exactly-once' } as const
-      hosts.push(await kit.mesh.nodes[host]!.agent('ledger', { coordinated, receive: { add: [handler, options] } }))
+      hosts.push(await node.agent('ledger', { coordinated, receive: { add: [handler, options] } }))
     }
     await hosts[0]!.state.get('total')
   }

@@ -129,7 +129,7 @@ describe('the budgets of replicated jobs', () => {
   })
 
   it("keep room in a submitter's queue for other agents", async () => {
-    await using kit = await jobsMesh({ limits: { outboxMessages: 16 } })
+    await using kit = await jobsMesh({ voters: 1, limits: { outboxMessages: 16 } })
     const send = (agent) =>
       kit.front.send(agent, 0, REPLICATED).then(
         ({ status }) => status,
@@ -208,14 +208,14 @@ describe('the budgets of replicated jobs', () => {
   })
 
   it('tell a watcher how many parts were dropped, and never fail a job for its progress', async () => {
-    await using kit = await jobsMesh({ limits: { finishedJobBytes: 64 * KIB, messageBytes: 64 * KIB } })
-    const { mesh, front, jobs, events } = kit
+    await using kit = await jobsMesh({ voters: 1, limits: { finishedJobBytes: 64 * KIB, messageBytes: 64 * KIB } })
+    const { front, jobs, events } = kit
     const work = (_, ctx) => {
       for (let i = 0; i < 30; i++) ctx.progress('x'.repeat(KIB))
       ctx.progress('x'.repeat(99 * KIB))
       return 'done'
     }
-    await mesh.nodes[4]!.agent('chat', { handle: { work } })
+    await kit.workers[0]!.agent('chat', { handle: { work } })
     for (const id of 'abc') await front.send('chat', 0, { ...REPLICATED, id }).then(({ settled }) => settled)
     const [final, ...rest] = await collect(jobs.watch('chat', 'a', { after: 4 }))
     assert.deepEqual([final.skipped, final.job.result, rest], [26, 'done', []])

@@ -80,7 +80,7 @@ describe('budgets: schedules', () => {
   })
 
   it('refuse the heavy owner at once', async () => {
-    await using kit = await jobsMesh({ seed: 7 })
+    await using kit = await jobsMesh({ voters: 1, seed: 7 })
     const full = mock.method(ScheduleBudget.prototype, 'fits', () => false)
     using _ = { [Symbol.dispose]: () => full.mock.restore() }
     await assert.rejects(kit.jobs.schedule('more', { cron: '@daily', agent: 'busy' }), { code: 'ERR_LIMIT' })

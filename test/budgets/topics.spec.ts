@@ -9,6 +9,7 @@ import { MemoryBudget } from '../../src/pubsub/replicated/leader/memory-budget.t
 import { gaps, NAMED, REPLICATED, range, SHARED, sorted, topicsMesh } from '../pubsub/replicated/kit.ts'
 
 const BUDGET = 2 ** 20
+const LIMITS = { topicBytes: BUDGET }
 const AUDIT = { agent: 'reader', name: 'audit', pattern: 'orders.>' }
 const WORKERS = { queue: 'workers', pattern: 'orders.>' }
 const ORDERS = range(0, 20)
@@ -16,16 +17,17 @@ const ORDERS = range(0, 20)
 const NOISE = new Uint8Array(createHash('shake128', { outputLength: 60_000 }).digest())
 
 /** A mesh whose light user has two positions on `orders.>`, and no subscriber yet. */
-async function start(limits: object = { topicBytes: BUDGET }) {
-  const kit = await topicsMesh({ limits })
-  const { positions } = kit.mesh.nodes[3]!
+async function start(limits: object = LIMITS, { voters = 3 } = {}) {
+  const kit = await topicsMesh({ voters, limits })
+  const { positions } = kit.mesh.nodes[voters]!
+  const subscriber = voters + 1
   for (const position of [AUDIT, WORKERS]) await positions.declare(position)
   const noise = (size: number): Uint8Array => NOISE.subarray(0, size)
   const lagOf = async (name: string) =>
     (await Array.fromAsync(positions.list())).find((one) => (one.name ?? one.queue) === name)!.lag
   const losesNothing = async (orders = ORDERS): Promise<void> => {
     assert.equal(await lagOf('audit'), orders.length)
-    const readers = [await kit.subscribe(4, NAMED), await kit.subscribe(4, SHARED)]
+    const readers = [await kit.subscribe(subscriber, NAMED), await kit.subscribe(subscriber, SHARED)]
     await kit.until(() => readers.every(({ got, errors }) => got.length >= orders.length || errors.length > 0))
     for (const { got, errors } of readers) assert.deepEqual([sorted(got as number[]), errors], [orders, []])
   }
@@ -36,7 +38,7 @@ async function start(limits: object = { topicBytes: BUDGET }) {
       await kit.mesh.advance(3_000)
     }
   }
-  return { ...kit, positions, noise, lagOf, losesNothing, restartVoters }
+  return { ...kit, subscriber, positions, noise, lagOf, losesNothing, restartVoters }
 }
 
 describe('the budgets of replicated topics', () => {
@@ -68,7 +70,7 @@ describe('the budgets of replicated topics', () => {
     })
 
     it('evicts from the largest topic if all are unread, and tells only its readers', async () => {
-      await using kit = await start()
+      await using kit = await start(LIMITS, { voters: 1 })
       await kit.positions.declare({ ...AUDIT, name: 'all', pattern: '>' })
       await kit.positions.declare({ queue: 'all', pattern: '>' })
       const filler = kit.noise(50_000)
@@ -81,7 +83,7 @@ describe('the budgets of replicated topics', () => {
       assert.ok(lag >= 36 && lag <= 40, `the log keeps nearly its budget, but has ${lag} publications`)
       await kit.losesNothing()
       for (const options of [{ name: 'all' }, { queue: 'all' }]) {
-        const { got, errors } = await kit.subscribe(4, { ...REPLICATED, ...options }, undefined, '>')
+        const { got, errors } = await kit.subscribe(kit.subscriber, { ...REPLICATED, ...options }, undefined, '>')
         const missed = (): number => errors.reduce((sum, { details }) => sum + Number(details!['messages']), 0)
         await kit.until(() => got.length === lag && got.length + missed() >= 60)
         assert.deepEqual([got.filter((one) => typeof one === 'number'), got.length + missed()], [ORDERS, 60])
@@ -89,7 +91,7 @@ describe('the budgets of replicated topics', () => {
     })
 
     it('has no gap for a reader that starts after the evictions', async () => {
-      await using kit = await start()
+      await using kit = await start(LIMITS, { voters: 1 })
       await kit.publish(ORDERS)
       const filler = kit.noise(50_000)
       for (const _ of range(0, 30)) await kit.publish([filler], 'telemetry')
@@ -97,7 +99,7 @@ describe('the budgets of replicated topics', () => {
       await kit.positions.declare({ ...AUDIT, name: 'late', pattern: '>' }, { from: 'start' })
       const lag = await kit.lagOf('late')
       for (const options of [{ from: 'start' }, { from: 'start', queue: 'new' }, { ...NAMED, name: 'late' }] as const) {
-        const { got, errors } = await kit.subscribe(4, options, undefined, '>')
+        const { got, errors } = await kit.subscribe(kit.subscriber, options, undefined, '>')
         await kit.until(() => got.length === lag)
         assert.deepEqual(gaps(errors), [])
       }
@@ -113,7 +115,7 @@ describe('the budgets of replicated topics', () => {
     })
 
     it('stays nearly full if each publication has its own topic', async () => {
-      await using kit = await start({ topicBytes: BUDGET / 4 })
+      await using kit = await start({ topicBytes: BUDGET / 4 }, { voters: 1 })
       await kit.positions.declare({ ...AUDIT, name: 'all', pattern: '>' })
       let most = 0
       for (const id of range(0, 140)) {

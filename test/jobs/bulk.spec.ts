@@ -17,7 +17,7 @@ const idsOf = async (jobs: Jobs, filter: JobFilter = {}): Promise<string[]> =>
 async function failingMesh(options?: Parameters<typeof jobsMesh>[0]) {
   const kit = await jobsMesh(options)
   const runs: string[] = []
-  await kit.mesh.nodes[4]!.agent('worker', {
+  await kit.workers[0]!.agent('worker', {
     receive: ({ id, data }, ctx) => {
       runs.push(id)
       if (data === 'E') ctx.term()
@@ -37,7 +37,7 @@ async function failingMesh(options?: Parameters<typeof jobsMesh>[0]) {
 
 describe('the filter of replicated jobs', () => {
   it('selects by each condition, and groups the failures', async () => {
-    await using kit = await failingMesh()
+    await using kit = await failingMesh({ voters: 1 })
     const { jobs, run, mesh } = kit
     await run(['a1'], 'E_RATE')
     await run(['a2'], 'E_RATE', { priority: 'high' })
@@ -65,7 +65,7 @@ describe('the filter of replicated jobs', () => {
   })
 
   it('refuses a mistake instead of selecting all jobs', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1, workers: 0 })
     const jobs = kit.jobs as unknown as Record<string, (filter: unknown) => Promise<number>>
     const wrong = [undefined, null, 'worker', [], new Date(), { agnet: 'a' }, { agent: undefined }, { idPrefix: '' }]
     const values = [
@@ -83,7 +83,7 @@ describe('the filter of replicated jobs', () => {
   })
 
   it('reads no page again to group the same failures', async () => {
-    await using kit = await failingMesh()
+    await using kit = await failingMesh({ voters: 1 })
     await kit.run(numbers(50), 'E')
     await kit.jobs.failures()
     const read = mock.method(PageStore.prototype, 'read')
@@ -95,8 +95,8 @@ describe('the filter of replicated jobs', () => {
 
 describe('a bulk call for replicated jobs', () => {
   it('counts, cancels, retries in order and purges over several pages', async () => {
-    await using kit = await jobsMesh()
-    const { jobs, front, mesh } = kit
+    await using kit = await jobsMesh({ voters: 1 })
+    const { jobs, front } = kit
     const ids = numbers(1_100)
     await Promise.all(ids.map((id) => front.send('worker', 1, { ...REPLICATED, id, key: `${+id % 50}` })))
     await front.send('other', 1, { ...REPLICATED, id: 'kept' })
@@ -109,8 +109,8 @@ describe('a bulk call for replicated jobs', () => {
     assert.equal(await jobs.retryAll({ state: 'cancelled' }), 1_100)
     assert.equal(await jobs.purge({}), 0)
     const runs: string[] = []
-    await mesh.nodes[4]!.agent('worker', { receive: ({ id }) => void runs.push(id) })
-    await kit.until(async () => (await jobs.counts())[1]!.succeeded === 1_100)
+    await kit.workers[0]!.agent('worker', { receive: ({ id }) => void runs.push(id) })
+    await kit.succeeded(1_100)
     const byKey = (a: string, b: string): number => (+a % 50) - (+b % 50)
     assert.deepEqual(runs.toSorted(byKey), ids.toSorted(byKey))
     assert.deepEqual([await jobs.purge({ dryRun: true }), await jobs.purge({})], [1_100, 1_100])
@@ -141,7 +141,7 @@ describe('a bulk call for replicated jobs', () => {
   })
 
   it('leaves out the jobs that arrive meanwhile, and says how far an aborted call got', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ workers: 0 })
     const { jobs, front } = kit
     const submit = (length: number) => Promise.all(numbers(length).map(() => front.send('worker', 1, REPLICATED)))
     await submit(1_200)
@@ -159,7 +159,7 @@ describe('a bulk call for replicated jobs', () => {
   })
 
   it('passes over evicted jobs, and purges their ids if the filter can tell', async () => {
-    await using kit = await jobsMesh({ limits: { finishedJobBytes: 65_536 } })
+    await using kit = await jobsMesh({ voters: 1, workers: 0, limits: { finishedJobBytes: 65_536 } })
     const { jobs, front } = kit
     for (const id of numbers(8)) await front.send('worker', new Uint8Array(20_000), { ...REPLICATED, id })
     assert.equal(await jobs.cancelAll({}), 8)
@@ -190,10 +190,10 @@ describe('a bulk call for replicated jobs', () => {
 
 /** "top" has the child "middle", whose children are "good", "bad" and one for an absent agent, which it does not await. */
 async function familyMesh() {
-  const kit = await jobsMesh()
+  const kit = await jobsMesh({ voters: 1 })
   const runs: string[] = []
   const state = { isDown: true }
-  const node = kit.mesh.nodes[4]!
+  const node = kit.workers[0]!
   await node.agent('top', {
     receive: async (_, ctx) => {
       await ctx.step('plan', () => runs.push('plan'))

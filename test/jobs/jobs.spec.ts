@@ -91,10 +91,10 @@ describe('replicated jobs', () => {
   })
 
   it('retries after 1, 2 and 4 s, fails with the error of the handler, and can be retried', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const { mesh, front, jobs, events } = kit
     const starts: number[] = []
-    await mesh.nodes[4]!.agent('worker', {
+    await kit.workers[0]!.agent('worker', {
       receive: (_, ctx) => {
         if (starts.push(mesh.now) <= 4) throw Object.assign(new Error('no model'), { code: 'E_MODEL' })
         return ctx.attempt
@@ -124,11 +124,11 @@ describe('replicated jobs', () => {
   })
 
   it('moves jobs away from a broken worker', async () => {
-    await using kit = await jobsMesh({ workers: 3 })
+    await using kit = await jobsMesh({ voters: 1, workers: 3 })
     const { mesh, front, jobs } = kit
-    await mesh.nodes[4]!.agent('worker', { receive: () => assert.fail('broken') })
-    for (const i of [5, 6])
-      await mesh.nodes[i]!.agent('worker', { receive: ({ data }) => mesh.sleep(200).then(() => data) })
+    await kit.workers[0]!.agent('worker', { receive: () => assert.fail('broken') })
+    for (const node of kit.workers.slice(1))
+      await node.agent('worker', { receive: ({ data }) => mesh.sleep(200).then(() => data) })
     const ids = Array.from({ length: 60 }, (_, i) => `job-${i}`)
     await mesh.run(Promise.all(ids.map((id) => front.send('worker', id, { ...REPLICATED, id }))))
     for (const id of ids) assert.equal(await jobs.result('worker', id), id)
@@ -210,8 +210,8 @@ describe('replicated jobs', () => {
   })
 
   it('keeps an id that begins with a byte order mark apart from one without', async () => {
-    await using kit = await jobsMesh()
-    await kit.mesh.nodes[4]!.agent('worker', { receive: ({ id }) => id })
+    await using kit = await jobsMesh({ voters: 1 })
+    await kit.workers[0]!.agent('worker', { receive: ({ id }) => id })
     for (const id of ['\uFEFFé', 'é']) {
       assert.equal((await kit.front.send('worker', 1, { ...REPLICATED, id })).status, 'stored')
       assert.equal(await kit.jobs.result('worker', id), id)
@@ -219,9 +219,9 @@ describe('replicated jobs', () => {
   })
 
   it('lists and counts jobs, newest first', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const { mesh, front, jobs } = kit
-    await mesh.nodes[4]!.agent('done', { receive: ({ data }) => 'x'.repeat(data) })
+    await kit.workers[0]!.agent('done', { receive: ({ data }) => 'x'.repeat(data) })
     await mesh.run(
       Promise.all(Array.from({ length: 250 }, (_, i) => front.send('idle', i, { ...REPLICATED, id: `${i}` })))
     )
@@ -254,9 +254,9 @@ describe('replicated jobs', () => {
   })
 
   it('does not repeat a job whose result cannot be stored', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const { mesh, front, jobs, events } = kit
-    await mesh.nodes[4]!.agent('worker', { receive: () => () => 'a function' })
+    await kit.workers[0]!.agent('worker', { receive: () => () => 'a function' })
     const receipt = await front.send('worker', 1, REPLICATED)
     await assert.rejects(jobs.result('worker', receipt.id), {
       code: 'ERR_UNREPRESENTABLE',
@@ -285,7 +285,7 @@ describe('replicated jobs', () => {
   })
 
   it('refuses the options that it cannot honour', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const refused = {
       sign: true,
       encrypt: true,

@@ -3,8 +3,8 @@ import { createMesh } from '../../src/testing/index.ts'
 import { jobsMesh, REPLICATED } from './kit.ts'
 
 /** Three workers whose handlers take 50 ms, and throw for the data 'bad' or while `model.isDown`. A number is a longer call. */
-async function modelPool() {
-  const kit = await jobsMesh({ workers: 3 })
+async function modelPool({ voters = 3 } = {}) {
+  const kit = await jobsMesh({ voters, workers: 3 })
   const model = { isDown: false, calls: 0, answers: 0 }
   const work = async ({ data }, ctx) => {
     if (data === 'poll') return ctx.postpone(1_000)
@@ -14,8 +14,7 @@ async function modelPool() {
     if (typeof data === 'number') await kit.mesh.sleep(data)
     model.answers++
   }
-  for (const node of kit.mesh.nodes.slice(4))
-    await node.agent('worker', { receive: { work: [work, { concurrency: 16 }] } })
+  for (const node of kit.workers) await node.agent('worker', { receive: { work: [work, { concurrency: 16 }] } })
   const send = (count, data, { keys = 0, ...options } = {}) =>
     Promise.all(
       Array.from({ length: count }, (_, i) =>
@@ -117,7 +116,7 @@ describe('a backlog of jobs', () => {
   }
 
   it('recovers beside a job that keeps postponing itself', async () => {
-    await using pool = await modelPool()
+    await using pool = await modelPool({ voters: 1 })
     const { mesh, model, send, until } = pool
     await send(1, 'poll')
     model.isDown = true
@@ -128,7 +127,7 @@ describe('a backlog of jobs', () => {
   })
 
   it('is back at full speed before the first of its long jobs has finished', async () => {
-    await using pool = await modelPool()
+    await using pool = await modelPool({ voters: 1 })
     const { mesh, model, send, until } = pool
     model.isDown = true
     await send(100, 120_000)

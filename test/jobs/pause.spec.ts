@@ -9,8 +9,8 @@ import { jobsMesh, REPLICATED } from './kit.ts'
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 
 /** Each worker runs one job at a time, for 200 ms. */
-async function pauseMesh({ kind = 'handle', workers = 1 } = {}) {
-  const kit = await jobsMesh({ workers })
+async function pauseMesh({ kind = 'handle', voters = 3, workers = 1 } = {}) {
+  const kit = await jobsMesh({ voters, workers })
   const { mesh, front, jobs } = kit
   const starts: number[] = []
   const state = { aborts: 0, isBroken: false }
@@ -21,7 +21,7 @@ async function pauseMesh({ kind = 'handle', workers = 1 } = {}) {
     if (state.isBroken) throw new Error('the model is down')
   }
   const serve = async (): Promise<void> => {
-    for (const node of mesh.nodes.slice(4)) await node.agent('worker', { [kind]: { work: [work, { concurrency: 1 }] } })
+    for (const node of kit.workers) await node.agent('worker', { [kind]: { work: [work, { concurrency: 1 }] } })
   }
   const send = (count: number, options: (i: number) => SendOptions = () => ({})) =>
     Promise.all(range(count).map((i) => front.send('worker', i, { ...REPLICATED, id: `j${i}`, ...options(i) })))
@@ -37,11 +37,14 @@ async function pauseMesh({ kind = 'handle', workers = 1 } = {}) {
 }
 
 describe('pausing replicated jobs', () => {
-  const trials: Record<string, { kind: string; workers: number; options?: (i: number) => SendOptions }> = {
+  const trials: Record<
+    string,
+    { kind: string; voters?: number; workers: number; options?: (i: number) => SendOptions }
+  > = {
     'queued at a handle handler': { kind: 'handle', workers: 1 },
-    'queued at a receive handler': { kind: 'receive', workers: 1 },
-    'of a pool': { kind: 'receive', workers: 3 },
-    'with keys': { kind: 'handle', workers: 1, options: (i) => ({ key: `k${i % 3}` }) },
+    'queued at a receive handler': { kind: 'receive', voters: 1, workers: 1 },
+    'of a pool': { kind: 'receive', voters: 1, workers: 3 },
+    'with keys': { kind: 'handle', voters: 1, workers: 1, options: (i) => ({ key: `k${i % 3}` }) },
     'that are claimed for a handle handler': {
       kind: 'handle',
       workers: 1,
@@ -65,7 +68,7 @@ describe('pausing replicated jobs', () => {
       assert.deepEqual(kit.eventsOf('jobs-paused')[0]!.silent, [])
 
       assert.equal(await jobs.resume('worker'), true)
-      await kit.until(async () => (await kit.counts()).succeeded === 20)
+      await kit.succeeded(20)
       assert.deepEqual(trial.workers === 1 ? starts : starts.toSorted((a, b) => a - b), range(20))
       const done = (await jobs.get('worker', 'j19'))!
       assert.deepEqual([done.attempts, 'paused' in done, kit.state.aborts], [1, false, 0])
@@ -95,19 +98,19 @@ describe('pausing replicated jobs', () => {
   })
 
   it('holds a large job that a stopping worker hands back, with its steps', async () => {
-    await using kit = await pauseMesh({ workers: 2 })
+    await using kit = await pauseMesh({ voters: 1, workers: 2 })
     const { mesh, jobs } = kit
     const steps: number[] = []
     const work = async ({ data }, ctx): Promise<number> => {
       for (const i of range(5)) await ctx.step('think', () => mesh.sleep(1_000).then(() => steps.push(i)))
       return data.length
     }
-    await mesh.nodes[4]!.agent('worker', { handle: { work } })
+    await kit.workers[0]!.agent('worker', { handle: { work } })
     await kit.front.send('worker', new Uint8Array(300_000), { ...REPLICATED, id: 'long' })
     await kit.until(() => steps.length === 1)
     await jobs.pause('worker')
-    await mesh.nodes[5]!.agent('worker', { handle: { work } })
-    await mesh.run(mesh.nodes[4]!.stop())
+    await kit.workers[1]!.agent('worker', { handle: { work } })
+    await mesh.run(kit.workers[0]!.stop())
     await kit.assertStill(6_000)
     assert.deepEqual([steps, (await jobs.get('worker', 'long'))!.paused], [[0, 1], true])
     await jobs.resume('worker')
@@ -115,7 +118,7 @@ describe('pausing replicated jobs', () => {
   })
 
   it('holds retries and the probes of a failing pool', async () => {
-    await using kit = await pauseMesh({ workers: 2 })
+    await using kit = await pauseMesh({ voters: 1, workers: 2 })
     kit.state.isBroken = true
     await kit.serve()
     await kit.send(30)
@@ -125,7 +128,7 @@ describe('pausing replicated jobs', () => {
     assert.equal((await kit.counts()).paused, 30)
     kit.state.isBroken = false
     await kit.jobs.resume('worker')
-    await kit.until(async () => (await kit.counts()).succeeded === 30)
+    await kit.succeeded(30)
   })
 
   it('holds the job of a worker that dies, and names that worker if it cannot confirm the pause', async () => {
@@ -144,7 +147,7 @@ describe('pausing replicated jobs', () => {
     assert.partialDeepStrictEqual(kit.eventsOf('jobs-paused'), [{ ...by, silent: [dead] }])
     assert.equal((await kit.counts()).running, 0)
     await jobs.resume('worker')
-    await kit.until(async () => (await kit.counts()).succeeded === 6)
+    await kit.succeeded(6)
     assert.partialDeepStrictEqual(kit.eventsOf('jobs-resumed'), [by])
   })
 

@@ -75,7 +75,7 @@ describe('replicated jobs in a pool', () => {
 
   for (const state of ['coordinated', 'none', 'none, exactly once', 'local']) {
     it(`${state === 'local' ? 'keeps a key at' : 'moves a key from'} a busy worker whose state is ${state}`, async () => {
-      await using kit = await jobsMesh({ workers: 2 })
+      await using kit = await jobsMesh({ voters: 1, workers: 2 })
       const { mesh, front, until } = kit
       const gate = Promise.withResolvers<void>()
       let started = 0
@@ -84,7 +84,7 @@ describe('replicated jobs in a pool', () => {
         started++
         await (data === 'long' ? gate.promise : mesh.sleep(20))
       }
-      for (const node of mesh.nodes.slice(4))
+      for (const node of kit.workers)
         await node.agent('worker', { coordinated: state === 'coordinated', receive: { work } })
       const delivery = state.endsWith('once') ? 'exactly-once' : undefined
       const send = (data, key) => front.send('worker', data, { ...REPLICATED, key, delivery })
@@ -101,14 +101,14 @@ describe('replicated jobs in a pool', () => {
   }
 
   it('keeps the worker, times, cause and stack of each attempt', async () => {
-    await using kit = await jobsMesh({ workers: 2 })
-    const { mesh, front, jobs } = kit
+    await using kit = await jobsMesh({ voters: 1, workers: 2 })
+    const { front, jobs } = kit
     const work = () => Promise.reject(new TypeError('fetch failed', { cause: new Error('ECONNRESET') }))
-    for (const node of mesh.nodes.slice(4)) await node.agent('worker', { handle: { work } })
+    for (const node of kit.workers) await node.agent('worker', { handle: { work } })
     const { id, settled } = await front.send('worker', 1, { ...REPLICATED, maxRetries: 1, retryDelay: 10 })
     await assert.rejects(settled!, /fetch failed/)
     const { history } = (await jobs.get('worker', id))!
-    const workers = mesh.nodes.slice(4).map(({ peerId }) => String(peerId))
+    const workers = kit.workers.map(({ peerId }) => String(peerId))
     assert.deepEqual(history!.map(({ worker }) => worker).sort(), workers.sort())
     for (const { outcome, startedAt, endedAt, error } of history!) {
       assert.deepEqual([outcome, error!.name, error!.cause!.message], ['failed', 'TypeError', 'ECONNRESET'])

@@ -92,7 +92,7 @@ for (const kind of ['receive', 'handle'] as const) {
     })
 
     it('let parents give up their slots to their children, beyond maxDuration', async () => {
-      await using kit = await jobsMesh()
+      await using kit = await jobsMesh({ voters: 1 })
       const { mesh, front, jobs, events } = kit
       let [running, most, leaves] = [0, 0, 0]
       const paid = async () => {
@@ -106,7 +106,7 @@ for (const kind of ['receive', 'handle'] as const) {
         await ctx.step('sum', paid)
         return halves[0] + halves[1]
       }
-      await serve(mesh.nodes[4], handler, { concurrency: 1, maxDuration: 1_000 })
+      await serve(kit.workers[0], handler, { concurrency: 1, maxDuration: 1_000 })
       const ids = ['a', 'b']
       for (const id of ids) await front.send('worker', 2, { ...REPLICATED, id, maxRetries: 0 })
       assert.deepEqual(await Promise.all(ids.map((id) => jobs.result('worker', id))), [4, 4])
@@ -115,10 +115,10 @@ for (const kind of ['receive', 'handle'] as const) {
     })
 
     it('are aborted by a cancellation, which reaches all unfinished descendants', async () => {
-      await using kit = await jobsMesh()
-      const { mesh, front, jobs, until } = kit
+      await using kit = await jobsMesh({ voters: 1 })
+      const { front, jobs, until } = kit
       const signals: AbortSignal[] = []
-      await serve(mesh.nodes[4], async ({ data: depth }, ctx) => {
+      await serve(kit.workers[0], async ({ data: depth }, ctx) => {
         if (depth === 0) return ctx.step('call', ({ signal }) => signals.push(signal) && untilAborted(signal))
         void ctx.child('absent', 'nobody', 1)
         return ctx.child('next', 'worker', depth - 1, { type: 'work' })
@@ -140,12 +140,12 @@ for (const kind of ['receive', 'handle'] as const) {
     })
 
     it('just call their functions outside a replicated job', async () => {
-      await using kit = await jobsMesh()
-      const { mesh, front } = kit
+      await using kit = await jobsMesh({ voters: 1 })
+      const { front } = kit
       const value = () => 'not encodable'
       const seen: unknown[] = []
-      await mesh.nodes[4]!.agent('reader', { handle: { read: ({ data }) => data + 1 } })
-      await serve(mesh.nodes[4], async (_, ctx) => {
+      await kit.workers[0]!.agent('reader', { handle: { read: ({ data }) => data + 1 } })
+      await serve(kit.workers[0], async (_, ctx) => {
         seen.push(await ctx.step('a', () => value), await ctx.child('b', 'reader', 1, { type: 'read' }))
       })
       if (kind === 'handle') await front.request('worker', 1, { type: 'work' })
@@ -177,9 +177,9 @@ describe('steps', () => {
   })
 
   it('of a loop that catches an error never get the values of other turns', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
-    await serve(mesh.nodes[4], async ({ data: repeats }, ctx) => {
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
+    await serve(kit.workers[0], async ({ data: repeats }, ctx) => {
       let isDown = ctx.attempt === 1
       const model = (question) => (isDown && !(isDown = false) ? Promise.reject(new Error('429')) : question)
       const answers: string[] = []
@@ -198,9 +198,9 @@ describe('steps', () => {
   })
 
   it('are reported once if timing decides their numbers, and not otherwise', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const { mesh, front, events } = kit
-    await serve(mesh.nodes[4], ({ data: isOrdered }, ctx) => {
+    await serve(kit.workers[0], ({ data: isOrdered }, ctx) => {
       const branch = async (ms) => {
         await (isOrdered ? ctx.step('fetch', () => mesh.sleep(ms)) : mesh.sleep(ms))
         await ctx.step('write', () => mesh.sleep(500))
@@ -215,10 +215,10 @@ describe('steps', () => {
   })
 
   it('that lose a race do not hold up the result', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
     let loser: AbortSignal | undefined
-    await serve(mesh.nodes[4], (_, ctx) =>
+    await serve(kit.workers[0], (_, ctx) =>
       Promise.race([ctx.step('hangs', ({ signal }) => new Promise(() => (loser = signal))), ctx.step('wins', () => 1)])
     )
     const { id } = await front.send('worker', 1, REPLICATED)
@@ -226,7 +226,7 @@ describe('steps', () => {
   })
 
   it('with work of their own finish their nested steps in a drain, also beyond the ttl', async () => {
-    await using kit = await jobsMesh({ workers: 2 })
+    await using kit = await jobsMesh({ voters: 1, workers: 2 })
     const { mesh, front, jobs, until } = kit
     const calls: string[] = []
     const paid = (name) => calls.push(name) && mesh.sleep(2_000)
@@ -237,33 +237,33 @@ describe('steps', () => {
           await ctx.step('tool', () => paid(`tool ${turn}`))
         })
     }
-    await serve(mesh.nodes[4], work)
+    await serve(kit.workers[0], work)
     const { id } = await front.send('worker', 1, { ...REPLICATED, ttl: 1_000 })
     await until(() => calls.length === 1)
-    await mesh.nodes[4]!.stop()
+    await kit.workers[0]!.stop()
     assert.deepEqual(calls, ['model 1', 'tool 1'])
     await mesh.advance(5_000)
-    await serve(mesh.nodes[5], work)
+    await serve(kit.workers[1], work)
     await jobs.result('worker', id)
     assert.deepEqual(calls, ['model 1', 'tool 1', 'model 2', 'tool 2'])
   })
 
   it('that outlast a drain are reported', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, until } = kit
-    const events = collect(mesh.nodes[4]!.events())
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, until } = kit
+    const events = collect(kit.workers[0]!.events())
     let calls = 0
-    await serve(mesh.nodes[4], (_, ctx) => ctx.step('slow', ({ signal }) => ++calls && untilAborted(signal)))
+    await serve(kit.workers[0], (_, ctx) => ctx.step('slow', ({ signal }) => ++calls && untilAborted(signal)))
     await front.send('worker', 1, REPLICATED)
     await until(() => calls === 1)
-    await mesh.nodes[4]!.stop({ timeout: 2_000 })
+    await kit.workers[0]!.stop({ timeout: 2_000 })
     assert.match((await events).find((event) => event.kind === 'job-result-dropped')!.message, /step "slow"/)
   })
 
   it('are numbered within their outer step, which a retry does not enter', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
-    await serve(mesh.nodes[4], async (_, ctx) => {
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
+    await serve(kit.workers[0], async (_, ctx) => {
       const values = [await ctx.step('outer', () => ctx.step('x', () => 'inner')), await ctx.step('x', () => 'own')]
       assert.ok(ctx.attempt > 1)
       return values
@@ -347,9 +347,9 @@ describe('steps', () => {
   })
 
   it('whose values cannot be stored fail the job without a retry', async () => {
-    await using kit = await jobsMesh({ limits: { messageBytes: 100_000 } })
-    const { mesh, front, jobs } = kit
-    await serve(mesh.nodes[4], ({ data }, ctx) =>
+    await using kit = await jobsMesh({ voters: 1, limits: { messageBytes: 100_000 } })
+    const { front, jobs } = kit
+    await serve(kit.workers[0], ({ data }, ctx) =>
       ctx.step('call', () => (data ? new Uint8Array(100_001) : { reply: () => {} }))
     )
     for (const [data, code] of [
@@ -381,9 +381,9 @@ describe('steps', () => {
   })
 
   it('refuse bad arguments', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
-    await serve(mesh.nodes[4], (_, ctx) => {
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
+    await serve(kit.workers[0], (_, ctx) => {
       const calls = [
         ctx.step('', () => 1),
         ctx.step('a', Promise.resolve()),
@@ -445,16 +445,16 @@ describe('children', () => {
   })
 
   it('fail their parent once with their own error, unless it wraps that', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
-    await mesh.nodes[4]!.agent('reader', {
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
+    await kit.workers[0]!.agent('reader', {
       receive: () => Promise.reject(Object.assign(new Error('down'), { code: 'E_MODEL' }))
     })
     const work = ({ data: wraps }, ctx) =>
       ctx
         .child('read', 'reader', 1, { maxRetries: 0 })
         .catch((error) => Promise.reject(wraps ? new Error('own') : error))
-    await mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await kit.workers[0]!.agent('worker', { receive: { work } })
     for (const [wraps, error, attempts] of [
       [false, { code: 'E_MODEL', message: 'down' }, 1],
       [true, { message: 'own' }, 2]
@@ -469,11 +469,11 @@ describe('children', () => {
   })
 
   it('cannot take the key of a job that awaits them', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
     const work = ({ data }, ctx) =>
       ctx.child('next', 'worker', 'ada', { type: 'work', key: data }).catch(({ code }) => code)
-    await mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await kit.workers[0]!.agent('worker', { receive: { work } })
     const { id } = await front.send('worker', 'grace', { ...REPLICATED, key: 'ada' })
     assert.equal(await jobs.result('worker', id), 'ERR_CONFIG')
     assert.equal((await collect(jobs.list())).length, 2)
@@ -498,10 +498,12 @@ describe('children', () => {
   })
 
   it('that have succeeded are purged only with a parent that has failed', async () => {
-    await using kit = await jobsMesh()
-    const { mesh, front, jobs } = kit
-    await mesh.nodes[4]!.agent('reader', { receive: () => 'text' })
-    await mesh.nodes[4]!.agent('worker', { receive: (_, ctx) => ctx.child('read', 'reader', 1).then(() => ctx.term()) })
+    await using kit = await jobsMesh({ voters: 1 })
+    const { front, jobs } = kit
+    await kit.workers[0]!.agent('reader', { receive: () => 'text' })
+    await kit.workers[0]!.agent('worker', {
+      receive: (_, ctx) => ctx.child('read', 'reader', 1).then(() => ctx.term())
+    })
     await assert.rejects((await front.send('worker', 1, REPLICATED)).settled)
     assert.equal(await jobs.purge({}, { dryRun: true }), 2)
     await assert.rejects(jobs.purge({ since: 60_000 }), { code: 'ERR_CONFIG' })

@@ -3,6 +3,8 @@ import type { Agent, Node, NodeEvent, Receiver } from '../../../src/index.ts'
 import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/index.ts'
 
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
+/** For tests that simulate many seconds and leave the voters alone. */
+const ONE_VOTER = { controlPlane: { voters: [0] } }
 
 /** Three voters. Nodes 3 and 4 are candidates for the ledger, which starts on 3. Node 5 sends. */
 async function fixture(
@@ -375,7 +377,7 @@ describe('a graceful stop of the host of a placed agent', () => {
           if (data === 0) await mesh.sleep(20_000)
           log.push(`${data} ends`)
         },
-      { disks: true }
+      { ...ONE_VOTER, disks: true }
     )
     await using _ = mesh
     const first = sender.send('ledger', 0)
@@ -419,11 +421,15 @@ describe('a graceful stop of the host of a placed agent', () => {
 
   it('aborts a handler that outlasts the stop before the standby repeats its message', async () => {
     const log: string[] = []
-    const { mesh, sender } = await fixture((host, mesh) => async (_, { signal }) => {
-      log.push(`starts on ${host}`)
-      signal.addEventListener('abort', () => log.push(`aborted on ${host}`))
-      if (host === 3) await mesh.sleep(60_000)
-    })
+    const { mesh, sender } = await fixture(
+      (host, mesh) =>
+        async (_, { signal }) => {
+          log.push(`starts on ${host}`)
+          signal.addEventListener('abort', () => log.push(`aborted on ${host}`))
+          if (host === 3) await mesh.sleep(60_000)
+        },
+      ONE_VOTER
+    )
     await using _ = mesh
     const sent = sender.send('ledger', 0)
     while (log.length === 0) await mesh.advance(1)

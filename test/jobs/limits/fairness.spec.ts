@@ -11,7 +11,7 @@ describe('the tenants of replicated jobs', () => {
     ['a pool and keys', 2, true]
   ] as const) {
     it(`give a newcomer one of the next slots, with ${title}`, async () => {
-      await using kit = await limitsMesh({ workers, concurrency: 2, ms: 1_000 })
+      await using kit = await limitsMesh({ voters: 1, workers, concurrency: 2, ms: 1_000 })
       await Promise.all(
         Array.from({ length: 2_500 }, (_, i) => kit.send({ tenant: 'big', key: keyed ? `${i}` : undefined }))
       )
@@ -23,7 +23,7 @@ describe('the tenants of replicated jobs', () => {
   }
 
   it('share by weight, keep their own order, and use all slots', async () => {
-    await using kit = await limitsMesh({ workers: 1, concurrency: 20 })
+    await using kit = await limitsMesh({ voters: 1, workers: 1, concurrency: 20 })
     await kit.jobs.limit({ ...WORKER, tenant: 'gold' }, { weight: 3 })
     await kit.jobs.pause('worker')
     const ids = new Map()

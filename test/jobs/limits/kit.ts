@@ -1,10 +1,18 @@
+import type { Node } from '../../../src/index.ts'
 import { jobsMesh, REPLICATED } from '../kit.ts'
 
 export const WORKER = { agent: 'worker' }
 
 /** Workers whose handler is `work`, by default a delay of `ms`. The data of each job has its tenant. */
-export async function limitsMesh({ workers = 2, concurrency = 4, ms = 200, work = undefined, limits = {} } = {}) {
-  const kit = await jobsMesh({ workers, limits })
+export async function limitsMesh({
+  voters = 3,
+  workers = 2,
+  concurrency = 4,
+  ms = 200,
+  work = undefined,
+  limits = {}
+} = {}) {
+  const kit = await jobsMesh({ voters, workers, limits })
   const { mesh, front, jobs } = kit
   const starts: { id: string; tenant?: string; at: number }[] = []
   const running = new Map<string | undefined, number>()
@@ -22,15 +30,15 @@ export async function limitsMesh({ workers = 2, concurrency = 4, ms = 200, work 
     await delay(ms)
     add(-1)
   }
-  const host = async (index: number) => {
-    const agent = await mesh.nodes[index]!.agent('worker')
+  const host = async (node: Node) => {
+    const agent = await node.agent('worker')
     const receive = ({ id, data }, ctx) => {
       starts.push({ id, tenant: data.tenant, at: mesh.now })
       return work ? work(data, ctx) : busy(data.tenant, ms)
     }
     agent.receive('work', receive, { concurrency })
   }
-  for (let i = 0; i < workers; i++) await host(4 + i)
+  for (const node of kit.workers) await host(node)
   const send = (options = {}, data = {}) =>
     front.send('worker', { tenant: options.tenant, ...data }, { ...REPLICATED, ...options })
   return {
@@ -44,9 +52,7 @@ export async function limitsMesh({ workers = 2, concurrency = 4, ms = 200, work 
     sendMany: (count: number, options = {}, data = {}) =>
       Promise.all(Array.from({ length: count }, () => send(options, data))),
     get: async (id: string) => (await jobs.get('worker', id, { steps: true }))!,
-    result: (id: string) => jobs.result('worker', id),
-    succeeded: (count: number) =>
-      kit.until(async () => (await jobs.counts()).find(({ agent }) => agent === 'worker')?.succeeded === count, 300_000)
+    result: (id: string) => jobs.result('worker', id)
   }
 }
 

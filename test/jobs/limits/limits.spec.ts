@@ -49,7 +49,7 @@ describe('the limits of replicated jobs', () => {
     await kit.jobs.limit(WORKER, { rate: 5, per: 10_000 })
     await kit.sendMany(15)
     await kit.mesh.advance(25_000)
-    await kit.host(3)
+    await kit.host(kit.submitter)
     await kit.until(() => kit.starts.length === 5)
     await kit.mesh.advance(200)
     await kit.mesh.crash(await kit.leader())
@@ -72,7 +72,7 @@ describe('the limits of replicated jobs', () => {
   })
 
   it('are shared by types, of which one has no handler', async () => {
-    await using kit = await limitsMesh()
+    await using kit = await limitsMesh({ voters: 1 })
     await kit.jobs.limit(WORKER, { concurrency: 1 })
     await kit.sendMany(5, { type: 'unknown' })
     await kit.sendMany(5)
@@ -82,6 +82,7 @@ describe('the limits of replicated jobs', () => {
 
   it('take no place for a waiting parent or a sleeper, and give it one before it goes on', async () => {
     await using kit = await limitsMesh({
+      voters: 1,
       work: async ({ tenant, isChild }, ctx) => {
         if (isChild) return kit.busy(tenant, 100)
         await ctx.child('child', 'worker', { tenant, isChild: true }, { type: 'work' })
@@ -101,6 +102,7 @@ describe('the limits of replicated jobs', () => {
   it('let a job resume or be undone although the rate is used up', async () => {
     let isUndone = false
     await using kit = await limitsMesh({
+      voters: 1,
       work: async (_, ctx) => {
         await ctx.step('reserve', () => 1, { undo: () => (isUndone = true) })
         await ctx.sleep('nap', 3_000)
@@ -117,8 +119,8 @@ describe('the limits of replicated jobs', () => {
   })
 
   it('leave no place with a job that waits for a slot, while another type could run', async () => {
-    await using kit = await limitsMesh({ workers: 1 })
-    await kit.mesh.nodes[3]!.agent('worker', { receive: { slow: () => kit.delay(20_000) } })
+    await using kit = await limitsMesh({ voters: 1, workers: 1 })
+    await kit.submitter.agent('worker', { receive: { slow: () => kit.delay(20_000) } })
     await kit.jobs.limit(WORKER, { concurrency: 3 })
     await kit.sendMany(5, { type: 'slow' })
     await kit.mesh.advance(2_000)
@@ -128,7 +130,7 @@ describe('the limits of replicated jobs', () => {
   })
 
   it('go to the higher priority', async () => {
-    await using kit = await limitsMesh({ concurrency: 20 })
+    await using kit = await limitsMesh({ voters: 1, concurrency: 20 })
     await kit.jobs.limit(WORKER, { rate: 10, per: 2_000 })
     await kit.jobs.pause('worker')
     for (const priority of ['low', 'high']) await kit.sendMany(20, { priority }, { tenant: priority })
@@ -141,7 +143,7 @@ describe('the limits of replicated jobs', () => {
   })
 
   it('refuse bad input', async () => {
-    await using kit = await limitsMesh()
+    await using kit = await limitsMesh({ voters: 1 })
     const limits = [
       [{}, { rate: 1 }],
       [{ ...WORKER, tenant: undefined }, { rate: 1 }],

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { limitsMesh } from './kit.ts'
 
-async function keyMesh() {
-  const kit = await limitsMesh({ workers: 1, concurrency: 1, ms: 3_000 })
+async function keyMesh({ voters = 3 } = {}) {
+  const kit = await limitsMesh({ voters, workers: 1, concurrency: 1, ms: 3_000 })
   return {
     ...kit,
     edit: (id: string, onKey?: string, options = {}) => kit.send({ id, key: 'doc', onKey, ...options }),
@@ -40,7 +40,7 @@ describe('the option onKey', () => {
   })
 
   it("'replace' cancels a job in the queue of a busy worker", async () => {
-    await using kit = await keyMesh()
+    await using kit = await keyMesh({ voters: 1 })
     await kit.send({ id: 'other' })
     await kit.edit('a', 'replace')
     await kit.mesh.advance(1_500)
@@ -50,7 +50,7 @@ describe('the option onKey', () => {
   })
 
   it("'restart' cancels a running job too", async () => {
-    await using kit = await keyMesh()
+    await using kit = await keyMesh({ voters: 1 })
     await kit.edit('a')
     await kit.edit('b')
     await kit.mesh.advance(100)
@@ -61,7 +61,7 @@ describe('the option onKey', () => {
   })
 
   it("'restart' lets a job finish after maxDelay", async () => {
-    await using kit = await keyMesh()
+    await using kit = await keyMesh({ voters: 1 })
     for (let i = 0; i < 7; i++) {
       await kit.edit(`edit-${i}`, 'restart', { maxDelay: 2_500 })
       await kit.mesh.advance(1_000)
@@ -85,7 +85,7 @@ describe('the option onKey', () => {
   })
 
   it('debounces with a delay, for no longer than maxDelay', async () => {
-    await using kit = await keyMesh()
+    await using kit = await keyMesh({ voters: 1 })
     await kit.jobs.counts()
     const first = kit.mesh.now
     for (let i = 0; i < 15; i++) {

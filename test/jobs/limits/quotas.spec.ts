@@ -5,9 +5,10 @@ import { limitsMesh, peakWithin } from './kit.ts'
 const TOKENS = { resource: 'tokens' }
 
 /** Each job calls a model once, with an estimate of 100 tokens. */
-async function quotaMesh(model = (_call: number): void => {}) {
+async function quotaMesh({ voters = 3, model = (_call: number): void => {} } = {}) {
   const calls: { at: number; amount: number; tenant: string }[] = []
   const kit = await limitsMesh({
+    voters,
     work: ({ tenant, real = 100, estimate = 100 }, ctx) => {
       const ask = async ({ used }) => {
         calls.push({ at: kit.mesh.now, amount: real, tenant })
@@ -44,7 +45,7 @@ describe('the quota of a resource', () => {
   })
 
   it('refunds or charges the difference', async () => {
-    await using kit = await quotaMesh()
+    await using kit = await quotaMesh({ voters: 1 })
     await kit.sendMany(20, {}, { real: 10 })
     await kit.succeeded(20)
     assert.ok(kit.calls.at(-1)!.at - kit.calls[0]!.at < 5_000)
@@ -55,9 +56,10 @@ describe('the quota of a resource', () => {
   })
 
   it('holds every step until the Retry-After of a 429', async () => {
-    await using kit = await quotaMesh((call) => {
+    const model = (call: number): void => {
       if (call === 1) throw Object.assign(new Error('Slow down'), { status: 429, headers: { 'retry-after': '7' } })
-    })
+    }
+    await using kit = await quotaMesh({ voters: 1, model })
     await kit.send()
     await kit.mesh.advance(500)
     const { id } = await kit.send()
@@ -71,6 +73,7 @@ describe('the quota of a resource', () => {
   it('serves higher priorities and older jobs first', async () => {
     const calls: string[] = []
     await using kit = await limitsMesh({
+      voters: 1,
       work: async ({ name }, ctx) => {
         for (const step of ['a', 'b']) await ctx.step(step, () => calls.push(name), { uses: { tokens: 1 } })
       }
@@ -84,30 +87,31 @@ describe('the quota of a resource', () => {
   })
 
   it('keeps no room for an agent without workers, but shows that it has work', async () => {
-    await using kit = await quotaMesh()
+    await using kit = await quotaMesh({ voters: 1 })
     let others = 0
     const work = (_, ctx) => ctx.step('ask', () => others++, { uses: { tokens: 100 } })
-    await kit.mesh.nodes[3]!.agent('other', { receive: { work } })
+    await kit.submitter.agent('other', { receive: { work } })
     await kit.sendMany(9)
     await kit.mesh.advance(2_500)
-    for (const index of [4, 5]) await kit.mesh.nodes[index]!.stop()
+    for (const node of kit.workers) await node.stop()
     for (let i = 0; i < 3; i++) await kit.front.send('other', i, REPLICATED)
     await kit.mesh.advance(9_000)
     assert.deepEqual([others, (await kit.jobs.counts())[1]!.waiting], [3, 1])
-    await kit.host(3)
+    await kit.host(kit.submitter)
     await kit.succeeded(9)
   })
 
   it('does not starve a large estimate whose worker is busy for longer than its invitation', async () => {
     let hasRun = false
     await using kit = await limitsMesh({
+      voters: 1,
       workers: 1,
       concurrency: 1,
       work: ({ isLarge }, ctx) =>
         isLarge ? ctx.step('ask', () => (hasRun = true), { uses: { tokens: 80 } }) : kit.delay(8_000)
     })
     const work = (_, ctx) => ctx.step('ask', () => {}, { uses: { tokens: 30 } })
-    await kit.mesh.nodes[3]!.agent('other', { receive: { work } })
+    await kit.submitter.agent('other', { receive: { work } })
     await kit.jobs.limit(TOKENS, { rate: 100, per: 4_000 })
     for (let i = 0; i < 40; i++) await kit.front.send('other', i, REPLICATED)
     await kit.send({}, { isLarge: true })
@@ -117,6 +121,7 @@ describe('the quota of a resource', () => {
 
   it('refunds a refused call, counts one that has timed out, and ignores a missing figure', async () => {
     await using kit = await limitsMesh({
+      voters: 1,
       work: async (_, ctx) => {
         const refused = () => Promise.reject(Object.assign(new Error('Bad key'), { status: 401 }))
         await ctx.step('refused', refused, { uses: { tokens: 1 } }).catch(() => {})
@@ -130,7 +135,7 @@ describe('the quota of a resource', () => {
   })
 
   it('fails a step whose estimate can never fit', async () => {
-    await using kit = await quotaMesh()
+    await using kit = await quotaMesh({ voters: 1 })
     const { id } = await kit.send({}, { estimate: 301 })
     await assert.rejects(kit.result(id), { code: 'ERR_CONFIG', message: /uses 301 of "tokens".*rate of 300/ })
     assert.deepEqual([kit.calls, (await kit.get(id)).attempts], [[], 1])
@@ -162,6 +167,7 @@ describe('the budget of a job', () => {
     const effects: string[] = []
     const caught = new Set()
     await using kit = await limitsMesh({
+      voters: 1,
       work: async (_, ctx) => {
         await ctx.step('book', () => 1, { undo: () => effects.push('undone') })
         const ask = ({ used }) => {
@@ -200,7 +206,7 @@ describe('the budget of a job', () => {
     await kit.send({ id: 'job', budget: { tokens: 100 } })
     await kit.mesh.advance(500)
     kit.mesh.crash(4)
-    await kit.host(3)
+    await kit.host(kit.submitter)
     await kit.result('job')
     assert.deepEqual((await kit.get('job')).usage, { tokens: 100 })
   })

@@ -9,7 +9,7 @@ async function scheduleMesh(options: Parameters<typeof jobsMesh>[0] = {}) {
   const kit = await jobsMesh(options)
   const runs: { id: string; time: number; data: unknown }[] = []
   const work = (): Promise<unknown> =>
-    kit.mesh.nodes[4]!.agent('report', {
+    kit.workers[0]!.agent('report', {
       receive: ({ id, time, data }) => void runs.push({ id, time: Date.parse(time), data })
     })
   const eventsOf = <K extends NodeEvent['kind']>(wanted: K) =>
@@ -128,7 +128,7 @@ describe('schedules', () => {
   })
 
   it('replace the waiting job of an earlier definition, and no other job', async () => {
-    await using kit = await scheduleMesh()
+    await using kit = await scheduleMesh({ voters: 1 })
     const { mesh, jobs } = kit
     const runs: unknown[] = []
     const gate = Promise.withResolvers<void>()
@@ -137,7 +137,7 @@ describe('schedules', () => {
       if (data === 'bad') throw new Error('bad data')
       await gate.promise
     }
-    await mesh.nodes[4]!.agent('report', { handle: { work } })
+    await kit.workers[0]!.agent('report', { handle: { work } })
     const shared = { ...EVERY_5_S, cron: '* * * * * *', key: 'k', retryDelay: 60_000 }
     const declare = async (options: object): Promise<string[]> => {
       await jobs.schedule('tick', { ...shared, ...options })
@@ -159,7 +159,7 @@ describe('schedules', () => {
   })
 
   it('report a tick that the full backlog refuses', async () => {
-    await using kit = await scheduleMesh({ limits: { jobBacklog: 1 } })
+    await using kit = await scheduleMesh({ voters: 1, limits: { jobBacklog: 1 } })
     await kit.front.send('nobody', 1, REPLICATED)
     await kit.jobs.schedule('tick', EVERY_5_S)
     await kit.until(() => kit.eventsOf('schedule-skipped').length > 0)
@@ -177,7 +177,7 @@ describe('schedules', () => {
   })
 
   it('show their data on request, a page at a time', async () => {
-    await using kit = await scheduleMesh()
+    await using kit = await scheduleMesh({ voters: 1 })
     const values = Array.from({ length: 40 }, (_, i) => [undefined, null, { i }, new Uint8Array(60_000).fill(i)][i % 4])
     await Promise.all(
       values.map((data, i) => kit.jobs.schedule(`s${100 + i}`, { cron: '@yearly', agent: 'report', data }))
@@ -232,7 +232,7 @@ describe('schedules', () => {
   })
 
   it('store a tick under a pause', async () => {
-    await using kit = await scheduleMesh()
+    await using kit = await scheduleMesh({ voters: 1 })
     await kit.work()
     await kit.jobs.pause('report')
     await kit.jobs.schedule('tick', EVERY_5_S)
@@ -243,7 +243,7 @@ describe('schedules', () => {
   })
 
   it('refuse invalid declarations', async () => {
-    await using kit = await scheduleMesh()
+    await using kit = await scheduleMesh({ voters: 1 })
     const { jobs } = kit
     const invalid = {
       cron: 'daily',

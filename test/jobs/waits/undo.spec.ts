@@ -166,7 +166,7 @@ describe('the undo of a step', () => {
   })
 
   it("keeps its handler's slot, also for a generator", async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const running = { now: 0, most: 0, done: 0 }
     const undo = async () => {
       running.most = Math.max(running.most, ++running.now)
@@ -179,7 +179,7 @@ describe('the undo of a step', () => {
       await ctx.step('seat', () => {}, { undo })
       await ctx.waitFor('approve')
     }
-    await kit.mesh.nodes[4]!.agent('worker', { handle: { work: [work, { concurrency: 2 }] } })
+    await kit.workers[0]!.agent('worker', { handle: { work: [work, { concurrency: 2 }] } })
     for (let i = 0; i < 6; i++) await kit.front.send('worker', null, REPLICATED)
     await kit.mesh.advance(3_000)
     assert.equal(await kit.jobs.cancelAll({ waitingFor: 'approve' }), 6)
@@ -245,7 +245,7 @@ describe('the undo of a step', () => {
   })
 
   it("is repeated by retry() before a cancelled child, and not during that child's undo", async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const effects: string[] = []
     const book = (ctx, item, ms) =>
       ctx.step(item, () => kit.mesh.sleep(1_000).then(() => effects.push(item)), { undo: () => kit.mesh.sleep(ms) })
@@ -253,7 +253,7 @@ describe('the undo of a step', () => {
       work: (_, ctx) => book(ctx, 'reserve', 0).then(() => ctx.child('ship', 'worker', null, { type: 'ship' })),
       ship: (_, ctx) => effects.push('child') && book(ctx, 'label', 3_000).then(() => ctx.sleep('pickup', 10_000))
     }
-    await kit.mesh.nodes[4]!.agent('worker', { receive })
+    await kit.workers[0]!.agent('worker', { receive })
     await kit.front.send('worker', null, { ...REPLICATED, id: 'job' })
     await kit.mesh.advance(5_000)
     await kit.jobs.cancel('worker', 'job')
@@ -267,7 +267,7 @@ describe('the undo of a step', () => {
   })
 
   it('is not spent on a broken worker after the job has failed on the healthy one', async () => {
-    await using kit = await jobsMesh({ workers: 2 })
+    await using kit = await jobsMesh({ voters: 1, workers: 2 })
     const undone: number[] = []
     const handler = (isBroken) => async (_, ctx) => {
       const undo = (seat) => (isBroken ? Promise.reject(new Error('broken')) : undone.push(seat))
@@ -275,10 +275,10 @@ describe('the undo of a step', () => {
       await ctx.waitFor('go')
       if (!isBroken) throw new Error('rejected')
     }
-    await kit.mesh.nodes[4]!.agent('worker', { receive: { work: handler(false) } })
+    await kit.workers[0]!.agent('worker', { receive: { work: handler(false) } })
     for (let i = 0; i < 8; i++) await kit.front.send('worker', null, { ...REPLICATED, id: `j${i}` })
     await kit.mesh.advance(3_000)
-    await kit.mesh.nodes[5]!.agent('worker', { receive: { work: handler(true) } })
+    await kit.workers[1]!.agent('worker', { receive: { work: handler(true) } })
     for (let i = 0; i < 8; i++) await kit.jobs.notify('worker', `j${i}`, 'go')
     await kit.mesh.advance(1_000)
     for (let i = 0; i < 8; i++) await kit.front.send('worker', null, { ...REPLICATED, id: `c${i}` })

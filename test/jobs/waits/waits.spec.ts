@@ -43,10 +43,10 @@ describe('ctx.sleep()', () => {
   }
 
   it('frees its slot at once, and keeps its key', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const started: string[] = []
     const work = ({ data }, ctx) => started.push(data) && data === 'first' && ctx.sleep('nap', 20_000)
-    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await kit.workers[0]!.agent('worker', { receive: { work } })
     await kit.front.send('worker', 'first', { ...REPLICATED, key: 'k' })
     await kit.until(() => started.length === 1)
     const second = await kit.front.send('worker', 'second', { ...REPLICATED, key: 'k' })
@@ -71,9 +71,9 @@ describe('ctx.sleep()', () => {
   })
 
   it('outlasts the default ttl, and not one that the job has set', async () => {
-    await using kit = await jobsMesh({ limits: { durableTtl: 5_000 } })
+    await using kit = await jobsMesh({ voters: 1, limits: { durableTtl: 5_000 } })
     const work = (_, ctx) => ctx.sleep('nap', 15_000).then(() => 'awake')
-    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await kit.workers[0]!.agent('worker', { receive: { work } })
     await kit.front.send('worker', null, { ...REPLICATED, id: 'default' })
     await kit.front.send('worker', null, { ...REPLICATED, id: 'own', ttl: 5_000 })
     await assert.rejects(kit.jobs.result('worker', 'own'), { code: 'ERR_TTL' })
@@ -107,14 +107,14 @@ describe('ctx.sleep()', () => {
   })
 
   it('lets a stopping worker finish a paid step that contains a short sleep', async () => {
-    await using kit = await jobsMesh({ workers: 2 })
+    await using kit = await jobsMesh({ voters: 1, workers: 2 })
     let paid = 0
     const work = (_, ctx) => ctx.step('outer', () => kit.mesh.sleep(++paid && 500).then(() => ctx.sleep('nap', 3_000)))
-    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await kit.workers[0]!.agent('worker', { receive: { work } })
     const { settled } = await kit.front.send('worker', null, REPLICATED)
     await kit.mesh.advance(2_000)
-    await kit.mesh.nodes[5]!.agent('worker', { receive: { work } })
-    await kit.mesh.nodes[4]!.stop()
+    await kit.workers[1]!.agent('worker', { receive: { work } })
+    await kit.workers[0]!.stop()
     await settled
     assert.equal(paid, 1)
   })
@@ -221,19 +221,19 @@ describe('ctx.waitFor()', () => {
     [30_000, ['none', 'late']]
   ] as const) {
     it(`lets the log decide against its timeout while no worker runs (${expected})`, async () => {
-      await using kit = await jobsMesh()
+      await using kit = await jobsMesh({ voters: 1 })
       const work = async (_, ctx) => {
         const first = await ctx.waitFor('go', { timeout: 20_000 })
         return [first, await ctx.waitFor('go', { timeout: 0 })].map((one) => one?.data ?? 'none')
       }
-      const worker = await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+      const worker = await kit.workers[0]!.agent('worker', { receive: { work } })
       await kit.front.send('worker', null, { ...REPLICATED, id: 'job' })
       await kit.mesh.advance(300)
       await worker.close()
       await kit.mesh.advance(at)
       await kit.jobs.notify('worker', 'job', 'go', at < 20_000 ? 'early' : 'late')
       await kit.mesh.advance(40_000 - at)
-      await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+      await kit.workers[0]!.agent('worker', { receive: { work } })
       assert.deepEqual(await kit.jobs.result('worker', 'job'), expected)
     })
   }
