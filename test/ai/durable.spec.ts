@@ -27,12 +27,12 @@ describe('durable()', () => {
     const before = globalThis.AI_SDK_DEFAULT_PROVIDER
     globalThis.AI_SDK_DEFAULT_PROVIDER = customProvider({ languageModels: { large: new MockLanguageModelV4(), small } })
     using _ = { [Symbol.dispose]: () => void (globalThis.AI_SDK_DEFAULT_PROVIDER = before) }
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const work: Receiver = async (_, ctx) => {
       const text = await ask(durable(ctx), 'stream', { model: 'large', prepareStep: () => ({ model: 'small' }) })
       return ctx.attempt === 1 ? ctx.postpone(60_000) : text
     }
-    await kit.mesh.nodes[4]!.agent('assistant', { receive: { work } })
+    await kit.mesh.nodes[2]!.agent('assistant', { receive: { work } })
     const { id } = await kit.front.send('assistant', null, REPLICATED)
     assert.deepEqual([await kit.jobs.result('assistant', id), small.doStreamCalls.length], ['Try sencha.', 1])
   })

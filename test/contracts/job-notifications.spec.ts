@@ -24,7 +24,7 @@ const rejections = (events: NodeEvent[]): string[] =>
 describe('the notifications of a contract', () => {
   for (const [vendor, approve] of Object.entries(APPROVALS)) {
     it(`end a wait only if they are valid, and are transformed once, with ${vendor}`, async () => {
-      await using kit = await jobsMesh({ workers: 2 })
+      await using kit = await jobsMesh({ voters: 1, workers: 2 })
       const { mesh, front, jobs, events } = kit
       const editor = defineAgent({ name: 'editor', requests: { post: { notifications: { approve } } } })
       const start = (i: number): Promise<unknown> =>
@@ -38,7 +38,7 @@ describe('the notifications of a contract', () => {
             }
           }
         })
-      await start(4)
+      await start(2)
       const { post } = front.client(editor)
       await post.submit(null, { id: 'post', maxRetries: 0 })
       await mesh.advance(5_000)
@@ -50,8 +50,8 @@ describe('the notifications of a contract', () => {
 
       await post.notify('post', 'approve', { by: 'ops' })
       await mesh.advance(5_000)
-      mesh.crash(4)
-      await start(5)
+      mesh.crash(2)
+      await start(3)
       assert.deepEqual(progressOf(await collect(post.watch('post'))), [{ by: 3 }])
       assert.deepEqual(await post.result('post'), { by: 3 })
     })

@@ -45,7 +45,7 @@ describe("the dashboard's job operations", () => {
   })
 
   it('list a complete id before the newer jobs that begin with it', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     for (const id of ['job', ...Array.from({ length: 25 }, (_, i) => `job${i}`)])
       await kit.front.send('worker', 1, { ...REPLICATED, id })
     const operations = dashboardJobOperations(kit.jobs, () => assert.fail('No observer is needed.'))

@@ -82,10 +82,10 @@ describe('replicated tasks', () => {
   })
 
   it('are visible only to their caller, and only for their time to live', async () => {
-    await using kit = await jobsMesh()
+    await using kit = await jobsMesh({ voters: 1 })
     const { mesh } = kit
-    await mesh.nodes[4]!.agent('worker', { handle: { work: () => 'secret' } })
-    const [alice, bob] = [await tasksOn(mesh, 3), await tasksOn(mesh, 3, 'bob')]
+    await mesh.nodes[2]!.agent('worker', { handle: { work: () => 'secret' } })
+    const [alice, bob] = [await tasksOn(mesh, 1), await tasksOn(mesh, 1, 'bob')]
     await alice.submit(TASK, 1, turn(1))
     assert.deepEqual((await ended(alice))[0]!.parts, ['secret'])
     assert.deepEqual([await bob.read(TASK), await collect(bob.list()), await bob.cancel(TASK)], [[], [], false])
@@ -121,12 +121,12 @@ describe('replicated tasks', () => {
   })
 
   it('run in `handle`, while other jobs of their type wait for `receive` in the same pool', async () => {
-    await using kit = await jobsMesh({ workers: 2 })
+    await using kit = await jobsMesh({ voters: 1, workers: 2 })
     const { mesh } = kit
     const slow = (name: string) => [() => mesh.sleep(200).then(() => name), { concurrency: 1 }] as const
-    for (const index of [4, 5])
+    for (const index of [2, 3])
       await mesh.nodes[index]!.agent('worker', { receive: slow('receive'), handle: { '*': slow('handle') } })
-    const [tasks, sender] = [await tasksOn(mesh, 3), await mesh.nodes[3]!.agent('sender')]
+    const [tasks, sender] = [await tasksOn(mesh, 1), await mesh.nodes[1]!.agent('sender')]
     const ids = Array.from({ length: 12 }, (_, i) => String(i))
     for (const id of ids) {
       await tasks.submit({ ...TASK, id }, 1, turn(id))
@@ -134,7 +134,7 @@ describe('replicated tasks', () => {
     }
     for (const id of ids) {
       assert.deepEqual((await ended(tasks, { ...TASK, id }))[0]!.parts, ['handle'])
-      assert.equal(await mesh.nodes[3]!.jobs.result('worker', id), 'receive')
+      assert.equal(await mesh.nodes[1]!.jobs.result('worker', id), 'receive')
     }
   })
 
@@ -236,10 +236,10 @@ describe('replicated tasks', () => {
 
   for (const kind of ['handle', 'receive'] as const) {
     it(`do not repeat the error of an idempotent turn's ${kind} handler`, async () => {
-      await using kit = await jobsMesh()
+      await using kit = await jobsMesh({ voters: 1 })
       let runs = 0
-      await kit.mesh.nodes[4]!.agent('worker', { [kind]: { work: () => Promise.reject(new Error(`run ${++runs}`)) } })
-      const tasks = await tasksOn(kit.mesh, 3)
+      await kit.mesh.nodes[2]!.agent('worker', { [kind]: { work: () => Promise.reject(new Error(`run ${++runs}`)) } })
+      const tasks = await tasksOn(kit.mesh, 1)
       await tasks.submit(TASK, 1, turn(1, { idempotent: true }))
       assert.partialDeepStrictEqual(await ended(tasks), [{ state: 'failed', error: { message: 'run 1' } }])
     })
