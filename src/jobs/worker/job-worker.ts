@@ -285,6 +285,7 @@ export class JobWorker implements RunHost {
 
   #describe(runs: readonly ReportedRun[]): WorkerFacts {
     const { registry, store } = this.#components
+    const ephemeral = !store().durable
     const blocked: BlockedRun[] = []
     const stateful: number[] = []
     let suspects: number | undefined
@@ -295,7 +296,7 @@ export class JobWorker implements RunHost {
       suspects ??= [...this.#runs.values()].filter(isBlocked).length
       blocked.push([position, run.blockedMs, Number(suspects === 1 || run.suspect)])
     }
-    return { ephemeral: !store().durable, stateful, ...(blocked.length > 0 && { blocked }) }
+    return { ephemeral, stateful, ...(blocked.length > 0 && { blocked }) }
   }
 
   #judged(run: ReportedRun, { phase, firstPart, parts, steps, portable }: RunReport, verdict: number): void {
