@@ -11,9 +11,6 @@ type Fields = [
   sum: number | undefined
 ]
 
-/** From this size on, a native checksum repays the cost of its call. */
-const NATIVE_BYTES = 256
-
 /**
  * A log of simulated network traffic and disk writes. Each line is `time from to event protocol bytes checksum`, with
  * the path as the protocol for disk writes. Runs with the same seed produce identical lines.
@@ -28,7 +25,7 @@ export class Trace {
   }
 
   add(time: number, from: string, to: string, event: string, protocol = '-', bytes?: Uint8Array): void {
-    const fields: Fields = [time, from, to, event, protocol, bytes?.length ?? 0, bytes && checksum(bytes)]
+    const fields: Fields = [time, from, to, event, protocol, bytes?.length ?? 0, bytes && zlib.crc32(bytes)]
     if (this.#lines === undefined) this.#unformatted.push(fields)
     else this.#lines.push(format(fields))
   }
@@ -46,15 +43,5 @@ export class Trace {
 
 /** `join` makes one flat string. A template would retain a tree of a dozen for the garbage collector to copy. */
 function format([time, from, to, event, protocol, length, sum]: Fields): string {
-  return [time.toFixed(3), from, to, event, protocol, length, sum === undefined ? '-' : (sum >>> 0).toString(16)].join(
-    ' '
-  )
-}
-
-/** FNV-1a or CRC-32: enough to tell that two runs differ. */
-function checksum(bytes: Uint8Array): number {
-  if (bytes.length >= NATIVE_BYTES) return zlib.crc32(bytes) | 0
-  let hash = 0x811c9dc5
-  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
-  return hash
+  return [time.toFixed(3), from, to, event, protocol, length, sum?.toString(16) ?? '-'].join(' ')
 }
