@@ -122,7 +122,7 @@ function noQuorum({ id, voters, nodes, companion }: Situation): Diagnosis {
   const free = full.map(({ peer, disk }) => `${formatSize(disk!.free)} free on ${peer}`)
   const cause =
     running - full.length > voters.length / 2
-      ? 'An election may be in progress, or the timeout may be too short for a round trip. If this lasts, run "phoenix consensus" on the voters and read their logs.'
+      ? 'An election may be in progress, or the timeout may be too short for a round trip. Try again. If this lasts, run "phoenix consensus" on the voters and read their logs.'
       : `Too many of their disks are full: ${list(free)}. Free space or enlarge the disks. The voters then resume by themselves.`
   const advice =
     running > voters.length / 2

@@ -80,12 +80,6 @@ export class ClusterChanges {
   }
 }
 
-/** The most up-to-date other voter in a leader's status. */
-export function successorOf({ configuration, followers }: Status): string | undefined {
-  const voters = followers.filter(({ peer }) => configuration.voters.includes(peer))
-  return voters.toSorted((a, b) => b.match - a.match)[0]?.peer
-}
-
 function isTarget(now: TargetConfiguration, { voters, learners }: TargetConfiguration): boolean {
   return now.voters.join() === voters.join() && now.learners.join() === learners.join()
 }

@@ -4,10 +4,10 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { StoreList } from '../../../protocols/raft/messages.ts'
 import type { WaitBounds } from '../../base/deadline.ts'
 import { isJoint, isSameSet, type TargetConfiguration } from '../core/raft/configuration.ts'
+import { bestSuccessor } from '../core/raft/transfer.ts'
 import type { Configuration, Message, SnapshotMeta } from '../core/raft/types.ts'
 import { oversizeError } from './apply/snapshotter.ts'
 import { CatchUp } from './catch-up.ts'
-import { successorOf } from './cluster-changes.ts'
 import { refusalOf } from './errors.ts'
 import { checkMembers } from './members.ts'
 import { PeerFilter } from './peer-filter.ts'
@@ -162,7 +162,7 @@ export class Replica {
    */
   async transfer(to?: string | undefined): Promise<void> {
     this.#engine.checkAlive()
-    const successor = to ?? successorOf(this.#engine.status)
+    const successor = to ?? bestSuccessor(this.#engine.view)
     if (successor === undefined)
       throw refusalOf(this.#engine.role === 'leader' ? 'invalid' : 'not-leader', this.group, this.#engine.leader)
     this.#engine.ask({ kind: 'transfer', to: successor })

@@ -36,9 +36,12 @@ export function isHandingOver(state: RaftState): boolean {
   return state.transfer !== undefined || !isVoter(state.configuration, state.id)
 }
 
-/** The other voter that has acknowledged the most entries. */
-export function bestSuccessor(state: RaftState): string | undefined {
-  const followers = [...state.progress].filter(([id]) => isVoter(state.configuration, id))
+/** The other voter that has acknowledged the most entries. Outgoing voters do not count. */
+export function bestSuccessor({
+  progress,
+  configuration
+}: Pick<RaftState, 'progress' | 'configuration'>): string | undefined {
+  const followers = [...progress].filter(([id]) => configuration.voters.includes(id))
   return followers.sort(([, a], [, b]) => b.match - a.match)[0]?.[0]
 }
 
