@@ -10,6 +10,9 @@ export type Sign = (input: Uint8Array) => Uint8Array
 
 /** An unverified statement. The caller must check `signature` over `input` against `signer`. */
 export interface Statement<T> {
+  /** The decoded fields that the signature covers. */
+  readonly claims: T
+  /** @deprecated Use `claims`. */
   readonly said: T
   readonly signer: string
   readonly input: Uint8Array
@@ -29,8 +32,8 @@ export function signCertificate(certificate: Certificate, sign: Sign): Uint8Arra
 /** Parses without verifying the signature. Throws `ERR_MALFORMED`. */
 export function readCertificate(blob: Uint8Array): Statement<Certificate> {
   const [bytes, signature] = blobs.decode(blob)
-  const said = certificates.decode(bytes)
-  return { said, signer: said.peer, input: inputOf(CERTIFICATE_DOMAIN, bytes), signature }
+  const claims = certificates.decode(bytes)
+  return { claims, said: claims, signer: claims.peer, input: inputOf(CERTIFICATE_DOMAIN, bytes), signature }
 }
 
 export function signRevocation(revocation: Revocation, sign: Sign): Uint8Array {
@@ -40,8 +43,8 @@ export function signRevocation(revocation: Revocation, sign: Sign): Uint8Array {
 /** Parses without verifying the signature. Throws `ERR_MALFORMED`. */
 export function readRevocation(blob: Uint8Array): Statement<Revocation> {
   const [bytes, signature] = blobs.decode(blob)
-  const said = revocations.decode(bytes)
-  return { said, signer: said.issuer, input: inputOf(REVOCATION_DOMAIN, bytes), signature }
+  const claims = revocations.decode(bytes)
+  return { claims, said: claims, signer: claims.issuer, input: inputOf(REVOCATION_DOMAIN, bytes), signature }
 }
 
 function signed(domain: string, bytes: Uint8Array, sign: Sign): Uint8Array {

@@ -110,8 +110,8 @@ function hashOfSet(set: AttributeSet): string {
 }
 
 /** Excludes `security`, which describes the protection itself. */
-function sharedOf({ security: _, ...said }: AttributeSet): string {
-  return canonicalize(said) ?? ''
+function sharedOf({ security: _, ...covered }: AttributeSet): string {
+  return canonicalize(covered) ?? ''
 }
 
 /** Excludes fields that relays may change: the trace, `hops`, `settled` and `replayed`. */

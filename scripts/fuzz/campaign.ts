@@ -83,15 +83,15 @@ async function play(node: readonly string[], task: Task, onOutcome: (outcome: Ou
     played++
     onOutcome(outcome)
   })
-  let said = ''
+  let outputTail = ''
   child.stderr!.setEncoding('utf8').on('data', (text) => {
-    said = (said + text).slice(-4_000)
+    outputTail = (outputTail + text).slice(-4_000)
   })
   const [code, signal] = await once(child, 'close')
   if (played === task.names.length) return played
   const input = inputOf(task)
-  if (!existsSync(input)) throw new Error(`the fuzzer's process ended with ${code ?? signal}:\n${said}`)
-  const text = /ERROR: libFuzzer: (.*)/.exec(said)?.[1] ?? said
+  if (!existsSync(input)) throw new Error(`the fuzzer's process ended with ${code ?? signal}:\n${outputTail}`)
+  const text = /ERROR: libFuzzer: (.*)/.exec(outputTail)?.[1] ?? outputTail
   onOutcome({ name: task.names[played]!, played: undefined, corpus: [], fault: { input: readFileSync(input), text } })
   return played + 1
 }

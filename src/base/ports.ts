@@ -138,7 +138,7 @@ export interface Host {
   expand?(address: string): Promise<string[]>
   hangUp(peer: string): Promise<void>
   /** Closes a connection that the mesh no longer needs, unless the host uses it, for example for relaying. */
-  letGo(peer: string): Promise<void>
+  hangUpIfUnused(peer: string): Promise<void>
   /** Adds addresses from membership or the directory to the address book. */
   learn(peer: string, addresses: readonly string[]): void
   connected(): string[]

@@ -50,7 +50,7 @@ export interface GroupComponents {
 
 /** A lock or candidacy that the node releases on shutdown, after aborting its `lost` signal. */
 interface Held {
-  letGo(timeout: number): Promise<void>
+  release(timeout: number): Promise<void>
 }
 
 /** The operations that do not depend on the state machine. */
@@ -83,7 +83,7 @@ export abstract class Group implements ConsensusGroup {
   #lock(name: string, holding: LockLease): ConsensusLock {
     const all = this.#held
     const held: Held = {
-      letGo: (timeout) => {
+      release: (timeout) => {
         holding.giveUp(new MeshError('ERR_STOPPED', 'the node is stopped', { details: { name } }))
         return lock.release({ timeout })
       }
@@ -122,7 +122,7 @@ export abstract class Group implements ConsensusGroup {
     }
     this.parts.allow('lock')
     const { self: peer, client, clock, nonce, onAgentClosed } = this.parts
-    const held: Held = { letGo: (timeout) => candidacy.resign({ timeout }) }
+    const held: Held = { release: (timeout) => candidacy.resign({ timeout }) }
     const candidate: Candidate = {
       client,
       clock,
@@ -202,8 +202,8 @@ export abstract class Group implements ConsensusGroup {
   }
 
   /** Internal. Releases this node's locks and candidacies, so that waiters need not wait for them to expire. */
-  async letGo(timeout: number): Promise<void> {
-    await Promise.allSettled([...this.#held].map((held) => held.letGo(timeout)))
+  async releaseLeases(timeout: number): Promise<void> {
+    await Promise.allSettled([...this.#held].map((held) => held.release(timeout)))
   }
 }
 

@@ -384,8 +384,8 @@ export class ConsensusGroups implements OrderingGroups {
   }
 
   /** Releases locks and transfers leadership, so that peers need not wait for timeouts. The wait is bounded. */
-  async letGo(): Promise<void> {
-    await Promise.all([...this.#open.values()].map((group) => group.letGo(RELEASE_TIMEOUT_MS)))
+  async prepareToStop(): Promise<void> {
+    await Promise.all([...this.#open.values()].map((group) => group.releaseLeases(RELEASE_TIMEOUT_MS)))
     const replicas = Array.from(this.#open.values(), ({ parts }) => parts.replica)
     const handingOver = [...replicas, ...this.#controlPlane.companionReplicas].map((replica) => replica.transfer())
     await atMost(Promise.allSettled(handingOver), this.#components.clock, RELEASE_TIMEOUT_MS)

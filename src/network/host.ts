@@ -210,7 +210,7 @@ export class Libp2pHost implements Host {
     })
   }
 
-  async letGo(peer: string): Promise<void> {
+  async hangUpIfUnused(peer: string): Promise<void> {
     const id = this.#dialer.idOf(peer)
     const relaying = this.#libp2p
       .getConnections(id)

@@ -186,7 +186,7 @@ export class Lifecycle {
     services.roles?.stop()
     await services.jobs.stop(stopped)
     // Release locks and leadership so that peers need not wait for the leases to expire.
-    await services.consensus.letGo()
+    await services.consensus.prepareToStop()
     services.consensus.stop()
     services.directory.stop()
     services.overlay.stop()

@@ -47,7 +47,7 @@ export class ConnectionPruner {
       if (isWanted || reviews > 1) continue
       connected.delete(peer)
       membership.parting(peer, true)
-      host.letGo(peer).catch(() => {})
+      host.hangUpIfUnused(peer).catch(() => {})
     }
     let notices = 0
     for (const peer of connected) {

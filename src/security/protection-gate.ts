@@ -60,10 +60,10 @@ export class ProtectionGate {
   }: Pick<Inbound | ServedCall, 'message' | 'target' | 'peer'>): MeshError | undefined {
     const { policy, self, keyOf, counters, coalescer, emit } = this.#components
     const message = given as WireMessage
-    const said = message.said
-    if (said === undefined && policy.empty) return undefined
+    const { declaredSecurity } = message
+    if (declaredSecurity === undefined && policy.empty) return undefined
     const demanded = policy.demands(message.type, target)
-    const wanted = demanded | (said === undefined ? 0 : declaredProtection(said))
+    const wanted = demanded | (declaredSecurity === undefined ? 0 : declaredProtection(declaredSecurity))
     if (wanted === 0) return undefined
     // A message that never left this process counts as fully protected. A replicated job has been stored elsewhere.
     const isLocal = peer === self && message.routing?.hops === undefined && message.guarantee?.job === undefined

@@ -118,7 +118,7 @@ export class SimulatedHost implements Host, Endpoint {
     for (const connection of this.#connections.to(peer)) connection.hangUp(this)
   }
 
-  letGo(peer: string): Promise<void> {
+  hangUpIfUnused(peer: string): Promise<void> {
     return this.hangUp(peer)
   }
 

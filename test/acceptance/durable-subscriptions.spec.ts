@@ -185,7 +185,7 @@ describe('A durable subscription', () => {
   it('has exactly-once effects when forwarding, despite redelivery after a crash', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 9, disks: true })
     const shop = await mesh.nodes[0]!.agent('shop')
-    const handed: string[] = []
+    const statuses: string[] = []
     const count: Receiver = async ({ data }, ctx) => {
       await ctx.commit([{ type: 'put', key: 'total', value: ((await ctx.state.get('total')) ?? 0) + data }])
     }
@@ -194,7 +194,7 @@ describe('A durable subscription', () => {
       const orders = ledger.subscribe('orders', { durable: true, name: 'ledger', from: 'start' })
       for await (const { id, data } of orders) {
         const { status } = await ledger.send('ledger', data, { id, delivery: 'exactly-once', durable: true })
-        handed.push(status)
+        statuses.push(status)
         if (--crashesAfter === 0 || data === 99) break
       }
       return ledger
@@ -208,7 +208,7 @@ describe('A durable subscription', () => {
     const ledger = await live(Number.POSITIVE_INFINITY)
     await mesh.advance(1_000)
     assert.equal(await ledger.state.get('total'), 4_950)
-    assert.ok(handed.includes('duplicate'), 'some came again')
+    assert.ok(statuses.includes('duplicate'), 'some came again')
   })
 
   it('reserves its name until it is forgotten', async () => {

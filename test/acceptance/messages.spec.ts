@@ -115,10 +115,10 @@ describe('message API', () => {
     )
     assert.equal((await sender.send('far', 3, { type: 'nobody.registered' })).status, 'delivered')
     await until('all three', () => got.length === 3)
-    const said = got
+    const summaries = got
       .toSorted((x, y) => Number(x.data) - Number(y.data))
       .map(({ guarantee, routing, qos }) => [guarantee?.mode, routing?.priority, qos?.consistency])
-    assert.deepEqual(said, [
+    assert.deepEqual(summaries, [
       ['at-most-once', 'critical', 'strong'],
       ['at-least-once', 'low', 'strong'],
       ['at-least-once', 'normal', 'eventual']

@@ -64,14 +64,14 @@ describe('a broadcast peer that is not a mesh member [slow]', () => {
   }
 
   it('is not limited while it relays the same messages as other peers', async () => {
-    const said = 3_000
+    const total = 3_000
     const reader = (await node.agent('counter')).subscribe('tick.*')
     const heard = (async () => {
       let count = 0
-      for await (const _ of reader) if (++count === said) return
+      for await (const _ of reader) if (++count === total) return
     })()
     const clock = await other.agent('clock')
-    for (let i = 0; i < said; i++) await clock.publish('tick.tock', i)
+    for (let i = 0; i < total; i++) await clock.publish('tick.tock', i)
     await heard
     assert.deepEqual(tooMuch(), [])
   })

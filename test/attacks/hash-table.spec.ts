@@ -18,7 +18,7 @@ describe('attack: a peer that poisons or floods the DHT', () => {
       const events = record(node.events())
       await using stranger = await connectRawPeer(node)
       const batch = Buffer.concat(Array.from({ length: 100 }, () => about(type)))
-      let said = 0
+      let sent = 0
       await withHonestTraffic(other, node, async () => {
         await until('it to be cut off', async () => {
           // On a busy machine, a peer that does not notice the reset in time loses the connection.
@@ -26,7 +26,7 @@ describe('attack: a peer that poisons or floods the DHT', () => {
           if (stream === undefined) return true
           stream.send(batch)
           await new Promise((resolve) => setTimeout(resolve, 1))
-          said += 100
+          sent += 100
           return stream.status === 'reset'
         })
         await events.first(
@@ -37,7 +37,7 @@ describe('attack: a peer that poisons or floods the DHT', () => {
             event.protocol === KAD_PROTOCOL
         )
       })
-      assert(said > TABLE_MESSAGES.burst - 100, `${said} messages`)
+      assert(sent > TABLE_MESSAGES.burst - 100, `${sent} messages`)
       assert(node.counters().streamsRefused > 0)
     })
   }

@@ -52,15 +52,15 @@ describe('attack: a replayed message [slow]', () => {
       const planner = await sender.node.agent('planner')
       await planner.send('bank', { pay: 5 }, asked)
       // Copy the recording, because the tap also records the replay.
-      const said = [...recorded]
-      await withHonestTraffic(sender.node, victim, () => replay(sender, victim, protocol, said))
+      const captured = [...recorded]
+      await withHonestTraffic(sender.node, victim, () => replay(sender, victim, protocol, captured))
       await victim.stop()
       await other.agent('bank', bank)
-      await replay(sender, other, protocol, said)
+      await replay(sender, other, protocol, captured)
       victim = await open()
       try {
         await sender.node.libp2p.dial(victim.multiaddrs[0]!)
-        await replay(sender, victim, protocol, said)
+        await replay(sender, victim, protocol, captured)
       } finally {
         await victim.stop()
       }

@@ -58,7 +58,7 @@ describe('attack: a stream that is abused [slow]', () => {
   })
   afterEach(() => stranger[Symbol.asyncDispose]())
 
-  const said = (code: string, text: RegExp): boolean =>
+  const wasReported = (code: string, text: RegExp): boolean =>
     events.all.some(
       (event) =>
         event.kind === 'refused' &&
@@ -81,7 +81,7 @@ describe('attack: a stream that is abused [slow]', () => {
       stream.send(HELLO)
       await play(stream)
       await until('the stream to be reset', () => stream.status !== 'open')
-      await until('the refusal to be reported', () => said(code, text))
+      await until('the refusal to be reported', () => wasReported(code, text))
     })
     assert(node.counters().streamsRefused > before)
   }

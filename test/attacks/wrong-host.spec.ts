@@ -42,14 +42,14 @@ describe('attack: a host impersonates another', () => {
     const events = record(honest.node.events())
     const { id, until: end } = honest.services.keys.own('planner').certificate
     await withHonestTraffic(forger.node, honest.node, async () => {
-      const said = { issuer: honest.peer, peer: honest.peer, key: id, at: Date.now(), until: end }
-      const blobs = [signRevocation(said, forger.host.sign)]
+      const claims = { issuer: honest.peer, peer: honest.peer, key: id, at: Date.now(), until: end }
+      const blobs = [signRevocation(claims, forger.host.sign)]
       const link = forger.services.links.to(honest.peer, KEYS, 'control')
       link.send(Kind.revocations, encodeKeysMessage({ kind: 'revocations', blobs }), false)
       await events.first((event) => event.kind === 'refused' && 'code' in event && event.code === 'ERR_UNTRUSTED')
       assert.ok(honest.services.keys.ownById(id))
       // A revocation that the forger issues does not affect other hosts' keys.
-      const own = [signRevocation({ ...said, issuer: forger.peer }, forger.host.sign)]
+      const own = [signRevocation({ ...claims, issuer: forger.peer }, forger.host.sign)]
       const again = forger.services.links.to(honest.peer, KEYS, 'control')
       again.send(Kind.revocations, encodeKeysMessage({ kind: 'revocations', blobs: own }), false)
       await forger.services.keys.of(honest.peer, 'planner', { key: id })
@@ -68,10 +68,10 @@ describe('attack: a host impersonates another', () => {
     const orders = clerk.subscribe('orders.*')
     await orders.ready
     await withHonestTraffic(honest.node, bank.node, async () => {
-      const { said } = readCertificate(honest.services.keys.own('planner').certificate.blob)
+      const { claims } = readCertificate(honest.services.keys.own('planner').certificate.blob)
       // The certificate is valid for another moment, and is presented before the agent presents its own.
       const until = Date.now() - CLOCK_SKEW + 500
-      const copied = { ...said, peer: thief.peer, agent: 'copy', from: until - 2, renewal: until - 1, until }
+      const copied = { ...claims, peer: thief.peer, agent: 'copy', from: until - 2, renewal: until - 1, until }
       const { id } = await bank.services.keys.admit(signCertificate(copied, thief.host.sign))
       await planner.publish('orders.new', 1, { sign: true })
       const { value: message } = await orders[Symbol.asyncIterator]().next()

@@ -3,18 +3,18 @@ import { PassThrough, Readable } from 'node:stream'
 import { Output } from '../../src/cli/output.ts'
 import { payload } from '../../src/cli/payload.ts'
 
-async function taken(argument: string, json = false): Promise<{ data: unknown; said: string }> {
+async function taken(argument: string, json = false): Promise<{ data: unknown; warning: string }> {
   const [stdout, stderr] = [new PassThrough(), new PassThrough()]
   const cli = { env: {}, stdin: Readable.from([]), stdout, stderr, signal: new AbortController().signal }
   const read = await payload(argument, cli.stdin, new Output(cli, { json }))
   const data = await read({ call: async () => 2 ** 20 })
-  return { data, said: String(stderr.read() ?? '') }
+  return { data, warning: String(stderr.read() ?? '') }
 }
 
 describe('CLI payloads', () => {
   it('parse as JSON and fall back to text', async () => {
-    assert.deepEqual(await taken('{"from":"SEA"}'), { data: { from: 'SEA' }, said: '' })
-    assert.deepEqual(await taken('[urgent] the disk is full'), { data: '[urgent] the disk is full', said: '' })
+    assert.deepEqual(await taken('{"from":"SEA"}'), { data: { from: 'SEA' }, warning: '' })
+    assert.deepEqual(await taken('[urgent] the disk is full'), { data: '[urgent] the disk is full', warning: '' })
   })
 
   it("are checked against the node's limit if they are long JSON, wherever the tokens fall", async () => {
@@ -34,9 +34,9 @@ describe('CLI payloads', () => {
   })
 
   it('warn about text that looks like broken JSON', async () => {
-    const { data, said } = await taken('{from:SEA}')
+    const { data, warning } = await taken('{from:SEA}')
     assert.equal(data, '{from:SEA}')
-    assert.match(said, /^sent as text because the text is not valid JSON at line 1, column 2/)
-    assert.equal((await taken('{from:SEA}', true)).said, '')
+    assert.match(warning, /^sent as text because the text is not valid JSON at line 1, column 2/)
+    assert.equal((await taken('{from:SEA}', true)).warning, '')
   })
 })

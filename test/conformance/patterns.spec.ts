@@ -134,9 +134,9 @@ for (const [name, lay] of Object.entries(grounds)) {
       await fixture.run(subscription.ready)
       const publisher = await agent(c, 'auditor')
       const filler = randomBytes(2 ** 16)
-      let handed = 0
+      let resolved = 0
       const all = Array.from({ length: 60 }, (_, i) =>
-        publisher.publish('audit.log', { i, filler }).then(() => handed++)
+        publisher.publish('audit.log', { i, filler }).then(() => resolved++)
       )
       await fixture.until(() => subscription.stats().queued >= 10)
       const heard: number[] = []
@@ -148,7 +148,7 @@ for (const [name, lay] of Object.entries(grounds)) {
         }
       }
       await assert.rejects(fixture.run(read(3)), /left/)
-      assert.ok(handed < 60, `${handed} sends resolved while the receiver read nothing`)
+      assert.ok(resolved < 60, `${resolved} sends resolved while the receiver read nothing`)
       void read(-1)
       await fixture.run(Promise.all(all))
       await fixture.until(() => heard.length >= 61)

@@ -64,11 +64,11 @@ export class ShapedLink implements AsyncDisposable {
   /** The filter takes one command each time it reads. */
   async #command(command: string): Promise<void> {
     const console = connect(join(this.#folder, 'filter'))
-    let said = ''
-    console.setEncoding('utf8').on('data', (text) => (said += text))
-    await until('the prompt', () => said.endsWith('$ '))
+    let output = ''
+    console.setEncoding('utf8').on('data', (text) => (output += text))
+    await until('the prompt', () => output.endsWith('$ '))
     console.write(`${command}\n`)
-    await until(`an answer to ${command}`, () => /1000 Success[\s\S]*\$ $/.test(said))
+    await until(`an answer to ${command}`, () => /1000 Success[\s\S]*\$ $/.test(output))
     console.destroy()
   }
 

@@ -57,11 +57,11 @@ describe('a link that moves to a better connection', () => {
     const transports = ['tcp', 'quic'] as const
     for (let seed = 1; seed <= 20; seed++) {
       const { time, a, b } = await linkHosts(2, {}, { seed, transports, latency: [1, 50], loss: 0.1 })
-      const said: string[] = []
+      const sent: string[] = []
       const say = (transport: 'quic' | undefined): void => {
         for (let i = 0; i < 20; i++) {
-          const word = String(said.length)
-          said.push(word)
+          const word = String(sent.length)
+          sent.push(word)
           a.table.to(b.peer, PROTOCOL, 'normal', transport).send(WORD, text(word), true)
         }
       }
@@ -76,7 +76,7 @@ describe('a link that moves to a better connection', () => {
         say(to)
       }
       await time.advance(10_000)
-      assert.deepEqual(b.texts, said, `seed ${seed}`)
+      assert.deepEqual(b.texts, sent, `seed ${seed}`)
     }
   })
 })

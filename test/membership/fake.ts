@@ -124,7 +124,7 @@ export class FakeHost implements Host, Links {
 
   handle(): void {}
 
-  async letGo(): Promise<void> {}
+  async hangUpIfUnused(): Promise<void> {}
 
   open(): Promise<never> {
     throw new MeshError('ERR_UNSUPPORTED', 'no streams here')

@@ -10,7 +10,8 @@ function pruning(peers: string[]) {
   const pruner = new ConnectionPruner({
     host: {
       connected: () => [...connected],
-      letGo: async (peer: string) => connected.delete(peer) && state.closes.push(`${peer} ${state.now / 1_000}`)
+      hangUpIfUnused: async (peer: string) =>
+        connected.delete(peer) && state.closes.push(`${peer} ${state.now / 1_000}`)
     },
     links: { usedAt: () => state.usedAt },
     membership: { member: () => member, parting() {}, isPinned: () => false },

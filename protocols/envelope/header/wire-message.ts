@@ -248,8 +248,8 @@ export class WireMessage implements Message {
   }
 
   get causality(): Causality | undefined {
-    const said = this.extra?.causality as Causality | undefined
-    return this.waited === undefined ? said : { ...said, dependencies: { ...this.waited } }
+    const declared = this.extra?.causality as Causality | undefined
+    return this.waited === undefined ? declared : { ...declared, dependencies: { ...this.waited } }
   }
   get guarantee(): DeliveryGuarantee | undefined {
     return this.attributes.guarantee

@@ -101,7 +101,7 @@ function partsOf(medium: string, isRead: boolean): Target {
 
 const pid = new Pid('a@b', 1, 0, 1)
 const reference = new Reference('a@b', 1, [1, 2, 3])
-const said = new Tuple([new Atom('$gen_call'), new Tuple([pid, reference]), new Tuple([new Atom('add'), 5])])
+const genCall = new Tuple([new Atom('$gen_call'), new Tuple([pid, reference]), new Tuple([new Atom('add'), 5])])
 
 function signal(elements: Term[], message?: Term): Uint8Array {
   return Buffer.concat([
@@ -334,7 +334,7 @@ export const gateways: readonly Target[] = [
       return found
     },
     inputs: [
-      signal([6, pid, new Atom(''), new Atom('planner')], said),
+      signal([6, pid, new Atom(''), new Atom('planner')], genCall),
       signal([22, pid, pid], new Tuple([reference, 5])),
       signal([19, pid, new Atom('planner'), reference]),
       signal([28, pid, pid, reference], new Atom('gone')),

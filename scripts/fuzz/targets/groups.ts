@@ -108,8 +108,8 @@ function packet(text: string): Uint8Array {
   const batch = new BatchWriter()
   batch.add('news', Buffer.from(text))
   batch.add('news', bytes(1))
-  const said = { origin: 'peer', life: 7, number: 3, oldest: 2, time: 1_700, ttl: 60_000, fanout: 3 }
-  return sealPacket(packetToSign(said, batch.finish()), bytes(1, 2, 3, 4))
+  const header = { origin: 'peer', life: 7, number: 3, oldest: 2, time: 1_700, ttl: 60_000, fanout: 3 }
+  return sealPacket(packetToSign(header, batch.finish()), bytes(1, 2, 3, 4))
 }
 
 const rumours: readonly GossipMessage[] = [

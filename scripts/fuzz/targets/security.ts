@@ -79,15 +79,15 @@ export const security: readonly Target[] = [
   target({
     name: 'keys certificate',
     read: statements.readCertificate,
-    write: ({ said, signature }) => statements.signCertificate(said, () => signature),
-    seen: ({ said, signature }) => ({ said, signature }),
+    write: ({ claims, signature }) => statements.signCertificate(claims, () => signature),
+    seen: ({ claims, signature }) => ({ claims, signature }),
     inputs: [statements.signCertificate(certificate, signed)]
   }),
   target({
     name: 'keys revocation',
     read: statements.readRevocation,
-    write: ({ said, signature }) => statements.signRevocation(said, () => signature),
-    seen: ({ said, signature }) => ({ said, signature }),
+    write: ({ claims, signature }) => statements.signRevocation(claims, () => signature),
+    seen: ({ claims, signature }) => ({ claims, signature }),
     inputs: [statements.signRevocation({ issuer: peer, peer, key: id, at: from, until }, signed)]
   }),
   target({
@@ -141,7 +141,7 @@ export const security: readonly Target[] = [
   target({
     name: 'secure-channel answer',
     read: secureChannel.decodeAnswer,
-    write: (said) => ('code' in said ? secureChannel.encodeRefusal(said) : secureChannel.encodeAnswer(said)),
+    write: (reply) => ('code' in reply ? secureChannel.encodeRefusal(reply) : secureChannel.encodeAnswer(reply)),
     values: [
       { nonce: bytes(32), time: from, certificate: bytes(9), enc: bytes(32) },
       { code: 'ERR_UNTRUSTED', message: 'no' }

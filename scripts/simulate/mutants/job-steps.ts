@@ -38,8 +38,8 @@ export const jobSteps: readonly Mutant[] = [
     ...STEPS,
     name: 'a handover counts as a failed attempt',
     file: 'src/jobs/worker/idle-run.ts',
-    find: '!this.#park())) end(HANDED_OVER)',
-    replace: "!this.#park())) (run.refuse(new Error('handed over'), undefined, true), end(HANDED_OVER))"
+    find: '!this.#park())) end(WORKER_STOPPING)',
+    replace: "!this.#park())) (run.refuse(new Error('handed over'), undefined, true), end(WORKER_STOPPING))"
   },
   {
     ...STEPS,

@@ -46,7 +46,7 @@ export const keys: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/security/keys/revocations.ts',
-    find: 'this.list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})',
+    find: 'this.list.add({ ...readRevocation(blob).claims, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})',
     replace: 'void blob'
   },
   {

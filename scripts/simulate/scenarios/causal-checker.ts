@@ -40,7 +40,7 @@ export class CausalChecker {
     this.#deliveries = new DeliveryChecker(mesh.nodes.length, this.#trackedMessages)
   }
 
-  get said(): number {
+  get sentCount(): number {
     return this.#trackedMessages.length
   }
 

@@ -81,7 +81,7 @@ async function faults(sim: SimulationRun, mesh: Mesh, workload: CausalWorkload):
   })
   await storm.rage(chance.between(3_000, 12_000), () => {
     const i = chance.pick(all)
-    for (let said = 0; said < BURST && storm.isUp(i); said++) workload.speak(i)
+    for (let sent = 0; sent < BURST && storm.isUp(i); sent++) workload.speak(i)
   })
   await mesh.advance(DRAIN_MS)
 }
@@ -136,7 +136,7 @@ class CausalWorkload {
     const { chance } = this.#sim
     const node = this.#mesh.nodes[i]!
     const agent = this.#agents.get(node)
-    if (agent === undefined || this.chronicle.said >= MAX) return
+    if (agent === undefined || this.chronicle.sentCount >= MAX) return
     const others = this.#mesh.nodes.map((_, other) => other).filter((other) => other !== i)
     const to = chance.happens(direct) ? chance.pick(others) : undefined
     const id = this.chronicle.say(node, to)

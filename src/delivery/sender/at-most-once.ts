@@ -117,7 +117,7 @@ export class AtMostOnce {
    */
   async #postDrained(link: Drainable, receipt: Receipt, overrides: SendOverrides | undefined): Promise<Receipt> {
     await this.#awaitCapacity(link.drained(), overrides, this.#deadlines(overrides)).catch((error: MeshError) => {
-      if (!HANDED_OVER.has(error.code)) throw error
+      if (!IGNORED_AFTER_WRITE.has(error.code)) throw error
     })
     return receipt
   }
@@ -172,4 +172,4 @@ interface SendDeadlines {
 }
 
 /** Errors that are ignored once the link has accepted the message. */
-const HANDED_OVER = new Set(['ERR_LINK_CLOSED', 'ERR_BACKPRESSURE', 'ERR_TTL'])
+const IGNORED_AFTER_WRITE = new Set(['ERR_LINK_CLOSED', 'ERR_BACKPRESSURE', 'ERR_TTL'])

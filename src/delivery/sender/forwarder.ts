@@ -74,13 +74,13 @@ export class Forwarder {
       this.#components
     const { peer } = member.target.locality
     const outside = foreign.at(peer)
-    const { type, said, security } = inbound.message as WireMessage
+    const { type, declaredSecurity, security } = inbound.message as WireMessage
     // The forwarding agent protects the message with its own key.
     const securitySpec = protect(
       sourceOf(self, inbound.target),
       draft.attributes.routing!.target!,
       type,
-      optionsFor(said ?? {})
+      optionsFor(declaredSecurity ?? {})
     )
     if (outside !== undefined && securitySpec !== undefined) return false
     const tracked = inbound.timeout === undefined ? undefined : new SecondLeg(inbound, member, this.#components)

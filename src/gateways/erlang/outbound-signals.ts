@@ -81,12 +81,12 @@ export class OutboundSignals {
       inbound.refuse(unwritable(payload.data))
       return
     }
-    if (inbound.timeout === undefined) this.#handed(inbound)
+    if (inbound.timeout === undefined) this.#completeWhenWritable(inbound)
     else this.#confirm(inbound, process)
   }
 
   /** Completes an unacknowledged send once the socket has capacity. */
-  #handed(inbound: Inbound): void {
+  #completeWhenWritable(inbound: Inbound): void {
     const whenWritable = this.#connection.whenWritable()
     if (whenWritable === undefined) inbound.done()
     else void whenWritable.then(() => inbound.done())

@@ -17,7 +17,7 @@ const POSTPONE_MS = 10_000
 /** A run that has waited this long has shown that it does not crash its worker. A shorter wait is not worth a replay. */
 const WAITING_MS = 1_000
 
-export const HANDED_OVER: MeshError = new MeshError(
+export const WORKER_STOPPING: MeshError = new MeshError(
   'ERR_STOPPED',
   'The worker is stopping, so the job continues on another one.'
 )
@@ -120,7 +120,7 @@ export class IdleRun {
   /** A run that is still to get its place has not gone on, so another worker can do that instead. */
   leave(): void {
     const { run, end } = this.#components
-    if (this.place === 'wanted' && run.isLeaving && run.mayRestart && !this.hasOwnWork) end(HANDED_OVER)
+    if (this.place === 'wanted' && run.isLeaving && run.mayRestart && !this.hasOwnWork) end(WORKER_STOPPING)
   }
 
   act(): void {
@@ -128,7 +128,7 @@ export class IdleRun {
     const bytes = RUN_BYTES + run.bytes + store.bytes
     const wantsNewAttempt = calls.values().some(({ wantsNewAttempt }) => wantsNewAttempt)
     if (run.isLeaving && run.mayRestart) {
-      if (!this.hasOwnWork && (wantsNewAttempt || !this.#park())) end(HANDED_OVER)
+      if (!this.hasOwnWork && (wantsNewAttempt || !this.#park())) end(WORKER_STOPPING)
     } else if (wantsNewAttempt && run.mayRestart && !this.hasOwnWork) end(RESTARTED, 0)
     else if (this.#keepsSlot()) return
     else if (this.#waiting !== undefined) this.#parkLater(this.#waiting.since)

@@ -37,7 +37,7 @@ import {
 import { WaitInterest } from '../../messaging/wait-interest.ts'
 import { olderVoter } from '../records.ts'
 import type { RunAddress } from './commit-records.ts'
-import { HANDED_OVER, IdleRun, type IdlingRun, isPostponement } from './idle-run.ts'
+import { IdleRun, type IdlingRun, isPostponement, WORKER_STOPPING } from './idle-run.ts'
 import { JobWaits, type JobWaitsHost, type Waiter } from './job-waits.ts'
 import { decodeStepError } from './step-error.ts'
 import { StepMeter } from './step-meter.ts'
@@ -951,7 +951,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const calls = [...this.#open.values()]
     const running = calls.filter(({ isRunning, isVoid, isDropped }) => isRunning && !isVoid && !isDropped)
     this.#end = undefined
-    if (reason.code === 'ERR_STOPPED' && reason !== HANDED_OVER)
+    if (reason.code === 'ERR_STOPPED' && reason !== WORKER_STOPPING)
       this.#report(
         running,
         'was aborted, because it outlasted the stop of its worker. Raise the drain timeout.',

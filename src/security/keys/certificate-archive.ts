@@ -55,7 +55,7 @@ export class CertificateArchive {
       const prefix = keyOf(section, '')
       const stored: [id: string, entry: Entry][] = []
       for await (const [key, blob] of this.#store().entries(prefix)) {
-        stored.push([key.slice(prefix.length), entryOf(readCertificate(blob).said, blob)])
+        stored.push([key.slice(prefix.length), entryOf(readCertificate(blob).claims, blob)])
       }
       this.#sections[section] = new Map(stored.sort(([, a], [, b]) => a.until - b.until))
       this.#write(this.#evict(section))

@@ -16,25 +16,36 @@ const ID_BYTES = 16
  * is forged or malformed.
  */
 export function openCertificate(blob: Uint8Array, known: (id: string) => KeyCertificate | undefined): KeyCertificate {
-  const { said, signer, input, signature } = read(blob)
-  const before = known(idOf(said))
+  const { claims, signer, input, signature } = read(blob)
+  const before = known(idOf(claims))
   if (before !== undefined && Buffer.compare(before.blob, blob) === 0) return before
-  if (isSignedBy(signer, input, signature)) return certificateOf(said, Uint8Array.from(blob))
-  const { peer, agent } = said
+  if (isSignedBy(signer, input, signature)) return certificateOf(claims, Uint8Array.from(blob))
+  const { peer, agent } = claims
   throw untrusted(`the certificate of ${agent} is not signed by its host`, { reason: 'forged', peer, agent })
 }
 
 /** Parses a certificate whose signature was checked before. */
 export function reopenCertificate(blob: Uint8Array): KeyCertificate {
-  return certificateOf(read(blob).said, blob)
+  return certificateOf(read(blob).claims, blob)
 }
 
 /** Builds a certificate from trusted fields, without verification. */
-export function certificateOf(said: Certificate, blob: Uint8Array): KeyCertificate {
-  const { peer, agent, algorithm, from, renewal, until } = said
-  const agreement = unpooled(said.agreement)
-  const verification = publicKeyOf(algorithm, said.verification)
-  return { id: idOf(said), peer, agent, algorithm, verification, agreement, from, renewal, until, blob: unpooled(blob) }
+export function certificateOf(claims: Certificate, blob: Uint8Array): KeyCertificate {
+  const { peer, agent, algorithm, from, renewal, until } = claims
+  const agreement = unpooled(claims.agreement)
+  const verification = publicKeyOf(algorithm, claims.verification)
+  return {
+    id: idOf(claims),
+    peer,
+    agent,
+    algorithm,
+    verification,
+    agreement,
+    from,
+    renewal,
+    until,
+    blob: unpooled(blob)
+  }
 }
 
 /** The id covers the holder, because any host could certify another agent's public keys. */

@@ -52,8 +52,8 @@ export function verifyProof(blob: Uint8Array, isRevoked: (peer: string, key: str
 /** A secure channel's context has a fixed length. A sealed message's context is a tagged MessagePack array. */
 function timeIn(context: Uint8Array): number {
   if (context.length === CONTEXT_BYTES) return Buffer.from(context).readUIntBE(CONTEXT_TIME_AT, TIME_BYTES)
-  const said = unpack(context)
-  if (Array.isArray(said) && said[0] === CONTEXT && typeof said[3] === 'number') return said[3]
+  const fields = unpack(context)
+  if (Array.isArray(fields) && fields[0] === CONTEXT && typeof fields[3] === 'number') return fields[3]
   throw untrusted('The proof has no signing time')
 }
 
@@ -66,8 +66,12 @@ function read(statement: Statement): Message {
 }
 
 function messageOf({ shared, own, code, data }: Statement): Message {
-  const said = JSON.parse(own) as [ms: number, counter: number] | (Extra & { id?: string; ms: number; counter: number })
-  const { id, ms, counter, ...extra } = Array.isArray(said) ? { id: undefined, ms: said[0], counter: said[1] } : said
+  const fields = JSON.parse(own) as
+    | [ms: number, counter: number]
+    | (Extra & { id?: string; ms: number; counter: number })
+  const { id, ms, counter, ...extra } = Array.isArray(fields)
+    ? { id: undefined, ms: fields[0], counter: fields[1] }
+    : fields
   const attributes = JSON.parse(shared) as AttributeSet
   const message = new WireMessage(attributes, id, ms, counter, ms, extra, EMPTY, -1, 0, 0)
   message.carry(readData(data, code))

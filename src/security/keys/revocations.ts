@@ -53,7 +53,7 @@ export class RevocationStore {
   async open(): Promise<void> {
     for (const prefix of [PREFIX, NON_MEMBER_PREFIX]) {
       for await (const [, blob] of this.#components.store().entries(prefix)) {
-        this.list.add({ ...readRevocation(blob).said, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})
+        this.list.add({ ...readRevocation(blob).claims, blob, isNonMember: prefix === NON_MEMBER_PREFIX }, () => {})
       }
     }
     this.expire()
@@ -73,16 +73,16 @@ export class RevocationStore {
     const { clock, isMember, mayRevoke, fetchRole, retry } = this.#components
     const now = clock.now()
     return blobs.filter((blob) => {
-      const { said, signer, input, signature } = readRevocation(blob)
-      if (expiryOf(said) <= now || this.list.knows(said)) return false
-      const isNonMember = said.issuer === said.peer && !isMember(said.issuer)
+      const { claims, signer, input, signature } = readRevocation(blob)
+      if (expiryOf(claims) <= now || this.list.knows(claims)) return false
+      const isNonMember = claims.issuer === claims.peer && !isMember(claims.issuer)
       if ((isNonMember && !this.list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
       if (!isSignedBy(signer, input, signature))
         throw new MeshError('ERR_UNTRUSTED', 'The revocation has an invalid signature')
-      const fetching = said.issuer === said.peer ? undefined : fetchRole?.(said.issuer, from)
+      const fetching = claims.issuer === claims.peer ? undefined : fetchRole?.(claims.issuer, from)
       void fetching?.then(() => retry?.(blob, from))
-      if (fetching !== undefined || !mayRevoke(said.issuer, said.peer)) return false
-      const isNew = this.#add({ ...said, blob, isNonMember })
+      if (fetching !== undefined || !mayRevoke(claims.issuer, claims.peer)) return false
+      const isNew = this.#add({ ...claims, blob, isNonMember })
       isNew?.catch(() => {})
       return isNew !== undefined
     })

@@ -70,14 +70,14 @@ export class Opener {
     author: Author,
     backlogSince = this.#components.clock.now()
   ): Promise<MeshError | undefined> {
-    const said = statedBy(message)
+    const original = originalOf(message)
     const declared = decodeProtection(message.declaredSecurity?.proof ?? EMPTY)
     const { time, signature, seal } = declared
     this.#checkRevocation(declared, author)
     let signer: KeyCertificate | MeshError | undefined
     try {
-      signer = signature && (await this.#verify(said, signature, time, author, backlogSince))
-      if (seal !== undefined) await this.#unseal(message, said, seal, time, reader, author)
+      signer = signature && (await this.#verify(original, signature, time, author, backlogSince))
+      if (seal !== undefined) await this.#unseal(message, original, seal, time, reader, author)
     } catch (error) {
       throw keyLossIn(error, author) ?? error
     }
@@ -97,7 +97,7 @@ export class Opener {
       time,
       nonce: nonceIn(signature, seal),
       ...marksOf(protection),
-      ...(certificate && { key: certificate.id, proof: proofOf(said, signature!, context(), certificate) })
+      ...(certificate && { key: certificate.id, proof: proofOf(original, signature!, context(), certificate) })
     })
     message.proven = { protection, of }
     return unverified
@@ -119,13 +119,13 @@ export class Opener {
     const { time, seal } = decodeProtection(proof)
     if (seal === undefined || seal.tag !== undefined) return
     const key = this.#components.secrets.own(peer, { agent, topic: message.routing?.topic ?? '' }, seal.id)
-    const plain = key && unseal(statedBy(message), seal, time, key)
+    const plain = key && unseal(originalOf(message), seal, time, key)
     if (plain !== undefined) message.carry(readData(plain, seal.code))
   }
 
   /** Returns the signer's certificate, or the reason why the signature proves nothing. Throws for a forgery. */
   async #verify(
-    said: Outgoing,
+    original: Outgoing,
     { key, signature, size, index, branch }: BatchSignature,
     time: number,
     author: Author,
@@ -133,9 +133,9 @@ export class Opener {
   ): Promise<KeyCertificate | MeshError> {
     const { peer, agent } = author
     const { clock, clockSkew, keys, signers } = this.#components
-    const root = rootAbove(leafOfMessage(said), index, size, branch)
+    const root = rootAbove(leafOfMessage(original), index, size, branch)
     if (root === undefined) throw untrusted(`A message from ${peer} has an invalid Merkle proof`, { peer, agent })
-    const attached = (said.extra?.['security'] as SecurityContext | undefined)?.certificate
+    const attached = (original.extra?.['security'] as SecurityContext | undefined)?.certificate
     const certificate = await signers.find(peer, key, attached)
     if (certificate === undefined) {
       if (clock.now() - time >= MIN_KEY_LIFETIME_MS) return new KeyLoss('unknown-key', author)
@@ -164,7 +164,7 @@ export class Opener {
 
   async #unseal(
     message: WireMessage,
-    said: Outgoing,
+    original: Outgoing,
     seal: GroupSeal,
     time: number,
     reader: string,
@@ -172,7 +172,7 @@ export class Opener {
   ): Promise<void> {
     const topic = message.routing?.topic ?? ''
     const key = await this.#components.secrets.take(reader, peer, { agent, topic }, seal.id)
-    const plain = unseal(said, seal, time, key)
+    const plain = unseal(original, seal, time, key)
     if (plain === undefined)
       throw untrusted(`A sealed message from ${agent} of ${peer} failed authentication`, { peer, agent })
     if (seal.tag !== undefined) return
@@ -194,13 +194,13 @@ function keyLossIn(error: unknown, author: Author): KeyLoss | undefined {
 
 /** Returns undefined if authentication fails. */
 function unseal(
-  said: Outgoing,
+  original: Outgoing,
   { number, code, tag }: GroupSeal,
   time: number,
   key: Uint8Array
 ): Uint8Array | undefined {
-  const leaf = leafOfMessage(tag === undefined ? { ...said, code, data: EMPTY } : said)
-  return decrypt(key, nonceOf(time, number), tag ?? said.data, leaf)
+  const leaf = leafOfMessage(tag === undefined ? { ...original, code, data: EMPTY } : original)
+  return decrypt(key, nonceOf(time, number), tag ?? original.data, leaf)
 }
 
 /** A unique value: the group key id and message number, or else the signature and batch index. */
@@ -210,7 +210,7 @@ function nonceIn(signature: BatchSignature | undefined, seal: GroupSeal | undefi
 }
 
 /** Removes the total-order sequence number, which is assigned after signing. */
-function statedBy(message: WireMessage): Outgoing {
+function originalOf(message: WireMessage): Outgoing {
   const outgoing = message.outgoing()
   return outgoing.extra?.sequence === undefined
     ? outgoing
@@ -218,10 +218,10 @@ function statedBy(message: WireMessage): Outgoing {
 }
 
 function proofOf(
-  said: Outgoing,
+  original: Outgoing,
   { signature, size, index, branch }: BatchSignature,
   context: Uint8Array,
   { blob: certificate }: KeyCertificate
 ): Uint8Array {
-  return encodeProof({ certificate, context, signature, size, index, branch, statement: statementOf(said) })
+  return encodeProof({ certificate, context, signature, size, index, branch, statement: statementOf(original) })
 }

@@ -334,7 +334,7 @@ export class SpillQueue<T> {
     const { report, reserve } = this.#components
     try {
       const left: { index: number; bytes: number }[] = []
-      let handedOut = 0
+      let consumed = 0
       const log = await openLog(this.#disk, {
         segmentBytes: SEGMENT_BYTES,
         report,
@@ -343,10 +343,10 @@ export class SpillQueue<T> {
           if (payload[0] === Mark.own) left.push({ index, bytes: payload.length - 1 })
           if (payload[0] !== Mark.taken) return
           const upTo = Number(payload.readBigUInt64LE(1))
-          while (handedOut < left.length && left[handedOut]!.index <= upTo) handedOut++
+          while (consumed < left.length && left[consumed]!.index <= upTo) consumed++
         }
       })
-      left.splice(0, handedOut)
+      left.splice(0, consumed)
       this.#next = left[0]?.index ?? log.last + 1
       this.#length += left.length
       this.#bytes += left.reduce((sum, { bytes }) => sum + bytes, 0)

@@ -12,7 +12,7 @@ const LIMITS = { gapTimeout: 5_000, waiting: 10, waitingBytes: 1_000 }
 class Host {
   readonly order: CausalOrder<string>
   readonly effects: CausalEffect<string>[] = []
-  readonly handed: string[] = []
+  readonly delivered: string[] = []
   now = 0
 
   constructor(self: string, parts: Partial<CausalHost> = {}) {
@@ -26,7 +26,7 @@ class Host {
   readonly #sink = {
     push: (effect: CausalEffect<string>) => {
       this.effects.push(effect)
-      if (effect.kind === 'deliver') this.handed.push(effect.item)
+      if (effect.kind === 'deliver') this.delivered.push(effect.item)
     }
   }
 
@@ -48,7 +48,7 @@ class Host {
   }
 
   get(from: string, stamp: Uint8Array, item: string): void {
-    if (this.order.arrive(decodeStamp(stamp).stamp, from, item, 10, this.now, this.#sink)) this.handed.push(item)
+    if (this.order.arrive(decodeStamp(stamp).stamp, from, item, 10, this.now, this.#sink)) this.delivered.push(item)
     this.order.release(this.now, this.#sink)
   }
 
@@ -61,7 +61,7 @@ class Host {
   ): void {
     const { kind, stamp } = decodeStamp(bytes)
     const publication = { kind, way, topic, producer }
-    if (this.order.arrivePublication(stamp, publication, item, 10, this.now, this.#sink)) this.handed.push(item)
+    if (this.order.arrivePublication(stamp, publication, item, 10, this.now, this.#sink)) this.delivered.push(item)
     this.order.release(this.now, this.#sink)
   }
 
@@ -74,7 +74,7 @@ class Host {
     for (const end = this.now + ms; this.now < end; this.now += 10) this.handle({ kind: 'tick' })
   }
 
-  said<K extends CausalEffect<string>['kind']>(kind: K): Extract<CausalEffect<string>, { kind: K }>[] {
+  effectsOf<K extends CausalEffect<string>['kind']>(kind: K): Extract<CausalEffect<string>, { kind: K }>[] {
     return this.effects.filter((effect) => effect.kind === kind) as Extract<CausalEffect<string>, { kind: K }>[]
   }
 }
@@ -110,10 +110,10 @@ describe('causal order', () => {
     b.get('a', a.send('b'), 'm')
     assert.ok(elsewhere.length > 0)
     c.get('b', b.send('c'), 'after')
-    assert.deepEqual([c.handed, c.order.arrivals.waiting], [[], 1])
+    assert.deepEqual([c.delivered, c.order.arrivals.waiting], [[], 1])
     c.get('a', toC, 'before')
-    assert.deepEqual(c.handed, ['before', 'after'])
-    assert.deepEqual(c.said('deliver')[0]!.waited, { a: 1 })
+    assert.deepEqual(c.delivered, ['before', 'after'])
+    assert.deepEqual(c.effectsOf('deliver')[0]!.waited, { a: 1 })
   })
 
   it('reports a gap and resumes sending when hosts do not confirm', () => {
@@ -122,11 +122,11 @@ describe('causal order', () => {
     for (const peer of silent) a.send(peer)
     a.pass(LIMITS.gapTimeout - 20)
     assert.equal(a.order.sending.full, true)
-    assert.deepEqual(a.said('gap'), [])
+    assert.deepEqual(a.effectsOf('gap'), [])
     a.pass(40)
     assert.equal(a.order.sending.full, false)
     assert.deepEqual(
-      a.said('gap').map(({ producer, reason }) => `${producer} ${reason}`),
+      a.effectsOf('gap').map(({ producer, reason }) => `${producer} ${reason}`),
       silent.map(() => 'a full')
     )
     for (const peer of silent) a.send(peer)
@@ -168,11 +168,11 @@ describe('causal order', () => {
     const news = a.publish('news', ['b', 'c'])
     b.getPublication('a', 'news', news, 'news')
     c.get('b', b.send('c'), 'after')
-    assert.deepEqual(c.handed, [])
+    assert.deepEqual(c.delivered, [])
     c.getPublication('a', 'news', news, 'news')
-    assert.deepEqual(c.handed, ['news', 'after'])
+    assert.deepEqual(c.delivered, ['news', 'after'])
     deaf.get('b', b.send('d'), 'after')
-    assert.deepEqual(deaf.handed, ['after'])
+    assert.deepEqual(deaf.delivered, ['after'])
   })
 
   it('waits for a publication that the sender received over another path', () => {
@@ -188,13 +188,13 @@ describe('causal order', () => {
     ]
     for (const c of [once, atLeast, both]) c.get('b', after, 'after')
     once.getPublication('a', 'news', news, 'linked')
-    assert.deepEqual(once.handed, ['linked', 'after'])
+    assert.deepEqual(once.delivered, ['linked', 'after'])
     atLeast.getPublication('a', 'news', news, 'assured', DeliveryPath.reliable)
-    assert.deepEqual(atLeast.handed, ['assured', 'after'])
+    assert.deepEqual(atLeast.delivered, ['assured', 'after'])
     both.getPublication('a', 'news', news, 'assured', DeliveryPath.reliable)
-    assert.deepEqual(both.handed, ['assured'])
+    assert.deepEqual(both.delivered, ['assured'])
     both.getPublication('a', 'news', news, 'linked')
-    assert.deepEqual(both.handed, ['assured', 'linked', 'after'])
+    assert.deepEqual(both.delivered, ['assured', 'linked', 'after'])
   })
 
   it('keeps the dependency on a dual-path publication until both copies have arrived', () => {
@@ -216,23 +216,23 @@ describe('causal order', () => {
     a.handle({ kind: 'severed', peer: 'b' })
     b.get('a', a.send('b'), 'second')
     b.pass(100)
-    const { missing } = b.said('missing')[0]!
+    const { missing } = b.effectsOf('missing')[0]!
     assert.deepEqual(missing, { epoch: 1, way: DeliveryPath.link, passed: 0, number: 1 })
     a.handle({ kind: 'missing', peer: 'b', missing })
-    b.handle({ kind: 'fill', peer: 'a', fill: a.said('fill')[0]!.fill })
-    assert.deepEqual(b.handed, ['second'])
-    assert.equal(b.said('gap').length, 0)
+    b.handle({ kind: 'fill', peer: 'a', fill: a.effectsOf('fill')[0]!.fill })
+    assert.deepEqual(b.delivered, ['second'])
+    assert.equal(b.effectsOf('gap').length, 0)
   })
 
   it('fills the gap for a host that subscribed after the publication', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     b.getPublication('a', 'news', a.publish('news', ['b']), 'news')
     c.get('b', b.send('c'), 'after')
-    assert.deepEqual(c.handed, [])
+    assert.deepEqual(c.delivered, [])
     c.pass(100)
-    a.handle({ kind: 'missing', peer: 'c', missing: c.said('missing')[0]!.missing })
-    c.handle({ kind: 'fill', peer: 'a', fill: a.said('fill')[0]!.fill })
-    assert.deepEqual(c.handed, ['after'])
+    a.handle({ kind: 'missing', peer: 'c', missing: c.effectsOf('missing')[0]!.missing })
+    c.handle({ kind: 'fill', peer: 'a', fill: a.effectsOf('fill')[0]!.fill })
+    assert.deepEqual(c.delivered, ['after'])
   })
 
   it('fills a gap for a subscriber that has received but not consumed all publications', () => {
@@ -243,13 +243,13 @@ describe('causal order', () => {
     a.publish('sport', [], ['c'])
     c.getPublication('b', 'sport', b.publish('sport', [], ['c']), 'after', DeliveryPath.reliable)
     c.pass(100)
-    const { missing } = c.said('missing')[0]!
+    const { missing } = c.effectsOf('missing')[0]!
     a.handle({ kind: 'missing', peer: 'c', missing })
-    assert.deepEqual([a.said('fill').length, a.said('coming').length], [0, 1])
+    assert.deepEqual([a.effectsOf('fill').length, a.effectsOf('coming').length], [0, 1])
     unreceived = 2
     a.handle({ kind: 'missing', peer: 'c', missing })
-    c.handle({ kind: 'fill', peer: 'a', fill: a.said('fill')[0]!.fill })
-    assert.deepEqual(c.handed, ['after'])
+    c.handle({ kind: 'fill', peer: 'a', fill: a.effectsOf('fill')[0]!.fill })
+    assert.deepEqual(c.delivered, ['after'])
   })
 
   it('keeps send order when the sender considered the receiver gone', () => {
@@ -263,10 +263,10 @@ describe('causal order', () => {
     for (const [i, stamp] of [...waiting, free[0]!].entries()) {
       c.getPublication('a', 'sport', stamp, `${i + 1}`, DeliveryPath.reliable)
     }
-    assert.deepEqual(c.handed, [])
+    assert.deepEqual(c.delivered, [])
     c.getPublication('b', 'news', awaited, 'awaited')
     c.getPublication('a', 'sport', free[1]!, '4', DeliveryPath.reliable)
-    assert.deepEqual([c.handed, c.said('late')], [['awaited', '1', '2', '3', '4'], []])
+    assert.deepEqual([c.delivered, c.effectsOf('late')], [['awaited', '1', '2', '3', '4'], []])
   })
 
   it('lets no message overtake an earlier held one from the same host', () => {
@@ -278,7 +278,7 @@ describe('causal order', () => {
     const free = a.publish('sport', [], ['c'])
     const last = a.publish('sport', [], ['c'])
     for (const stamp of [waiting, last, free]) c.getPublication('a', 'sport', stamp, 'held', DeliveryPath.reliable)
-    assert.deepEqual([c.handed, c.order.arrivals.waiting], [[], 3])
+    assert.deepEqual([c.delivered, c.order.arrivals.waiting], [[], 3])
   })
 
   it('delivers the held messages of a departed host in order, before their dependants', () => {
@@ -290,9 +290,9 @@ describe('causal order', () => {
     c.getPublication('a', 'sport', second, '2')
     c.getPublication('a', 'sport', first, '1')
     c.handle({ kind: 'gone', peer: 'a' })
-    assert.deepEqual(c.handed, [])
+    assert.deepEqual(c.delivered, [])
     c.getPublication('b', 'news', awaited, 'awaited')
-    assert.deepEqual(c.handed, ['awaited', '1', '2'])
+    assert.deepEqual(c.delivered, ['awaited', '1', '2'])
   })
 
   it('a fill inherits the dependencies of the lost message', () => {
@@ -304,11 +304,11 @@ describe('causal order', () => {
     c.get('b', b.send('c'), 'm')
     d.get('c', c.send('d'), 'last')
     d.pass(100)
-    b.handle({ kind: 'missing', peer: 'd', missing: d.said('missing').find(({ peer }) => peer === 'b')!.missing })
-    for (const { fill } of b.said('fill')) d.handle({ kind: 'fill', peer: 'b', fill })
-    assert.deepEqual(d.handed, [])
+    b.handle({ kind: 'missing', peer: 'd', missing: d.effectsOf('missing').find(({ peer }) => peer === 'b')!.missing })
+    for (const { fill } of b.effectsOf('fill')) d.handle({ kind: 'fill', peer: 'b', fill })
+    assert.deepEqual(d.delivered, [])
     d.get('a', first, 'first')
-    assert.deepEqual(d.handed, ['first', 'last'])
+    assert.deepEqual(d.delivered, ['first', 'last'])
   })
 
   it('skips and reports a gap after the timeout', () => {
@@ -316,10 +316,10 @@ describe('causal order', () => {
     a.send('b')
     b.get('a', a.send('b'), 'second')
     b.pass(4_990)
-    assert.deepEqual(b.handed, [])
+    assert.deepEqual(b.delivered, [])
     b.pass(20)
-    assert.deepEqual(b.handed, ['second'])
-    assert.deepEqual(b.said('gap'), [{ kind: 'gap', producer: 'a', number: 1, reason: 'timeout' }])
+    assert.deepEqual(b.delivered, ['second'])
+    assert.deepEqual(b.effectsOf('gap'), [{ kind: 'gap', producer: 'a', number: 1, reason: 'timeout' }])
   })
 
   it('extends the timeout, up to a limit, while the producer reports the message as coming', () => {
@@ -330,18 +330,18 @@ describe('causal order', () => {
       b.pass(1_000)
       b.handle({ kind: 'coming', peer: 'a', epoch: 1, way: DeliveryPath.link })
     }
-    assert.deepEqual(b.handed, [])
+    assert.deepEqual(b.delivered, [])
     b.pass(5_000)
-    assert.deepEqual(b.handed, ['second'])
+    assert.deepEqual(b.delivered, ['second'])
   })
 
   it('skips the oldest gap when the buffer is full', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     a.send('b')
     for (let i = 0; i <= LIMITS.waiting; i++) b.get('a', a.send('b'), `${i}`)
-    assert.equal(b.handed.length, LIMITS.waiting + 1)
-    assert.equal(b.said('gap')[0]!.reason, 'full')
-    assert.equal(b.said('wait').at(-1)!.crowded, true)
+    assert.equal(b.delivered.length, LIMITS.waiting + 1)
+    assert.equal(b.effectsOf('gap')[0]!.reason, 'full')
+    assert.equal(b.effectsOf('wait').at(-1)!.crowded, true)
   })
 
   it('does not wait for departed hosts or old epochs', () => {
@@ -349,12 +349,12 @@ describe('causal order', () => {
     a.send('b')
     b.get('a', a.send('b'), 'second')
     b.handle({ kind: 'gone', peer: 'a' })
-    assert.deepEqual(b.handed, ['second'])
+    assert.deepEqual(b.delivered, ['second'])
     const [old, later, c] = [new Host('a'), new Host('a', { epoch: 2 }), new Host('c')]
     old.send('c')
     c.get('a', old.send('c'), 'of the former')
     c.get('a', later.send('c'), 'of the later')
-    assert.deepEqual(c.handed.sort(), ['of the former', 'of the later'])
+    assert.deepEqual(c.delivered.sort(), ['of the former', 'of the later'])
   })
 
   it('blocks above 64 entries, requests confirmations immediately and then resumes', () => {
@@ -362,8 +362,8 @@ describe('causal order', () => {
     for (let i = 0; i <= MAX_ENTRIES; i++) a.send(`h${i}`)
     assert.equal(a.order.sending.full, true)
     a.handle({ kind: 'tick' })
-    assert.equal(a.said('ask').length, MAX_ENTRIES + 1)
-    const { peer, statement } = a.said('ask')[0]!
+    assert.equal(a.effectsOf('ask').length, MAX_ENTRIES + 1)
+    const { peer, statement } = a.effectsOf('ask')[0]!
     a.handle({ kind: 'passed', peer, statement })
     assert.equal(a.order.sending.full, false)
   })
@@ -373,14 +373,14 @@ describe('causal order', () => {
     const [first, second] = [a.send('b'), a.send('b')]
     b.get('a', second, 'second')
     b.handle({ kind: 'ask', peer: 'x', statement: { producer: 'a', epoch: 1, number: 2 } })
-    assert.deepEqual(b.said('passed'), [])
+    assert.deepEqual(b.effectsOf('passed'), [])
     b.get('a', first, 'first')
-    assert.deepEqual(b.said('passed')[0]!.statement, { producer: 'a', epoch: 1, number: 2 })
+    assert.deepEqual(b.effectsOf('passed')[0]!.statement, { producer: 'a', epoch: 1, number: 2 })
     a.publish('news', ['b'])
     a.handle({ kind: 'ask', peer: 'x', statement: { producer: 'a', epoch: 1, number: 3 } })
-    assert.deepEqual(a.said('passed'), [])
+    assert.deepEqual(a.effectsOf('passed'), [])
     a.handle({ kind: 'passed', peer: 'b', statement: { producer: 'a', epoch: 1, number: 3 } })
-    assert.equal(a.said('passed').length, 1)
+    assert.equal(a.effectsOf('passed').length, 1)
     assert.equal(a.order.sending.history.entries.length, 0)
   })
 })

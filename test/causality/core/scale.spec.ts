@@ -27,12 +27,12 @@ describe('causal order at scale [slow]', () => {
     const mean = (total: number, of: number) => (total / of).toFixed(2)
     console.log(
       `      seed ${seed}: ${stats.frames} stamps, ${mean(stats.entries, stats.frames)} entries each, ${stats.most} at most,`,
-      `${mean(stats.bytes, stats.frames)} bytes; ${stats.waited} of ${stats.handed} waited, ${stats.blocked} sends did`
+      `${mean(stats.bytes, stats.frames)} bytes; ${stats.waited} of ${stats.delivered} waited, ${stats.blocked} sends did`
     )
     assert.equal(world.open, 0, `seed ${seed}: something waits`)
     assert.equal(stats.gaps, 0, `seed ${seed}`)
     assert.ok(stats.most <= 64, `seed ${seed}: ${stats.most} entries`)
     assert.ok(stats.waited > 0, `seed ${seed}: nothing had to wait`)
-    assert.ok(stats.waited < stats.handed / 10, `seed ${seed}`)
+    assert.ok(stats.waited < stats.delivered / 10, `seed ${seed}`)
   })
 })

@@ -66,7 +66,7 @@ interface Host {
   /** The causal past of its delivered messages. */
   readonly followed: Set<number>
   /** By sequence number and delivery path. */
-  readonly handed: Set<string>
+  readonly delivered: Set<string>
   /** The number of at-least-once publications that each peer has not consumed. */
   readonly untaken: Map<string, number>
   /** The numbers of the at-least-once publications that each peer has not received. */
@@ -80,7 +80,7 @@ export class World {
   readonly agenda = new EventSchedule()
   readonly stats = {
     sent: 0,
-    handed: 0,
+    delivered: 0,
     waited: 0,
     late: 0,
     gaps: 0,
@@ -111,7 +111,7 @@ export class World {
         reliable: some(),
         history: new Set(),
         followed: new Set(),
-        handed: new Set(),
+        delivered: new Set(),
         backlog: [],
         untaken: new Map(),
         unreceived: new Map(),
@@ -373,7 +373,7 @@ export class World {
   }
 
   #hand(host: Host, packet: Packet): void {
-    this.stats.handed++
+    this.stats.delivered++
     this.#check(host, packet.event, packet.way)
     const { acknowledge } = packet
     if (acknowledge !== undefined) this.agenda.after(this.#later(), acknowledge)
@@ -383,12 +383,12 @@ export class World {
   #check(host: Host, event: Event, way: DeliveryPath): void {
     if (event.history.has(event.id)) return
     const copy = `${event.id}/${way}`
-    const again = host.handed.has(copy)
+    const again = host.delivered.has(copy)
     assert.ok(
       again || !host.followed.has(event.id),
       `${host.name} received ${event.id} of ${event.from} after its successor`
     )
-    host.handed.add(copy)
+    host.delivered.add(copy)
     for (const id of event.history) host.followed.add(id)
     if (this.#byName.get(event.from)!.doomed) return
     for (const id of event.history) host.history.add(id)

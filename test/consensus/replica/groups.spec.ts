@@ -120,14 +120,14 @@ describe('an incoming message', () => {
     const { replica, replicas, sent } = await lone()
     const vote = { kind: 'vote', group: 'alone', term: 1, pre: true, force: false, lastIndex: 9, lastTerm: 1 } as const
     const { kind, body } = encodeMessage(vote)
-    const said = async (peer: string) => {
+    const receiveFrom = async (peer: string) => {
       replicas.frame({ peer, direction: 'inbound' } as Link, kind, body)
       await new Promise((resolve) => setImmediate(resolve))
     }
-    await said('stranger')
+    await receiveFrom('stranger')
     assert.deepEqual(sent, [])
     replica.allowPeers(['b'])
-    await said('b')
+    await receiveFrom('b')
     assert.deepEqual(sent, [{ to: 'b', kind: Kind.voteReply }])
   })
 })

@@ -17,23 +17,23 @@ function forgeries(self: string): Exclude<GroupMessage, { kind: 'heartbeat-reply
     { kind: 'configuration', configuration, index: 1, term: TERM },
     { kind: 'command', data: COMMAND, index: 2, term: TERM }
   ] as const
-  const said = { group, term: TERM }
+  const header = { group, term: TERM }
   return [
-    { ...said, kind: 'heartbeat', commit: 2, round: 1 },
-    { ...said, kind: 'append', prevIndex: 0, prevTerm: 0, entries, commit: 2 },
-    { ...said, kind: 'vote', pre: false, force: true, lastIndex: TERM, lastTerm: TERM },
-    { ...said, kind: 'vote-reply', pre: false, granted: true },
-    { ...said, kind: 'append-reply', index: 9, rejected: undefined },
-    { ...said, kind: 'snapshot-reply', index: 9, received: 1 },
+    { ...header, kind: 'heartbeat', commit: 2, round: 1 },
+    { ...header, kind: 'append', prevIndex: 0, prevTerm: 0, entries, commit: 2 },
+    { ...header, kind: 'vote', pre: false, force: true, lastIndex: TERM, lastTerm: TERM },
+    { ...header, kind: 'vote-reply', pre: false, granted: true },
+    { ...header, kind: 'append-reply', index: 9, rejected: undefined },
+    { ...header, kind: 'snapshot-reply', index: 9, received: 1 },
     {
-      ...said,
+      ...header,
       kind: 'snapshot',
       meta: { index: TERM, term: TERM, configuration },
       offset: 0,
       total: 1,
       data: Uint8Array.of(0)
     },
-    { ...said, kind: 'timeout-now' }
+    { ...header, kind: 'timeout-now' }
   ]
 }
 

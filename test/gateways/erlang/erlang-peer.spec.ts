@@ -22,7 +22,7 @@ const CLERK = new Pid(SHOP.node, 7, 0, 1)
 const TAG = new Reference(SHOP.node, 1, [1, 2, 3])
 
 /** An ErlangPeer whose output is recorded. */
-function met(ask: (said: TypedPayload) => unknown = () => 'ok') {
+function met(ask: (body: TypedPayload) => unknown = () => 'ok') {
   const ends: (Error | undefined)[] = []
   const onCast: TypedPayload[] = []
   const neighbour = new ErlangPeer({
@@ -40,8 +40,8 @@ function met(ask: (said: TypedPayload) => unknown = () => 'ok') {
     processes: new PidTable('phoenix@127.0.0.1', 1),
     agents: {
       has: () => true,
-      cast: async (_, said) => void onCast.push(said),
-      ask: async (_, said) => ask(said)
+      cast: async (_, body) => void onCast.push(body),
+      ask: async (_, body) => ask(body)
     },
     down: (error) => void ends.push(error)
   })
@@ -76,8 +76,8 @@ function send(far: Duplex, ...terms: Uint8Array[]): void {
   far.write(Buffer.concat([head, body]))
 }
 
-function call(said: Term): Uint8Array {
-  return encodeTerm(new Tuple([new Atom('$gen_call'), new Tuple([CLERK, TAG]), said])).subarray(1)
+function call(body: Term): Uint8Array {
+  return encodeTerm(new Tuple([new Atom('$gen_call'), new Tuple([CLERK, TAG]), body])).subarray(1)
 }
 
 describe('ErlangPeer', () => {

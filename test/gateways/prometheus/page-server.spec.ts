@@ -42,10 +42,10 @@ describe('PageServer', () => {
   it('disconnects clients that are silent, send a partial request or do not read', async () => {
     // The page exceeds the socket buffers of both ends.
     const dial = await serve('x'.repeat(32 * 2 ** 20), 300)
-    const said = ['', ASK.slice(0, 20), ASK]
+    const requests = ['', ASK.slice(0, 20), ASK]
     // The client never reads.
-    for (const text of said) dial().write(text)
-    await until('all were let in', () => accepted.length === said.length)
+    for (const text of requests) dial().write(text)
+    await until('all were let in', () => accepted.length === requests.length)
     await until('all were given up', () => accepted.every(({ closed }) => closed))
   })
 
@@ -53,10 +53,10 @@ describe('PageServer', () => {
     const dial = await serve('page', 10_000)
     const socket = dial()
     socket.write(ASK.repeat(100))
-    let said = ''
-    socket.on('data', (chunk) => (said += chunk))
+    let response = ''
+    socket.on('data', (chunk) => (response += chunk))
     await once(socket, 'close')
-    assert.equal(said.match(/200 OK/g)?.length, 1)
+    assert.equal(response.match(/200 OK/g)?.length, 1)
   })
 
   it('ends every connection when it stops, and may be stopped again', async () => {

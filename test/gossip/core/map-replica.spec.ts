@@ -7,7 +7,7 @@ import { seeded } from '../../base/core/seeded.ts'
 /** Two named replicas and their messages. */
 class Pair {
   readonly maps: Record<string, ObservedRemoveMap>
-  readonly said: MapMessage[] = []
+  readonly sent: MapMessage[] = []
   readonly caughtUp: string[] = []
   readonly #replicas: Record<string, MapReplica>
 
@@ -26,7 +26,7 @@ class Pair {
       for (const effect of effects) {
         if (effect.kind === 'caught-up') this.caughtUp.push(to)
         else {
-          this.said.push(effect.message)
+          this.sent.push(effect.message)
           under.push({ to: effect.to, input: { kind: 'receive', from: to, message: effect.message } })
         }
       }
@@ -45,7 +45,7 @@ describe('replicas of a map', () => {
     const pair = new Pair(filled('x', 100, 10), filled('x', 100, 10))
     pair.give('a', { kind: 'round', peers: ['b'] })
     assert.deepEqual(
-      pair.said.map(({ kind }) => kind),
+      pair.sent.map(({ kind }) => kind),
       ['map-compare']
     )
   })
@@ -59,7 +59,7 @@ describe('replicas of a map', () => {
     pair.give('a', { kind: 'round', peers: ['b'] })
     assert.equal(a.sum, b.sum)
     assert.deepEqual([a.size, b.size], [299, 299])
-    const cells = pair.said.flatMap((message) => (message.kind === 'map-changes' ? message.changes : []))
+    const cells = pair.sent.flatMap((message) => (message.kind === 'map-changes' ? message.changes : []))
     assert.deepEqual(
       cells.map(({ key }) => key),
       ['new']
@@ -71,8 +71,8 @@ describe('replicas of a map', () => {
     pair.give('a', { kind: 'fetch', of: 'b' })
     assert.equal(pair.maps['a']!.sum, pair.maps['b']!.sum)
     assert.equal(pair.caughtUp.filter((name) => name === 'a').length, 1)
-    assert.ok(pair.said.filter(({ kind }) => kind === 'map-digest').length > 4)
-    for (const message of pair.said) {
+    assert.ok(pair.sent.filter(({ kind }) => kind === 'map-digest').length > 4)
+    for (const message of pair.sent) {
       if (message.kind !== 'map-changes') continue
       const bytes = message.changes.reduce((sum, { cell }) => sum + cell!.value.length, 0)
       assert.ok(bytes <= 52_000, `${bytes} bytes`)

@@ -10,7 +10,8 @@ import { onStreams } from './raw-peers.ts'
 const PROTOCOL = '/meshsub/1.2.0'
 const TOPICS = Array.from({ length: CHANNELS }, (_, channel) => channelName(channel))
 
-const rpc = (said: Partial<RPC>): Uint8Array => behindLength(RPC.encode({ subscriptions: [], messages: [], ...said }))
+const rpc = (fields: Partial<RPC>): Uint8Array =>
+  behindLength(RPC.encode({ subscriptions: [], messages: [], ...fields }))
 
 /** A well-formed packet with an invalid signature. */
 function forgery(publisher: string, channel: number): Uint8Array {

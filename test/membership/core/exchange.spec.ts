@@ -49,8 +49,12 @@ describe('a full view', () => {
     const effects: MembershipEffect[] = []
     view.sink = effects
     const entries = [{ key: 'agent/a/1', value: {}, version: 1 }]
-    const said = { peer: 'dead', ...claim, refutation: 1, state: 'suspect' as const, accuser: 'accuser' }
-    applyItem(view, { ...said, record: undefined, from: 0, to: 1, done: true, full: false, floor: 0, entries }, 'dead')
+    const suspicion = { peer: 'dead', ...claim, refutation: 1, state: 'suspect' as const, accuser: 'accuser' }
+    applyItem(
+      view,
+      { ...suspicion, record: undefined, from: 0, to: 1, done: true, full: false, floor: 0, entries },
+      'dead'
+    )
     assert.deepEqual([...view.known.keys()], ['alive'])
     assert.deepEqual(
       effects.filter(({ kind }) => kind === 'emit'),

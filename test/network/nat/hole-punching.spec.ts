@@ -52,12 +52,12 @@ describe('making relayed connections direct', () => {
     const [near, far] = await streamPair()
     void handler(far, connection)
     const exchange = new NatStream(near, AbortSignal.timeout(5_000))
-    const said = (async () => {
+    const writing = (async () => {
       await exchange.write(punchFields(Punch.connect, victims))
       await exchange.read()
       await exchange.write(punchFields(Punch.sync))
     })()
-    await said.catch(() => {})
+    await writing.catch(() => {})
     return far
   }
 

@@ -154,9 +154,9 @@ describe('the Prometheus endpoint', () => {
     assert.equal((await fetch(`${origin}/`)).status, 404)
     assert.equal((await fetch(url, { method: 'POST', body: 'x' })).status, 405)
     assert.equal((await fetch(url, { method: 'HEAD' })).status, 200)
-    for (const said of ['nonsense\r\n\r\n', `GET /metrics HTTP/1.1\r\nx: ${'x'.repeat(20_000)}\r\n\r\n`]) {
+    for (const badRequest of ['nonsense\r\n\r\n', `GET /metrics HTTP/1.1\r\nx: ${'x'.repeat(20_000)}\r\n\r\n`]) {
       const socket = connect(Number(port), '127.0.0.1')
-      socket.write(said)
+      socket.write(badRequest)
       assert.match(await text(socket), /^HTTP\/1\.1 4\d\d /)
     }
     assert.equal((await fetch(url)).status, 200)

@@ -75,16 +75,16 @@ describe('the choice of an overlay', () => {
 
   it('gives a reason', () => {
     const choice = new OverlayChoice(50)
-    const said = (nodes: number, now: number) => {
+    const choiceAt = (nodes: number, now: number) => {
       choice.choose(size(nodes), now)
       return choice.explain(nodes)
     }
     const rule =
       'a full mesh up to 35, HyParView above 50, after a short delay; in between, the overlay that most peers use'
-    assert.deepEqual(said(30, 0), { chosen: 'full-mesh', reason: `30 nodes: ${rule}` })
-    said(51, 1_000)
-    assert.deepEqual(said(51, 3_000), { chosen: 'hyparview', reason: `51 nodes: ${rule}` })
-    assert.match(said(Number.POSITIVE_INFINITY, 4_000).reason, /^more nodes than the view holds: /)
+    assert.deepEqual(choiceAt(30, 0), { chosen: 'full-mesh', reason: `30 nodes: ${rule}` })
+    choiceAt(51, 1_000)
+    assert.deepEqual(choiceAt(51, 3_000), { chosen: 'hyparview', reason: `51 nodes: ${rule}` })
+    assert.match(choiceAt(Number.POSITIVE_INFINITY, 4_000).reason, /^more nodes than the view holds: /)
   })
 
   it('does not flap at the limit', () => {

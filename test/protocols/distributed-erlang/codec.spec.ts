@@ -104,7 +104,7 @@ describe('the Erlang distribution codec', () => {
 
   it('follows the gen_server message conventions', () => {
     const mail = (term: Term) => readMail(new TermInput(encodeTerm(term).subarray(1)))
-    const cast = (said: Term) => mail(new Tuple([new Atom('$gen_cast'), said]))
+    const cast = (body: Term) => mail(new Tuple([new Atom('$gen_cast'), body]))
     assert.deepEqual(cast(new Tuple([new Atom('order.placed'), 5])), { kind: 'cast', type: 'order.placed', data: 5 })
     assert.deepEqual(cast(new Atom('stop')), { kind: 'cast', type: 'stop', data: undefined })
     assert.deepEqual(cast(new Tuple([new Atom('$date'), 0])), { kind: 'cast', type: undefined, data: new Date(0) })

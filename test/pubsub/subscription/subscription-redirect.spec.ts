@@ -24,13 +24,13 @@ describe('a message redirected by a full subscription', () => {
       )
       const published: Message[] = []
       for await (const message of all) if (published.push(message) === 20) break
-      const said = ({ data, subject, qos, trace }: Message) => [
+      const fieldsOf = ({ data, subject, qos, trace }: Message) => [
         data,
         subject,
         qos?.deadline,
         trace?.traceparent.slice(0, 35)
       ]
-      assert.deepEqual(taken[2]!.map(said), published.slice(1).map(said))
+      assert.deepEqual(taken[2]!.map(fieldsOf), published.slice(1).map(fieldsOf))
     })
   })
 

@@ -5,7 +5,7 @@ import { until } from '../../kit/until.ts'
 import { end, type Host, host, wire } from './fixtures.ts'
 
 const MODES = { authenticated: 1, signed: 3, encrypted: 5, 'signed and encrypted': 7 }
-const SAID = ['a first word', 'x'.repeat(70_000), 'the last']
+const TEXTS = ['a first word', 'x'.repeat(70_000), 'the last']
 
 describe('a secure channel', () => {
   let a: Host
@@ -27,11 +27,11 @@ describe('a secure channel', () => {
         return [bytes.subarray(0, 5), bytes.subarray(5)]
       }
       const [mine, yours] = [end(a, near, guard), end(b, far)]
-      for (const word of SAID) mine.channel.write(Buffer.from(word))
-      await until('what was said', () => yours.text.length === SAID.join('').length)
-      assert.equal(yours.text, SAID.join(''))
+      for (const word of TEXTS) mine.channel.write(Buffer.from(word))
+      await until('the written text', () => yours.text.length === TEXTS.join('').length)
+      assert.equal(yours.text, TEXTS.join(''))
       yours.channel.write(Buffer.from('an answer'))
-      await until('what was said', () => mine.text === 'an answer')
+      await until('the written text', () => mine.text === 'an answer')
       assert.equal(Buffer.concat(seen).includes('a first word'), protection < 4)
       assert.equal(yours.channel.session?.peer.agent, 'planner')
       assert.equal(mine.channel.session?.peer.agent, 'worker')
@@ -52,7 +52,7 @@ describe('a secure channel', () => {
           const words = ['one.', 'two.', 'three.']
           for (const word of words) mine.channel.write(Buffer.from(word))
           // An increased length stalls the read. The link table's deadline handles that case.
-          await until('what was said', () => yours.closed || mine.closed || yours.channel.unfinishedSince >= 0)
+          await until('the written text', () => yours.closed || mine.closed || yours.channel.unfinishedSince >= 0)
           assert.equal(yours.text, words.slice(0, Math.max(0, victim - 1)).join(''))
           near.abort(new Error('over'))
         }),

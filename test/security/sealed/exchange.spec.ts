@@ -6,8 +6,8 @@ import { CountingClock } from '../../base/counting-clock.ts'
 describe('key requests', () => {
   it('share one timer while backing off separately', async () => {
     const clockwork = new CountingClock()
-    let said = 0
-    const links = { register: () => {}, to: () => ({ send: () => said++ }) as unknown as Link } as unknown as Links
+    let sent = 0
+    const links = { register: () => {}, to: () => ({ send: () => sent++ }) as unknown as Link } as unknown as Links
     const exchange = new SealedExchange({ clock: clockwork.clock, links, answer: () => Promise.reject() })
     const answers: Promise<unknown>[] = []
     for (let ms = 0; ms < 60_000; ms++) {
@@ -16,7 +16,7 @@ describe('key requests', () => {
       clockwork.tick()
       assert.ok(clockwork.pending <= 1, `${clockwork.pending} timers after ${ms} ms`)
     }
-    assert.ok(said > answers.length)
+    assert.ok(sent > answers.length)
     const settled = Promise.allSettled(answers)
     exchange.stop()
     assert.ok((await settled).every(({ status }) => status === 'rejected'))

@@ -2,7 +2,7 @@ import type { RaftOptions } from '../../../../src/consensus/core/raft/options.ts
 import type { SeededRandom } from '../../seeded-random.ts'
 
 /** The faults of a run: random ones, or one repeated script from `scripted-faults.ts`. */
-export type FaultProfile = 'mixed' | 'disputed entry' | 'handed on' | 'forgotten vote'
+export type FaultProfile = 'mixed' | 'disputed entry' | 'stale leader' | 'forgotten vote'
 
 export interface Setting {
   readonly profile: FaultProfile
@@ -19,7 +19,7 @@ export function draw(chance: SeededRandom): Setting {
   const profile = chance.pick<FaultProfile>([
     ...Array(7).fill('mixed'),
     'disputed entry',
-    'handed on',
+    'stale leader',
     'forgotten vote'
   ])
   const hosts = profile === 'mixed' ? 2 + chance.below(5) : profile === 'disputed entry' ? 5 : 3

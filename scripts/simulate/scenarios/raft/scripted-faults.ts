@@ -22,7 +22,7 @@ export class ScriptedFaults {
     const { chance, network, hosts } = cluster
     network.slowest = chance.pick([4, 10])
     for (const host of hosts) host.slowest = chance.pick([2, 8])
-    const stories = { 'disputed entry': disputedEntry, 'handed on': handedOn, 'forgotten vote': forgottenVote }
+    const stories = { 'disputed entry': disputedEntry, 'stale leader': staleLeader, 'forgotten vote': forgottenVote }
     this.#tell(() => stories[profile](cluster), undefined)
   }
 
@@ -71,7 +71,7 @@ function* disputedEntry(cluster: Cluster): FaultScript {
 }
 
 /** A leader receives reads without knowing that it has been replaced. */
-function* handedOn(cluster: Cluster): FaultScript {
+function* staleLeader(cluster: Cluster): FaultScript {
   const { chance, network, hosts } = cluster
   const [leader, heir] = chance.shuffled(hosts) as [Host, Host]
   yield* healAll(cluster)

@@ -102,8 +102,8 @@ export class RemoteTask {
     } finally {
       this.#timer?.cancel()
       const { outlivesNode, signal } = this.#options
-      const isHandedOver = outlivesNode && propertyOf(signal.reason, 'code') === 'ERR_STOPPED'
-      if (this.#isWorking && this.task.id && !isHandedOver) await this.#client.cancel(this.task.id).catch(() => {})
+      const resumesElsewhere = outlivesNode && propertyOf(signal.reason, 'code') === 'ERR_STOPPED'
+      if (this.#isWorking && this.task.id && !resumesElsewhere) await this.#client.cancel(this.task.id).catch(() => {})
     }
   }
 

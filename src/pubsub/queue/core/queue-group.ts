@@ -60,7 +60,7 @@ interface MemberState extends QueueMember {
   pulled: boolean
   round: number
   confirmedRound: number
-  handedOver: boolean
+  isHandoverSent: boolean
   state: QueueReport['state']
   /** When to ask the member what it holds, if it holds or could take anything. */
   probeAt: number
@@ -299,7 +299,7 @@ export class QueueGroup implements Consumer {
       pulled: false,
       round: 0,
       confirmedRound: 0,
-      handedOver: false,
+      isHandoverSent: false,
       state: 'active',
       probeAt: inFlight.size > 0 ? now : now + QUERY_INTERVAL_MS,
       removeAt: undefined,
@@ -535,9 +535,9 @@ export class QueueGroup implements Consumer {
     const share = Math.ceil(this.waiting / takers.length)
     let unconfirmed = 0
     for (const member of members) {
-      if (member.confirmedRound === member.round || !member.handedOver) {
+      if (member.confirmedRound === member.round || !member.isHandoverSent) {
         const messages = takers.includes(member) ? this.#take(member, share, false, now) : []
-        const mustKeep = member.inFlight.size > 0 && !member.handedOver
+        const mustKeep = member.inFlight.size > 0 && !member.isHandoverSent
         if (messages.length > 0 || mustKeep) this.#send(member, 'handover', messages, now)
       }
       if (member.confirmedRound < member.round) unconfirmed += member.inFlight.size + this.#waitingFor(member)
@@ -576,9 +576,9 @@ export class QueueGroup implements Consumer {
   close(): void {
     for (const item of this.#backlog.clear()) this.#ports.dropped(item, 'closed')
     for (const item of this.#release()) this.#ports.dropped(item, item.redeliveries > 0 ? 'closed' : 'filtered')
-    for (const { inFlight, handedOver, removeAt } of this.#members.values()) {
+    for (const { inFlight, isHandoverSent, removeAt } of this.#members.values()) {
       for (const item of inFlight.values()) {
-        if (removeAt !== undefined && !handedOver) this.#ports.dropped(item, 'closed')
+        if (removeAt !== undefined && !isHandoverSent) this.#ports.dropped(item, 'closed')
         else item.settled?.('closed')
       }
     }
@@ -660,7 +660,7 @@ export class QueueGroup implements Consumer {
 
   #send(member: MemberState, mode: QueueAssignment['mode'], messages: AssignedMessage[], now: number): void {
     member.pulled = false
-    member.handedOver ||= mode === 'handover'
+    member.isHandoverSent ||= mode === 'handover'
     if (mode !== 'empty') {
       member.round = this.#ports.serial()
       member.credit = 0

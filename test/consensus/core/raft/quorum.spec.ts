@@ -37,8 +37,8 @@ describe('a quorum (thesis 4.3)', () => {
 
   it('computes the same vote result as a naive model', () => {
     fc.assert(
-      fc.property(joint, fc.dictionary(fc.constantFrom(...ids), fc.boolean()), (configuration, said) => {
-        const votes = new Map(Object.entries(said))
+      fc.property(joint, fc.dictionary(fc.constantFrom(...ids), fc.boolean()), (configuration, ballots) => {
+        const votes = new Map(Object.entries(ballots))
         assert.equal(voteResult(configuration, votes), dumbVote([configuration.voters, configuration.outgoing], votes))
       }),
       { numRuns: 2_000 }

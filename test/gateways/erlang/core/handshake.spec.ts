@@ -26,9 +26,9 @@ function side({ node, cookie = 'secret', flags = LOCAL_FLAGS, acquaintance = STR
 
 /** Runs both sides to completion and returns the messages in order. */
 function talk(a: Handshake, b: Handshake): string[] {
-  const said: string[] = []
+  const transcript: string[] = []
   const told = (messages: readonly HandshakeMessage[]) => {
-    said.push(...messages.map((message) => (message.kind === 'status' ? message.status : message.kind)))
+    transcript.push(...messages.map((message) => (message.kind === 'status' ? message.status : message.kind)))
     return messages
   }
   let [from, to] = [a, b]
@@ -36,7 +36,7 @@ function talk(a: Handshake, b: Handshake): string[] {
     messages = told(messages.flatMap((message) => to.handle(message)))
   }
   assert.ok(from)
-  return said
+  return transcript
 }
 
 describe('the handshake of Erlang nodes', () => {

@@ -14,9 +14,9 @@ describe('RevocationList', () => {
   it('converges in any order', () => {
     const one = fc.tuple(fc.constantFrom('a', 'b'), fc.constantFrom('k', 'l', undefined), fc.nat(5), fc.nat(5))
     fc.assert(
-      fc.property(fc.array(one, { maxLength: 20 }), fc.infiniteStream(fc.nat()), (said, order) => {
-        const shuffled = said.map((each) => ({ each, at: order.next().value! })).sort((a, b) => a.at - b.at)
-        const lists = [said, shuffled.map(({ each }) => each)].map((words) => {
+      fc.property(fc.array(one, { maxLength: 20 }), fc.infiniteStream(fc.nat()), (revocations, order) => {
+        const shuffled = revocations.map((each) => ({ each, at: order.next().value! })).sort((a, b) => a.at - b.at)
+        const lists = [revocations, shuffled.map(({ each }) => each)].map((words) => {
           const list = new RevocationList()
           for (const word of words) list.add(revocation(...word), never)
           return list
