@@ -1,4 +1,4 @@
-/** Generates random programs, within the limits that docs/jobs.md gives for the names of steps. */
+/** Generates random programs, within the limits that docs/job-reference.md gives for the names of steps. */
 
 import type { SeededRandom } from '../../seeded-random.ts'
 import { BUSY, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES, type Wait } from './program.ts'

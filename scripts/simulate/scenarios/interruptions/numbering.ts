@@ -1,4 +1,4 @@
-/** Detects the case under "Names" in docs/jobs.md: a retry has renumbered calls that share a name. */
+/** Detects the case under "Names" in docs/job-reference.md: a retry has renumbered calls that share a name. */
 
 import type { Call } from './interpreter.ts'
 import { isWithin } from './program.ts'

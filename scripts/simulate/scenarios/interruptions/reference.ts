@@ -1,5 +1,5 @@
 /**
- * Computes the result and the effects of a job that is left alone, from the rules in docs/jobs.md. Timing decides which
+ * Computes the result and the effects of a job that is left alone, from the rules in docs/job-reference.md. Timing decides which
  * branch wins a race or rejects first, and how a wait ends, so the caller supplies those.
  */
 
