@@ -284,6 +284,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.awaited = awaited
     if (isIdle) this.idle.add(send)
     else if (this.idle.size > 0) this.idle.delete(send)
+    if (!isIdle || send.undo !== undefined || send.draft!.extra?.deadline !== undefined) return
+    // The default ttl counts from the end of a wait. The table sees only the waits of parked jobs.
+    const { clock, limits } = this.#components.sending
+    send.resumeBy = Math.floor(clock.now()) + limits.durableTtl
   }
 
   /** The job has submitted a child. */
@@ -367,7 +371,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (send.template.attributes.guarantee!.job!.turn && !steps.has(send.row) && !family.hasChildren(send.row)) return
     // A job may have waited on its worker for longer than the default ttl, which must not end it.
     const hasWaited = extra?.deadline === undefined && (family.hasChildren(send.row) || send.awaited !== undefined)
-    send.resumeBy = Math.floor(sending.clock.now()) + Math.max(MOVE_MS, hasWaited ? sending.limits.durableTtl : 0)
+    const allowedMs = Math.max(MOVE_MS, hasWaited ? sending.limits.durableTtl : 0)
+    send.resumeBy = Math.max(send.resumeBy, Math.floor(sending.clock.now()) + allowedMs)
     if (extra?.deadline !== undefined && extra.deadline < send.resumeBy)
       send.draft!.extra = { ...extra, deadline: send.resumeBy }
   }
@@ -665,6 +670,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.failedStep = undefined
     if (answered && delay !== undefined) {
       send.closed = send.attempts
+      // Only an update of this kind can extend the ttl.
+      if (send.resumeBy > this.#components.state.table.rows.endsAt[send.row]!) this.record(send, 'waiting')
       this.record(send, 'delayed', Math.ceil(delay))
       this.#settle(send)
       return

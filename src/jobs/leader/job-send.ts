@@ -71,7 +71,7 @@ export class JobSend extends PendingSend {
   failedStep: string | undefined
   /** What its run waits for, as the holder has last reported. */
   awaited: AwaitedEvents | undefined
-  /** After an interruption, the job may start again until this time, even beyond its ttl. In ms since 1970. */
+  /** After an interruption or a wait, the job may start again until this time, even beyond its ttl. In ms since 1970. */
   resumeBy = 0
   /** Set while `worker` holds the job without an attempt of this leader: when it last said so, in monotonic ms. */
   adoptedAt: number | undefined
