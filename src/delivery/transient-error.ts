@@ -78,6 +78,15 @@ export function isRateLimit(error: unknown): boolean {
   return false
 }
 
+/** Whether the error has a 4xx status, or wraps an error or a `Response` that has one. Never throws. */
+export function isClientError(error: unknown): boolean {
+  for (let one = error, depth = 0; one !== undefined && depth <= MAX_DEPTH; one = propertyOf(one, 'cause'), depth++) {
+    const status = statusOf(one)
+    if (status !== undefined) return status >= 400 && status < 500
+  }
+  return false
+}
+
 /** What a worker tells the sender about the error that a handler with these options has thrown. */
 export function adviceFor(error: unknown, options: RetryOptions | undefined, now: number): RetryAdvice | undefined {
   const transient = transientOf(error, now)

@@ -1,12 +1,11 @@
 /** Records what one call of a step's function uses. */
 
-import { statusOf } from '../../../protocols/error-fields.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_AMOUNT, MAX_RESOURCES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Amounts, StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
-import { isRateLimit, transientOf } from '../../delivery/transient-error.ts'
+import { isClientError, isRateLimit, transientOf } from '../../delivery/transient-error.ts'
 import { usedAmounts } from '../../messaging/options/terms.ts'
 import type { UsedAmounts } from '../../messaging/step.ts'
 import { sum } from '../core/rate-window.ts'
@@ -46,8 +45,7 @@ export class StepMeter {
     const holds = transient !== undefined && isRateLimit(error) && this.#granted.length > 0
     // A call that has timed out may still be paid for, and one that its provider has refused is not.
     const hasTimedOut = error instanceof MeshError && error.code === 'ERR_TIMEOUT'
-    const status = statusOf(error) ?? 0
-    const isRefused = status >= 400 && status < 500 && transient === undefined
+    const isRefused = transient === undefined && isClientError(error)
     const assumed: Amounts = hasTimedOut
       ? this.#granted
       : isRefused

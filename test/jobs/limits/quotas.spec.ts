@@ -125,6 +125,8 @@ describe('the quota of a resource', () => {
       work: async (_, ctx) => {
         const refused = () => Promise.reject(Object.assign(new Error('Bad key'), { status: 401 }))
         await ctx.step('refused', refused, { uses: { tokens: 1 } }).catch(() => {})
+        const wrapped = () => Promise.reject(new Error('Bad key', { cause: new Response(null, { status: 401 }) }))
+        await ctx.step('wrapped', wrapped, { uses: { tokens: 2 } }).catch(() => {})
         await ctx.step('late', () => kit.delay(500), { uses: { tokens: 10 }, timeout: 100 }).catch(() => {})
         await ctx.step('silent', ({ used }) => used({ tokens: undefined }), { uses: { tokens: 100 } })
       }
