@@ -128,6 +128,19 @@ describe('the documents', () => {
     assert(JSON.parse(readRepositoryFile('package.json')).files.includes('docs'))
   })
 
+  it('name the file of each method in the tables of ARCHITECTURE.md', () => {
+    for (const [, what, where] of rows(readRepositoryFile('ARCHITECTURE.md'), /^\d+$/)) {
+      const sources = Array.from(where!.matchAll(/`([^`]+\.ts)`/g), ([, path]) => readRepositoryFile(path!))
+      for (const [call, name, method] of what!.matchAll(/`([A-Z]\w+)\.(\w+)\(\)`/g)) {
+        const declaration = new RegExp(`class ${name}\\b.*\\n  (async )?${method}[(<]`, 's')
+        assert(
+          sources.some((source) => declaration.test(source)),
+          `${call} is not in ${where}`
+        )
+      }
+    }
+  })
+
   it('list a threat for each attack test', () => {
     const played = readdirSync(join(ROOT, 'test/attacks')).map((name) => `test/attacks/${name}`)
     const text = readRepositoryFile('SECURITY.md')
