@@ -9,6 +9,7 @@ import { peerCases } from '../../scripts/bench/cases/peers.ts'
 import { nameOf, type Row } from '../../scripts/bench/harness/compare.ts'
 import { renderChart } from '../../scripts/bench/report/chart.ts'
 import { writeDocuments } from '../../scripts/bench/report/documents.ts'
+import { regionOf, withRegions } from '../../scripts/bench/report/markdown.ts'
 import { renderPage, renderReadme, tabledCases } from '../../scripts/bench/report/page.ts'
 import { newResults, type Results } from '../../scripts/bench/report/results.ts'
 import { caseOf } from '../../scripts/bench/report/standings.ts'
@@ -60,7 +61,10 @@ describe('the generated tables of docs/speed.md', () => {
   })
 
   it('show the rate of the mesh once, however many peers a case has', () => {
-    assert.equal(renderPage(page, { ...results, rows: sideBySide }).match(/12,300 messages/g)!.length, 1)
+    assert.equal(
+      regionOf(renderPage(page, { ...results, rows: sideBySide }), 'peers').match(/12,300 messages/g)!.length,
+      1
+    )
   })
 
   it('keep the prose and no figure of an earlier run', () => {
@@ -83,15 +87,15 @@ describe('the generated tables of docs/speed.md', () => {
     )
   })
 
-  const headlines = (text: string): string[][] =>
-    rows(/<!-- table headlines -->.*?<!-- end -->/s.exec(text)![0], /./).slice(2)
+  const tableOf = (text: string, name: string): string[][] => rows(regionOf(text, name), /./).slice(2)
+  const summary = (text: string): string[][] => tableOf(text, 'summary')
 
-  it('give the README the best peer of each case, and the losses', () => {
+  it('give the summary the best peer of each case, and the losses', () => {
     assert.deepEqual(
-      headlines(renderReadme(readme, { ...results, rows: sideBySide })).map((cells) => cells.slice(2)),
+      summary(renderPage(page, { ...results, rows: sideBySide })).map((cells) => cells.slice(2)),
       [
         ['gRPC stream: 3,000', '4.12'],
-        ['gRPC stream: 100', '0.50']
+        ['gRPC stream: 100', '0.50, behind']
       ]
     )
   })
@@ -103,14 +107,14 @@ describe('the generated tables of docs/speed.md', () => {
         { ...row, case: 'replicated-steps/restate-1', ratio }
       ]
       assert.match(renderChart(steps), /Restate, three nodes/)
-      return headlines(renderReadme(readme, { ...results, rows: steps })).map((cells) => cells[2]!)
+      return summary(renderPage(page, { ...results, rows: steps })).map((cells) => cells[2]!)
     }
     assert.deepEqual(peers(2), ['Restate, three nodes: 2,000', 'Restate, one node: 2,000'])
     assert.deepEqual(peers(9), ['Restate, three nodes: 2,000'])
   })
 
   it('mark a difference under 10 % as level', () => {
-    const level = { ...results, rows: [{ ...row, case: 'peer-requests/nats', ratio: 0.95 }] }
+    const level = { ...results, rows: [{ ...row, case: 'agent-tokens/nats', ratio: 0.95 }] }
     assert.match(renderPage(page, level), /\| 0\.95 \(.*\), level \|/)
     assert.match(renderReadme(readme, level), /\| 0\.95, level \|/)
     assert.match(renderChart(level.rows), /<rect class="level"/)
@@ -126,18 +130,65 @@ describe('the generated tables of docs/speed.md', () => {
     assert(text.includes('| Requests | 12,300 messages/s (9,000–15,000) | gRPC stream: '))
   })
 
-  it('are repeated in the README for every measured comparison with another system', () => {
+  it('are summarised for every measured comparison with another system', () => {
     const compared = new Set(Object.values(SIDE_BY_SIDE).flatMap((table) => table.map(([id]) => caseOf(id))))
     for (const [, name] of page.matchAll(/^\| `(.+?)` \|.*\| (?:not measured|skipped: .*?) \|/gm))
       compared.delete(name!)
     const workloads = (lines: string[][]): number => new Set(lines.map(([workload]) => workload)).size
-    assert.equal(workloads(headlines(readme)), compared.size)
-    const best = headlines(readme).filter(([, , peer]) => !peer!.startsWith(LIKE_FOR_LIKE))
+    assert.equal(workloads(summary(page)), compared.size)
+    const best = summary(page).filter(([, , peer]) => !peer!.startsWith(LIKE_FOR_LIKE))
     assert.equal(workloads(best), best.length)
-    for (const [workload, mesh, peer] of headlines(readme)) {
+    for (const [workload, mesh, peer] of summary(page)) {
       for (const text of [`| ${workload} | ${mesh} (`, `| ${peer} (`])
         assert(page.includes(text), `docs/speed.md lacks ${text}`)
     }
+  })
+
+  it("count each case once, against its best peer, including the cases outside the README's table", () => {
+    const mixed = {
+      ...results,
+      rows: [
+        ...sideBySide,
+        row,
+        { ...row, case: 'peer-bulk/zeromq', ratio: 0.95 },
+        { ...row, case: 'replicated-steps/restate-3' },
+        { ...row, case: 'replicated-steps/dbos', ratio: 0.8 },
+        { ...row, case: 'http-workers-python/200-per-s', ratio: 0.5 }
+      ]
+    }
+    const text = renderReadme(readme, mixed)
+    assert.match(text, /has 4 rows.* ahead in 1, level in 1 and\s\[behind in 2\]/)
+    assert.deepEqual(
+      tableOf(text, 'headlines').flatMap(([, mesh, ...rest]) => (mesh === 'not measured' ? [] : [rest])),
+      [
+        ['DBOS on PostgreSQL: 2,000', '0.80, behind'],
+        ['none measured', '']
+      ]
+    )
+    assert.deepEqual(
+      tableOf(renderPage(page, mixed), 'behind').map(([, , peer]) => peer),
+      ['gRPC stream: 100', 'DBOS on PostgreSQL: 2,000']
+    )
+  })
+
+  it('agree with the README, which has at most eight rows', () => {
+    const headlines = tableOf(readme, 'headlines')
+    assert(headlines.length <= 8)
+    for (const cells of headlines) {
+      const text = cells[3] === '' ? `| ${cells[0]} | ${cells[1]} (` : cells.join(' | ')
+      assert(cells[1] === 'not measured' || page.includes(text), `docs/speed.md lacks ${text}`)
+    }
+    assert(readme.includes(`has ${new Set(summary(page).map(([workload]) => workload)).size} rows`))
+    assert(readme.includes(`[behind in ${tableOf(page, 'behind').length}]`))
+  })
+
+  it('keep a table that names its own command until its case runs again', () => {
+    const own = withRegions(page, { limits: '| Command |\n| --- |\n| another command |' })
+    const isKept = (run: Partial<Results>): boolean =>
+      renderPage(own, { ...results, ...run }).includes('| another command |')
+    assert(isKept({}))
+    assert(!isKept({ rows: [{ ...row, case: 'replicated-limits-tenants/ten' }] }))
+    assert(!isKept({ missing: { 'replicated-limits-tenants': 'failed' } }))
   })
 
   it('write the other documents when one fails', () => {
@@ -146,7 +197,10 @@ describe('the generated tables of docs/speed.md', () => {
       cpSync('README.md', join(root, 'README.md'))
       cpSync('docs/speed.md', join(root, 'docs/speed.md'))
       writeFileSync(join(root, 'docs/speed.md'), '# Speed')
-      const errors = writeDocuments({ ...results, rows: sideBySide }, pathToFileURL(`${root}/`))
+      const errors = writeDocuments(
+        { ...results, rows: [{ ...row, case: 'agent-tokens/nats' }] },
+        pathToFileURL(`${root}/`)
+      )
       assert.deepEqual(
         errors.map(({ message }) => message),
         ['Cannot write docs/speed.md.']

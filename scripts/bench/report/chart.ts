@@ -31,7 +31,7 @@ const NOTE =
   'A bar to the right of 1× means that the mesh is faster or uses less memory. Grey is level, within 10 %. The axis is logarithmic.'
 
 export function renderChart(rows: readonly Row[]): string {
-  const bars = standings(rows).sort((a, b) => b.advantage - a.advantage)
+  const bars = standings(rows)
   const exponents = bars.map(({ advantage }) => Math.log2(advantage))
   const [least, most] = [Math.floor(Math.min(-1, ...exponents)), Math.ceil(Math.max(1, ...exponents))]
   const xOf = (ratio: number): number =>

@@ -2,10 +2,20 @@
 import { type Case, latestRelease } from '../cases/types.ts'
 import { nameOf, type Row } from '../harness/compare.ts'
 import { figure, levelNote, TO_MICROSECONDS } from '../harness/table.ts'
-import { markdown, rounded, withRegions } from './markdown.ts'
+import { markdown, regionOf, rounded, withRegions } from './markdown.ts'
 import type { Results } from './results.ts'
-import { caseOf, standings } from './standings.ts'
-import { ALL_ROWS, BOUNDS, COSTS, FIGURES, MEASURED_LAST, RELEASE, SIDE_BY_SIDE, type TableRow } from './tables.ts'
+import { againstBest, caseOf, type Standing, standings, verdictOf } from './standings.ts'
+import {
+  ALL_ROWS,
+  BOUNDS,
+  COSTS,
+  FIGURES,
+  HEADLINES,
+  MEASURED_LAST,
+  RELEASE,
+  SIDE_BY_SIDE,
+  type TableRow
+} from './tables.ts'
 
 /** The columns of a kind of table, after the case's name and what it measures. */
 interface Layout {
@@ -28,6 +38,7 @@ const BOUND_LAYOUT: Layout = {
 const COST_LAYOUT: Layout = { head: ['Compared with', 'Ratio'], cells: (row, baseline) => [baseline, ratioOf(row)] }
 const RELEASE_LAYOUT: Layout = { head: ['Ratio'], cells: (row) => [ratioOf(row)] }
 const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)] }
+const SUMMARY_HEAD = ['Workload', 'phoenix-mesh', 'Peer', 'Factor']
 
 /** The cases that the page shows, each with only the baselines that it shows, in the order of the run. */
 export function tabledCases(cases: readonly Case[]): Case[] {
@@ -42,10 +53,13 @@ export function tabledCases(cases: readonly Case[]): Case[] {
     })
 }
 
-/** Replaces every generated region of docs/speed.md. Throws if a marker is missing. */
+/** Replaces the generated regions of docs/speed.md. Throws if a marker is missing. */
 export function renderPage(page: string, results: Results): string {
+  const behind = againstBest(results.rows).filter((standing) => verdictOf(standing) === 'behind')
   const regions: Record<string, string> = {
     run: runTable(results),
+    summary: markdown(SUMMARY_HEAD, standings(results.rows).map(summaryCells)),
+    behind: markdown(SUMMARY_HEAD, behind.sort((a, b) => a.advantage - b.advantage).map(summaryCells)),
     chart:
       '![The ratio of the mesh to the best peer in each case, and to three Restate nodes. The tables below have the figures.](speed.svg)'
   }
@@ -56,24 +70,43 @@ export function renderPage(page: string, results: Results): string {
     [RELEASE, RELEASE_LAYOUT],
     [FIGURES, FIGURE_LAYOUT]
   ] as const) {
-    for (const [name, table] of Object.entries(tables)) regions[name] = renderTable(table, layout, results)
+    for (const [name, table] of Object.entries(tables)) {
+      if (!keepsOwnRun(regionOf(page, name), table, results)) regions[name] = renderTable(table, layout, results)
+    }
   }
   return withRegions(page, regions)
 }
 
-/** Shows every comparison with another system, from the largest lead to the worst loss. */
+/** A table that names its own command and hardware stays until a run has tried one of its cases. */
+function keepsOwnRun(region: string, table: readonly TableRow[], { rows, missing }: Results): boolean {
+  const wasTried = ([id]: TableRow): boolean => rows.some((row) => row.case === id) || missing[caseOf(id)] === 'failed'
+  return region.includes('| Command |') && !table.some(wasTried)
+}
+
+/** Shows the headline cases, and counts all comparisons with other systems so that the selection hides no loss. */
 export function renderReadme(readme: string, { rows }: Results): string {
-  const lines = standings(rows)
-    .sort((a, b) => b.advantage - a.advantage)
-    .map(({ measured, peer, row, advantage }) => [
-      measured,
-      `${rounded(row.value)} ${row.unit}`,
-      `${peer}: ${rounded(row.baseline)}`,
-      `${advantage.toFixed(2)}${levelNote(row)}`
-    ])
-  return withRegions(readme, {
-    headlines: markdown(['Workload', 'phoenix-mesh', 'Peer', 'Factor'], lines)
+  const all = againstBest(rows)
+  const { ahead = [], level = [], behind = [] } = Object.groupBy(all, verdictOf)
+  const lines = HEADLINES.map((name) => {
+    const standing = all.find((each) => each.name === name)
+    return standing === undefined ? cellsWithoutPeer(name, rows) : summaryCells(standing)
   })
+  const count =
+    `The full comparison has ${all.length} rows, each one workload against its best peer. The mesh is ahead in ` +
+    `${ahead.length}, level in ${level.length} and\n[behind in ${behind.length}](docs/speed.md#where-the-mesh-is-behind).`
+  return withRegions(readme, { headlines: `${markdown(SUMMARY_HEAD, lines)}\n\n${count}` })
+}
+
+function summaryCells(standing: Standing): string[] {
+  const { measured, peer, row, advantage } = standing
+  const factor = `${advantage.toFixed(2)}${verdictOf(standing) === 'behind' ? ', behind' : levelNote(row)}`
+  return [measured, `${rounded(row.value)} ${row.unit}`, `${peer}: ${rounded(row.baseline)}`, factor]
+}
+
+function cellsWithoutPeer(name: string, rows: readonly Row[]): string[] {
+  const [id, measured] = ALL_ROWS.find(([each]) => caseOf(each) === name)!
+  const row = rows.find((each) => each.case === id)
+  return [measured, row === undefined ? 'not measured' : `${rounded(row.value)} ${row.unit}`, 'none measured', '']
 }
 
 function runTable({ command, runs, hardware, software, seconds }: Results): string {

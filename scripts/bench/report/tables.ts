@@ -10,7 +10,7 @@ export const DOCUMENTED_RUNS = 3
 const NATS = 'NATS over TLS'
 const GRPC = 'gRPC stream'
 const ZEROMQ = 'ZeroMQ CURVE'
-/** It replicates and syncs as the mesh does, so the chart and the README show it even if a single server is faster. */
+/** It replicates and syncs as the mesh does, so the chart and the summary show it even if a single server is faster. */
 export const LIKE_FOR_LIKE = 'Restate, three nodes'
 const STEP_PEERS = { 'restate-3': LIKE_FOR_LIKE, 'restate-1': 'Restate, one node', dbos: 'DBOS on PostgreSQL' }
 const PLAIN_JOB = 'From `send()` to a handler'
@@ -21,7 +21,7 @@ const JETSTREAM = { 'jetstream-unsynced': 'JetStream, not synced', jetstream: 'J
 const against = (name: string, measured: string, peers: Record<string, string>): TableRow[] =>
   Object.entries(peers).map(([contender, peer]) => [`${name}/${contender}`, measured, peer])
 
-/** Comparisons with other systems. The chart and the README show each of these cases against its best peer. */
+/** Comparisons with other systems. The chart and the summary show each of these cases against its best peer. */
 export const SIDE_BY_SIDE: Tables = {
   peers: [
     ['peer-one-way/nats', 'At-most-once messages', NATS],
@@ -140,6 +140,12 @@ export const ALL_ROWS: readonly TableRow[] = Object.values({
   ...RELEASE,
   ...FIGURES
 }).flat()
+
+/** The README's cases: those by which a user of jobs would choose, whether the mesh is ahead in them or behind. */
+export const HEADLINES: readonly string[] = [
+  ...['replicated-jobs', 'replicated-steps', 'replicated-steps-lone', 'replicated-job-lone'],
+  ...['agent-tokens', 'agent-chat', 'http-workers-plain', 'http-workers-python']
+]
 
 /** A run ends with these tables, so one that `--minutes` cuts short still has the README's rows. */
 export const MEASURED_LAST: readonly (readonly TableRow[])[] = [
