@@ -88,7 +88,8 @@ export interface MeshErrorOptions {
  *
  * @example
  * try { await agent.request('worker', data) } catch (error) {
- *   if (error instanceof MeshError && error.retryable) …
+ *   if (error instanceof MeshError && error.retryable) console.warn('Try again later.')
+ *   else throw error
  * }
  */
 export class MeshError extends Error {

@@ -369,7 +369,7 @@ export class Agent {
    *
    * @example
    * await using orders = planner.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 })
-   * for await (const message of orders) …
+   * for await (const message of orders) await book(message.data)
    */
   subscribe<T>(
     topic: TopicContract<unknown, T>,

@@ -20,8 +20,9 @@ export interface Gossip {
    * `ERR_INVALID_TOPIC`, `ERR_CONFIG` or `ERR_STOPPED`.
    *
    * @example
-   * for await (const { message, hops, origin } of node.gossip.listen('config.*')) console.log(message.data, hops,
-   * origin)
+   * for await (const { message, hops, origin } of node.gossip.listen('config.*')) {
+   *   console.log(message.data, hops, origin)
+   * }
    */
   listen(pattern: string, options?: ListenOptions): AsyncIterableIterator<Rumour>
   /**

@@ -268,7 +268,7 @@ export interface Node extends AsyncDisposable {
    * lacks data that other members rely on. Can also reject with `ERR_CONFIG`, `ERR_STORAGE` or `ERR_STOPPED`.
    *
    * @example
-   * const config = await node.consensus('config', { voters: [a, b, c] })
+   * const config = await node.consensus('config', { voters: [a.peerId, b.peerId, c.peerId] })
    * await config.propose('limits.max', 40)
    * await config.read('limits.max') // 40, on whichever host
    */

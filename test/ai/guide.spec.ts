@@ -9,7 +9,9 @@ import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
 
-const HANDLERS = fences(readRepositoryFile('docs/ai.md')).filter(({ language }) => language === 'js')
+const HANDLERS = fences(readRepositoryFile('docs/ai.md'))
+  .filter(({ language, text }) => language === 'ts' && !text.startsWith('import '))
+  .map(({ text }) => ({ text: text.replace(': Receiver =', ' =') }))
 
 function handler(name: string, given: object): Receiver {
   const { text } = HANDLERS.find(({ text }) => text.startsWith(`const ${name} =`))!

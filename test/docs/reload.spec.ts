@@ -25,7 +25,7 @@ describe('the recipe for development [slow]', () => {
     const address = `127.0.0.1:${await freePort()}`
     await using project = await sourceProject()
     const save = (model: string) =>
-      writeFile(join(project.path, 'worker.mjs'), worker!.replace(/^const model.*/, model))
+      writeFile(join(project.path, 'worker.mjs'), worker!.replace(/^const model.*/m, model))
     await save(modelOf(0))
     await writeFile(join(project.path, 'dev.mjs'), dev!.replace('127.0.0.1:4001', address))
     await using watcher = startNode(project.path, command!.trim().split(' ').slice(1))

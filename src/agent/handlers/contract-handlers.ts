@@ -11,7 +11,9 @@ import type { AgentHandlers, Context, Settled, WithOptions } from '../types.ts'
  * operation declares.
  *
  * @example
- * async function write({ data }: Message<string>, ctx: OperationContext<typeof writer.requests.write>) { … }
+ * async function write({ data }: Message<string>, ctx: OperationContext<typeof writer.requests.write>) {
+ *   return await ctx.step('draft', () => draft(data))
+ * }
  */
 export interface OperationContext<Operation> extends Omit<Context, 'progress' | 'waitFor'> {
   progress(value: InputOf<Operation, 'progress'>): void

@@ -249,9 +249,9 @@ export interface SubscriptionStats {
  * not sent when it died; the `lost` event reports this when it returns.
  *
  * @example
- * await using subscription = pubsub.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 }, 'audit')
+ * await using subscription = planner.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 })
  * await subscription.ready
- * for await (const message of subscription) …
+ * for await (const message of subscription) console.log(message.data)
  */
 export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisposable {
   readonly pattern: string
