@@ -1,29 +1,21 @@
-/** Compiles and runs the example programs of every page. docs/development.md describes the conventions. */
+/** Runs the example programs of every page. docs/development.md describes the conventions. */
 
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { globSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
-import { fences, readRepositoryFile } from '../kit/markdown.ts'
-import { ROOT, sourceProject } from '../kit/project.ts'
-import { typeErrors } from '../kit/type-errors.ts'
+import { dirname, join } from 'node:path'
+import { sourceProject } from '../kit/project.ts'
+import { BLOCKS, isProgram, pageName } from './blocks.ts'
 import type { ProgramResult } from './program-runner.ts'
 
 const TIMEOUT_MS = 90_000
 
-const PROGRAMS = ['README.md', ...globSync('docs/**/*.md', { cwd: ROOT }).sort()].flatMap((page) => {
-  const markdown = readRepositoryFile(page)
-  return fences(markdown)
-    .filter(({ language, text }) => language === 'ts' && text.startsWith('import '))
-    .map(({ line, text }) => ({
-      location: `${page}:${line}`,
-      file: `${basename(page, '.md')}-${line}/main.ts`,
-      text,
-      runnable: !markdown.split('\n')[line - 1]!.includes('no-run')
-    }))
-})
+const PROGRAMS = BLOCKS.filter(isProgram).map(({ page, line, text }) => ({
+  location: `${page}:${line}`,
+  file: `${pageName(page)}-${line}/main.ts`,
+  text
+}))
 
 describe('the example programs', () => {
   let project: Awaited<ReturnType<typeof sourceProject>>
@@ -66,25 +58,10 @@ describe('the example programs', () => {
     }
   }
 
-  for (const { location, file, text } of PROGRAMS.filter(({ runnable }) => runnable)) {
+  for (const { location, file, text } of PROGRAMS) {
     it(`print their documented output: ${location}${location.startsWith('README') ? '' : ' [slow]'}`, async () => {
       const expected = Array.from(text.matchAll(/\/\/ → (.*)$/gm)).flatMap(([, lines]) => lines!.split(' → '))
       assert.deepEqual(await run(file), expected)
     })
   }
-
-  it('compile in strict mode [slow]', async () => {
-    const compilerOptions = {
-      strict: true,
-      allowImportingTsExtensions: true,
-      module: 'nodenext',
-      target: 'es2024',
-      lib: ['es2024', 'esnext.disposable', 'esnext.iterator'],
-      types: ['node'],
-      skipLibCheck: true,
-      noEmit: true
-    }
-    const files = PROGRAMS.map(({ file }) => join(project.path, file))
-    assert.deepEqual(await typeErrors(files, { compilerOptions }), [])
-  })
 })

@@ -6,27 +6,37 @@ import { readFileSync } from 'node:fs'
 export interface Fence {
   section: string
   language: string
+  /** The words after the language, such as `no-run`. */
+  flags: string[]
   text: string
+  /** The line of the opening fence, counted from 1. */
   line: number
 }
 
-/** The fenced blocks of a Markdown text. */
+const OPENING_FENCE = /^((?:[\s>]|[-*+] |\d+[.)] )*)(`{3,}(?!.*`)|~{3,})(.*)/
+
+/** The fenced blocks of a Markdown text. Those in lists and quotations lose their indentation. */
 export function fences(markdown: string): Fence[] {
   const found: Fence[] = []
   let section = ''
-  let open: { language: string; line: number; lines: string[] } | undefined
+  let open: { fence: Fence; indentation: RegExp; closing: RegExp } | undefined
   for (const [i, line] of markdown.split('\n').entries()) {
-    const fence = line.match(/^```(\w*)/)
-    if (fence === null) {
-      if (open !== undefined) open.lines.push(line)
-      else section = line.match(/^## (.+)/)?.[1] ?? section
-    } else if (open === undefined) {
-      open = { language: fence[1]!, line: i + 1, lines: [] }
-    } else {
-      const { language, line, lines } = open
-      found.push({ section, language, line, text: `${lines.join('\n')}\n` })
-      open = undefined
+    if (open !== undefined) {
+      const content = line.replace(open.indentation, '')
+      if (open.closing.test(content)) open = undefined
+      else open.fence.text += `${content}\n`
+      continue
     }
+    section = line.match(/^## (.+)/)?.[1] ?? section
+    const [, prefix = '', marker, info = ''] = OPENING_FENCE.exec(line) ?? []
+    if (marker === undefined) continue
+    const [language = '', ...flags] = info.trim().split(/\s+/)
+    open = {
+      fence: { section, language, flags, text: '', line: i + 1 },
+      indentation: new RegExp(`^[\\s>]{0,${prefix.length}}`),
+      closing: new RegExp(`^ {0,3}${marker}+\\s*$`)
+    }
+    found.push(open.fence)
   }
   return found
 }

@@ -1,0 +1,2 @@
+export declare const data: { url: string }
+export declare const urls: string[]

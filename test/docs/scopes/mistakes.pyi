@@ -1,0 +1,4 @@
+from phoenix_mesh import Job, Mesh
+
+job: Job
+mesh: Mesh

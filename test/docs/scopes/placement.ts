@@ -1,0 +1,3 @@
+import type { RequestHandler } from '../../../src/index.ts'
+
+export declare const latest: RequestHandler

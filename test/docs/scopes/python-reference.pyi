@@ -1,0 +1,3 @@
+from phoenix_mesh import Mesh
+
+mesh: Mesh

@@ -1,0 +1,3 @@
+import type { Agent } from '../../../src/index.ts'
+
+export declare const planner: Agent

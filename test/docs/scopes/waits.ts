@@ -1,0 +1,1 @@
+export declare function mail(text: string): Promise<void>
