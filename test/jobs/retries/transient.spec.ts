@@ -349,9 +349,20 @@ describe('a worker with bad DNS', () => {
   it('is ejected', async () => {
     await using kit = await jobsMesh({ workers: 2 })
     const { mesh, front, events } = kit
-    await mesh.nodes[4]!.agent('worker', { receive: { work: () => mesh.sleep(10) } })
+    // The router weighs each worker's round trip, which depends on the seed, by its jobs in flight. Jobs that stay open
+    // on the healthy worker therefore send every first attempt to the broken one, until that is ejected.
+    const gate = Promise.withResolvers<void>()
+    let held = 0
+    const hold = () => {
+      held++
+      return gate.promise
+    }
+    await mesh.nodes[4]!.agent('worker', { receive: { work: () => mesh.sleep(10), hold: [hold, { concurrency: 16 }] } })
+    await Promise.all(Array.from({ length: 16 }, () => front.send('worker', null, { ...REPLICATED, type: 'hold' })))
+    await kit.until(() => held === 16)
     await mesh.nodes[5]!.agent('worker', { receive: { work: () => Promise.reject(BAD_DNS) } })
     for (let i = 0; i < 20; i++) await (await front.send('worker', null, REPLICATED)).settled
+    gate.resolve()
     assert.equal(events.find((event) => event.kind === 'worker-ejected')?.peer, String(mesh.nodes[5]!.peerId))
   })
 })
