@@ -72,7 +72,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
-    find: 'this.history.hold(own, number, now)',
+    find: 'this.history.set(own, number, now)',
     replace: ''
   },
   {
@@ -80,7 +80,7 @@ export const causalOrder: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/causality/core/causal-sender.ts',
-    find: 'this.history.hold(target.own, number, now)',
+    find: 'this.history.set(target.own, number, now)',
     replace: ''
   },
   {

@@ -1,16 +1,31 @@
-/** The causal history: the unconfirmed dependencies that this host attaches to its next message. */
+/**
+ * The causal history of a host: the messages that precede its next message and are not known to be delivered.
+ *
+ * `CausalSender` attaches the history to each outgoing message as its *stamp*. The receiver holds that message back
+ * until it has delivered the listed messages that were addressed to it. It adds the dependencies for other destinations
+ * to its own history, which makes the order transitive. `ConfirmationTracker` removes the entries of delivered
+ * messages.
+ */
 
 import { DestinationKind, LOG_SIZE } from '../../../protocols/causality/constants.ts'
 import type { ChangeLog, Dependency, Keeper } from '../../../protocols/causality/messages.ts'
 import { type Destination, Entry } from './destination.ts'
 
-class Log implements ChangeLog {
+/**
+ * Ring buffer of the latest `LOG_SIZE` changes to the history. Stamps are delta-encoded per stream, so a stream's
+ * `BlockEncoder` can read the changes since its previous message instead of scanning every entry.
+ *
+ * The ring also detects periodic changes, which sending to several hosts in rotation produces. An encoder can then tell
+ * in constant time that a stamp repeats the previous one with higher numbers. `ChangeLog` defines the fields.
+ */
+class ChangeRing implements ChangeLog {
   count = 0
   readonly ring: Entry[] = []
   steady = 0
   period = 0
   growth = 0
 
+  /** Records that the entry's sequence number has increased by `growth`. */
   add(entry: Entry, growth: number): void {
     const period = this.count - entry.changed
     // A re-added entry breaks the steady pattern, because streams may have missed its previous change.
@@ -25,114 +40,136 @@ class Log implements ChangeLog {
 }
 
 /**
- * An unordered set with the latest sequence number per destination and producer.
+ * Unordered set of dependencies, with one entry per destination, producer and epoch. A destination delivers a
+ * producer's messages in order, so an entry needs only the latest sequence number.
  *
- * Sending to a destination replaces the inherited entries for it with our own, because our message waits there for
- * theirs (Schiper, Eggli and Sandoz, 1989).
+ * An *own* entry stands for messages that this host has sent. An *inherited* entry comes from a message that this host
+ * has received. Sending to a destination replaces its inherited entries with the own entry, because the new message
+ * waits there for the inherited ones (Schiper, Eggli and Sandoz, 1989).
+ *
+ * Invariants:
+ * - An entry's `historyIndex` is its index in `entries`, or -1 while it is not in the history.
+ * - An entry's `slot`, its index in every stream's compression table, is unique and does not change until the entry is
+ *   dropped. It is -1 until a stamp first includes the entry.
+ * - `Destination.inherited` is the number of inherited entries for that destination.
+ *
+ * The callers bound the size of the history. Times are monotonic ms.
  */
 export class CausalHistory {
   readonly entries: Entry[] = []
-  /** Inherited entries by key, so that the same dependency from another stream finds them. */
-  readonly #known = new Map<string, Entry>()
-  readonly #free: number[] = []
-  #slots = 0
-  /** Counts of the entries without a slot, and of the entries for topics. */
-  #unexposed = 0
-  #topics = 0
+  /** Inherited entries by `keyOf`, so that a dependency that arrives on several streams has one entry. */
+  readonly #inherited = new Map<string, Entry>()
+  /** The slots of dropped entries. They are reused first, because a stream's table has only `MAX_SLOTS`. */
+  readonly #freeSlots: number[] = []
+  #nextSlot = 0
+  /** These counts let `assignSlots` and `topics` skip their scans, which would otherwise run for each message. */
+  #slotlessCount = 0
+  #topicCount = 0
   /** Recent changes. Each stream encodes only the changes since its last message. */
-  readonly log = new Log()
+  readonly log = new ChangeRing()
 
-  /** Holds received dependencies that are not merged yet. */
-  keeper: Keeper | undefined
+  /**
+   * Set while received dependencies have yet to be merged. Repeated stamps are merged lazily, because a host that only
+   * receives rarely reads its history.
+   */
+  deferred: Keeper | undefined
 
   /** Merges deferred dependencies. Call it before reading the entries. */
-  settle(): void {
-    const { keeper } = this
-    this.keeper = undefined
-    keeper?.settle()
+  mergeDeferred(): void {
+    const { deferred } = this
+    this.deferred = undefined
+    deferred?.settle()
   }
 
-  /** A snapshot of the topic entries. */
+  /** Copies the entries for topics. A retry needs the numbers of its first attempt, and entries change in place. */
   topics(): readonly Dependency[] {
-    return this.#topics === 0 ? NOTHING : this.entries.filter(isTopic).map(copyOf)
+    return this.#topicCount === 0 ? NO_DEPENDENCIES : this.entries.filter(isTopic).map(copyOf)
   }
 
-  /** Adds the entry or updates its sequence number. */
-  hold(entry: Entry, number: number, now: number): void {
-    if (entry.target.released > now && entry === entry.target.own) return
-    this.#raise(entry, number, now)
+  /** Sets the entry's sequence number, and adds the entry to the history if it is absent. */
+  set(entry: Entry, number: number, now: number): void {
+    // This destination recently blocked all sending by not confirming its messages, and could do so again.
+    if (entry.target.excludedUntil > now && entry === entry.target.own) return
+    this.#setNumber(entry, number, now)
     if (entry.historyIndex < 0) {
-      this.#unexposed++
-      if (isTopic(entry)) this.#topics++
+      this.#slotlessCount++
+      if (isTopic(entry)) this.#topicCount++
       entry.historyIndex = this.entries.push(entry) - 1
-      entry.since = now
+      entry.addedAt = now
     }
   }
 
-  #raise(entry: Entry, number: number, now: number): void {
+  #setNumber(entry: Entry, number: number, now: number): void {
     this.log.add(entry, number - entry.number)
     entry.number = number
-    entry.stillSince = now
+    entry.updatedAt = now
   }
 
-  /** Finds or creates the inherited entry for a dependency, without adding it to `entries`. */
-  find({ producer, epoch }: Dependency, target: Destination): Entry {
-    const { found } = target
-    if (found !== undefined && found.historyIndex >= 0 && found.epoch === epoch && found.producer === producer)
-      return found
+  /** Finds or creates the entry for a received dependency. Pass it to `inherit`, which adds it to the history. */
+  inheritedEntry({ producer, epoch }: Dependency, target: Destination): Entry {
+    // A burst of publications repeats one dependency, so this cache usually saves building the key.
+    const { lastLookup } = target
+    if (
+      lastLookup !== undefined &&
+      lastLookup.historyIndex >= 0 &&
+      lastLookup.epoch === epoch &&
+      lastLookup.producer === producer
+    )
+      return lastLookup
     const key = keyOf(target.kind, target.name, producer, epoch)
-    let entry = this.#known.get(key)
+    let entry = this.#inherited.get(key)
     if (entry === undefined) {
       entry = new Entry(target, producer, epoch)
-      this.#known.set(key, entry)
+      this.#inherited.set(key, entry)
     }
-    target.found = entry
+    target.lastLookup = entry
     return entry
   }
 
-  held(kind: DestinationKind, destination: string, producer: string, epoch: number): Entry | undefined {
-    return this.#known.get(keyOf(kind, destination, producer, epoch))
-  }
-
-  /** Merges a dependency from a received message. */
+  /** Merges a received dependency. The higher number wins, because another stream may have brought a later one. */
   inherit(entry: Entry, number: number, now: number): void {
     if (entry.historyIndex >= 0) {
-      if (number > entry.number) this.#raise(entry, number, now)
+      if (number > entry.number) this.#setNumber(entry, number, now)
       return
     }
     entry.target.inherited++
-    this.hold(entry, number, now)
+    this.set(entry, number, now)
   }
 
-  /** Assigns each entry a slot in the streams' compression tables, before a stamp is encoded. */
-  expose(): void {
-    if (this.keeper !== undefined) this.settle()
-    for (let i = this.entries.length - 1; this.#unexposed > 0; i--) {
+  /** Merges deferred dependencies and gives every entry a slot. Call it before encoding a stamp. */
+  assignSlots(): void {
+    if (this.deferred !== undefined) this.mergeDeferred()
+    // New entries are appended, so a backward scan usually ends early.
+    for (let i = this.entries.length - 1; this.#slotlessCount > 0; i--) {
       const entry = this.entries[i]!
       if (entry.slot >= 0) continue
-      entry.slot = this.#free.pop() ?? this.#slots++
-      this.#unexposed--
+      entry.slot = this.#freeSlots.pop() ?? this.#nextSlot++
+      this.#slotlessCount--
     }
   }
 
-  drop(entry: Entry, own: boolean): void {
+  /**
+   * Removes the entry if it is present. The last entry takes its index, so a caller that drops entries in a loop must
+   * iterate backwards or over a copy. `isOwn` is false for an inherited entry.
+   */
+  drop(entry: Entry, isOwn: boolean): void {
     const { historyIndex, slot } = entry
     if (historyIndex < 0) return
     entry.historyIndex = -1
-    if (isTopic(entry)) this.#topics--
+    if (isTopic(entry)) this.#topicCount--
     const last = this.entries.pop()!
     if (last !== entry) {
       this.entries[historyIndex] = last
       last.historyIndex = historyIndex
     }
-    if (slot >= 0) this.#free.push(slot)
-    else this.#unexposed--
+    if (slot >= 0) this.#freeSlots.push(slot)
+    else this.#slotlessCount--
     entry.slot = -1
     entry.changed = -1
-    if (own) return
+    if (isOwn) return
     entry.target.inherited--
     const { kind, destination, producer, epoch } = entry
-    this.#known.delete(keyOf(kind, destination, producer, epoch))
+    this.#inherited.delete(keyOf(kind, destination, producer, epoch))
   }
 }
 
@@ -140,7 +177,7 @@ function keyOf(kind: DestinationKind, destination: string, producer: string, epo
   return `${kind}${destination}\n${producer}\n${epoch}`
 }
 
-const NOTHING: readonly Dependency[] = []
+const NO_DEPENDENCIES: readonly Dependency[] = []
 
 function isTopic({ kind }: Dependency): boolean {
   return kind !== DestinationKind.host

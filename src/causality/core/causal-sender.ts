@@ -66,7 +66,7 @@ export class CausalSender {
 
   /** Changes whenever a message is sent or the history gains a dependency. */
   get version(): number {
-    this.history.settle()
+    this.history.mergeDeferred()
     return this.#last + this.history.log.count
   }
 
@@ -101,7 +101,7 @@ export class CausalSender {
     stamp.previous = last
     stamp.own = own
     stamp.again = NOTHING
-    this.#expose(stamp)
+    this.#attachHistory(stamp)
     return stamp
   }
 
@@ -110,12 +110,12 @@ export class CausalSender {
    * causal predecessor may still be in flight to that host.
    */
   stampUnsequenced(target: Destination): OutgoingStamp | undefined {
-    this.history.settle()
+    this.history.mergeDeferred()
     return target.own.historyIndex >= 0 || target.inherited > 0 ? undefined : this.stamp(target)
   }
 
-  #expose(stamp: Stamp): void {
-    this.history.expose()
+  #attachHistory(stamp: Stamp): void {
+    this.history.assignSlots()
     stamp.dependencies = this.history.entries
     stamp.log = this.history.log
   }
@@ -125,7 +125,7 @@ export class CausalSender {
     const number = ++this.#last
     if (target.inherited > 0) this.#replace(target, number, target, NO_DESTINATIONS)
     target.last = number
-    this.history.hold(target.own, number, now)
+    this.history.set(target.own, number, now)
     return number
   }
 
@@ -164,7 +164,7 @@ export class CausalSender {
     stamp.previous = 0
     stamp.own = undefined
     stamp.again = NOTHING
-    this.#expose(stamp)
+    this.#attachHistory(stamp)
     return stamp
   }
 
@@ -181,7 +181,7 @@ export class CausalSender {
     const way = deliveryPathOf(topic.kind)
     if (way === DeliveryPath.link) for (const receiver of linked) receiver.last = number
     else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
-    this.history.hold(own, number, now)
+    this.history.set(own, number, now)
   }
 
   /**

@@ -80,15 +80,15 @@ export class ConfirmationTracker {
       if (deliveryPathOf(entry.kind) === DeliveryPath.broadcast && entry !== entry.target.own) {
         // Broadcasts expire by time. Their publisher knows no more than we do, and every subscriber would dial it to
         // ask.
-        if (now - entry.stillSince < BROADCAST_LIFETIME_MS) continue
+        if (now - entry.updatedAt < BROADCAST_LIFETIME_MS) continue
         if (entry.kind === DestinationKind.broadcast) {
           history.drop(entry, false)
           continue
         }
       }
-      const still = now - entry.stillSince >= delay
-      if (!still && now - entry.since < REPEAT_MS) continue
-      const pause = still ? delay : REPEAT_MS
+      const isUnchanged = now - entry.updatedAt >= delay
+      if (!isUnchanged && now - entry.addedAt < REPEAT_MS) continue
+      const pause = isUnchanged ? delay : REPEAT_MS
       if (entry !== entry.target.own) askOthers(entry, pause, now, sink)
       else if (entry.kind === DestinationKind.host) this.#askReceiver(entry.target, entry.number, pause, now, sink)
       else if (this.#isDelivered(entry, entry.number, now)) history.drop(entry, true)
@@ -108,10 +108,10 @@ export class ConfirmationTracker {
     if (this.#fullSince === undefined || now - this.#fullSince < this.#timeout) return
     this.#fullSince = undefined
     for (const entry of [...history.entries]) {
-      if (now - entry.since < this.#timeout) continue
+      if (now - entry.addedAt < this.#timeout) continue
       const { target, producer, number } = entry
       const own = entry === target.own
-      if (own) target.released = now + EXCLUSION_MS
+      if (own) target.excludedUntil = now + EXCLUSION_MS
       history.drop(entry, own)
       sink.push({ kind: 'gap', producer, number, reason: 'full' })
     }

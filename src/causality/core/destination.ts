@@ -17,8 +17,8 @@ export class Entry implements HeldDependency {
   historyIndex = -1
   changed = -1
   /** When the entry was added and when its number last changed, in monotonic ms. */
-  since = 0
-  stillSince = 0
+  addedAt = 0
+  updatedAt = 0
   /** For inherited entries: the last number asked about, the highest confirmed, and the time of the last request. */
   asked = 0
   answered = 0
@@ -93,14 +93,14 @@ export class Destination {
   /** The number of inherited history entries for this destination. */
   inherited = 0
   /** The inherited entry that was looked up last. A burst of publications names the same one in every stamp. */
-  found: Entry | undefined
+  lastLookup: Entry | undefined
   /** Monotonic ms until which this host is known not to implement causal order, so that it needs no confirmation. */
   unorderedUntil = Number.NEGATIVE_INFINITY
   /**
    * Until this monotonic time, our messages to it stay out of the history, because it blocked sending by not
    * confirming.
    */
-  released = Number.NEGATIVE_INFINITY
+  excludedUntil = Number.NEGATIVE_INFINITY
   /** The host has departed. If it returns, it gets a new object. */
   ended = false
   /** Messages that may still be retried. */

@@ -78,7 +78,7 @@ export class CausalOrder<T> {
   readonly #limits: CausalLimits
   readonly #confirmations: ConfirmationTracker
   /** A dependency that was dropped because the history was full. The next tick reports it. */
-  #unheld: Dependency | undefined
+  #droppedDependency: Dependency | undefined
 
   constructor(host: CausalHost, limits: CausalLimits = DEFAULT_CAUSAL_LIMITS) {
     this.#host = host
@@ -91,8 +91,8 @@ export class CausalOrder<T> {
         wants: (kind, topic) => host.wants(kind, topic),
         alive: (peer) => host.alive(peer),
         inherit: (dependency, now) => this.#inherit(dependency, now),
-        later: (keeper) => {
-          this.sending.history.keeper = keeper
+        later: (deferred) => {
+          this.sending.history.deferred = deferred
         }
       },
       limits
@@ -156,7 +156,7 @@ export class CausalOrder<T> {
   }
 
   handle(input: CausalInput, now: number, sink: Sink<CausalEffect<T>>): void {
-    this.sending.history.settle()
+    this.sending.history.mergeDeferred()
     switch (input.kind) {
       case 'ask':
         this.#asked(input.peer, input.statement, now, sink)
@@ -198,10 +198,10 @@ export class CausalOrder<T> {
       const { kind, destination, producer } = dependency
       if (!this.#host.alive(kind === DestinationKind.host ? destination : producer)) return
       if (history.entries.length >= MAX_HISTORY_ENTRIES) {
-        this.#unheld = dependency
+        this.#droppedDependency = dependency
         return
       }
-      entry = history.find(dependency, this.sending.destination(kind, destination))
+      entry = history.inheritedEntry(dependency, this.sending.destination(kind, destination))
       dependency.entry = entry
     }
     history.inherit(entry, dependency.number, now)
@@ -254,9 +254,9 @@ export class CausalOrder<T> {
   #tick(now: number, sink: Sink<CausalEffect<T>>): void {
     this.#confirmations.ask(now, sink)
     this.sending.prune()
-    if (this.#unheld !== undefined) {
-      const { producer, number } = this.#unheld
-      this.#unheld = undefined
+    if (this.#droppedDependency !== undefined) {
+      const { producer, number } = this.#droppedDependency
+      this.#droppedDependency = undefined
       sink.push({ kind: 'gap', producer, number, reason: 'full' })
     }
     const { gapTimeout } = this.#limits

@@ -107,7 +107,7 @@ describe('causal stamps on a stream', () => {
           epoch: 1,
           number: ++number
         }
-        history.inherit(history.find(heard, target), number, 0)
+        history.inherit(history.inheritedEntry(heard, target), number, 0)
       } else if (rng < 0.95) {
         const others = history.entries.filter(({ producer }) => producer !== 'self')
         const entry = others[any(others.length)]

@@ -1,57 +1,79 @@
+/**
+ * The storage format of `SentIds`, which remembers completed sends so that a repeat with the same id is not sent again.
+ *
+ * A stored value is a sequence of entries. Release 0.1.0 must be able to read it after a rollback, so the layout of an
+ * entry is fixed. The two fields that 0.1.0 lacks, the canonical digest and the owner, go in an *extension entry* that
+ * has the same layout and precedes the record's main entry:
+ *
+ * | Field    | Encoding             | Main entry        | Extension entry                   |
+ * |----------|----------------------|-------------------|-----------------------------------|
+ * | name     | 16 bytes             | `name`            | `name`, reversed                  |
+ * | content  | 16 bytes             | `content.encoded` | `content.canonical`               |
+ * | at       | varint               | `at`              | 0                                 |
+ * | attempts | varint               | `attempts`        | 0                                 |
+ * | peer     | varint length, UTF-8 | `peer`            | `owner`, or empty if unchanged    |
+ *
+ * The two zeros identify an extension entry. Release 0.1.0 reads it as an id that expired in 1970, and the reversed
+ * name keeps a lookup from finding it in place of the main entry.
+ *
+ * A canonical digest applies only to the next record. An owner applies until another one replaces it or the value ends.
+ */
+
 import { Cursor, MAX_VARINT, writeVarint } from '../../../../protocols/envelope/bytes/varint.ts'
 import { type ContentDigests, DIGEST_BYTES } from './digest.ts'
 
-/** The stored record of a completed send with a caller-supplied id. */
+/** A completed send with a caller-supplied id, or a completed action of `IdempotentActions`. */
 export interface SentRecord {
-  /** The Latin-1 digest of source, target and id. */
+  /** The lookup key: a digest of the id and its scope, such as source and target. Each character is one byte. */
   name: string
+  /** Distinguishes a repeat of the message from a different message that reuses its id. */
   content: ContentDigests
-  /** Wall-clock ms at which it ended. */
+  /** When the send completed, in ms since 1970. The record expires `limits.idRetention` later. */
   at: number
   attempts: number
+  /** The receiver of the last attempt. Empty for an action. */
   peer: string
-  /** A hash of the owner that `limits.sentIds` is charged to. */
+  /**
+   * A hash that groups records for eviction, for a send by its sender and target. At `limits.sentIds`, the owners with
+   * the fewest ids keep theirs, so that a busy sender cannot evict the ids of a quiet one.
+   */
   owner: string
 }
 
-/** The owner of the ids that were stored without one. */
+/** The owner of the records that an earlier release stored without one. */
 const NO_OWNER = '-'
 
-type Entry = Omit<SentRecord, 'content' | 'owner'> & { content: string }
+type StoredEntry = Omit<SentRecord, 'content' | 'owner'> & { content: string }
 
-/**
- * Layout per entry: name (16 bytes), content (16 bytes), varints at and attempts, length-prefixed peer.
- *
- * A record is one entry with its encoded digest. If its canonical digest differs, an entry with that digest comes
- * first, with the reversed name and 0 for both numbers. After a rollback, 0.1.0 takes that entry for an expired id.
- * That entry also comes first if the owner differs from the previous record's. It has the owner in place of the peer.
- */
+/** Encodes the records as one stored value. */
 export function encodeSent(records: readonly SentRecord[]): Uint8Array {
   const entries = records.flatMap(entriesOf)
+  // An upper bound: a UTF-16 code unit takes at most three bytes in UTF-8.
   const size = entries.reduce((sum, { peer }) => sum + 2 * DIGEST_BYTES + 3 * MAX_VARINT + 3 * peer.length, 0)
   const out = Buffer.allocUnsafe(size)
-  let at = 0
+  let offset = 0
   for (const entry of entries) {
-    at += out.write(entry.name, at, 'latin1')
-    at += out.write(entry.content, at, 'latin1')
-    at = writeVarint(out, at, entry.at)
-    at = writeVarint(out, at, entry.attempts)
-    at = writeVarint(out, at, Buffer.byteLength(entry.peer))
-    at += out.write(entry.peer, at, 'utf8')
+    offset += out.write(entry.name, offset, 'latin1')
+    offset += out.write(entry.content, offset, 'latin1')
+    offset = writeVarint(out, offset, entry.at)
+    offset = writeVarint(out, offset, entry.attempts)
+    offset = writeVarint(out, offset, Buffer.byteLength(entry.peer))
+    offset += out.write(entry.peer, offset, 'utf8')
   }
-  return out.subarray(0, at)
+  return out.subarray(0, offset)
 }
 
-function entriesOf(record: SentRecord, index: number, all: readonly SentRecord[]): Entry[] {
+/** Returns a record's entries. The extension entry is omitted if the decoder can infer both of its fields. */
+function entriesOf(record: SentRecord, index: number, all: readonly SentRecord[]): StoredEntry[] {
   const { encoded, canonical } = record.content
   const entry = { ...record, content: encoded }
-  const owner = record.owner === (all[index - 1]?.owner ?? NO_OWNER) ? '' : record.owner
-  if (canonical === encoded && owner === '') return [entry]
+  const changedOwner = record.owner === (all[index - 1]?.owner ?? NO_OWNER) ? '' : record.owner
+  if (canonical === encoded && changedOwner === '') return [entry]
   const name = Buffer.from(record.name, 'latin1').reverse().toString('latin1')
-  return [{ name, content: canonical, at: 0, attempts: 0, peer: owner }, entry]
+  return [{ name, content: canonical, at: 0, attempts: 0, peer: changedOwner }, entry]
 }
 
-/** Throws `ERR_MALFORMED`. */
+/** Decodes a stored value of this or an earlier release. Throws `ERR_MALFORMED` if an entry is incomplete. */
 export function decodeSent(bytes: Uint8Array): SentRecord[] {
   const cursor = new Cursor().open(bytes)
   const text = (length: number, encoding: 'latin1' | 'utf8') => Buffer.from(cursor.take(length)).toString(encoding)
