@@ -61,8 +61,8 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   readonly #timerQueue: TimerQueue<ClientCall | ServedRequest>
   readonly #waiting: TimerQueue<PendingAttempt | AcknowledgedMessage>
   /** Associations on outbound and inbound links, by peer. Either carries traffic in both directions. */
-  readonly #ours = new Map<string, Association>()
-  readonly #theirs = new Map<string, Association>()
+  readonly #outboundAssociations = new Map<string, Association>()
+  readonly #inboundAssociations = new Map<string, Association>()
   /** Monotonic time of the last negotiation with each peer. */
   readonly #begun = new Map<string, number>()
   #socket: DatagramSocket | undefined
@@ -97,8 +97,8 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
 
   takes(peer: string, message: Draft): boolean {
     if (message.attributes.qos?.latency !== 'realtime') return false
-    const ours = this.#ours.get(peer)
-    const theirs = this.#theirs.get(peer)
+    const ours = this.#outboundAssociations.get(peer)
+    const theirs = this.#inboundAssociations.get(peer)
     if (ours?.takes(message)) this.#selected = ours
     else if (theirs?.takes(message)) this.#selected = theirs
     else {
@@ -109,7 +109,10 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   }
 
   isOpen(peer: string): boolean {
-    return this.#ours.get(peer)?.path.open === true || this.#theirs.get(peer)?.path.open === true
+    return (
+      this.#outboundAssociations.get(peer)?.path.open === true ||
+      this.#inboundAssociations.get(peer)?.path.open === true
+    )
   }
 
   post(_peer: string, message: Draft): void {
@@ -138,7 +141,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     if (this.#begun.size >= MAX_PAUSED) this.#begun.clear()
     this.#begun.set(peer, now)
     const link = links.to(peer, PROTOCOL, 'control')
-    this.#offer(this.#associate(this.#ours, link))
+    this.#offer(this.#associate(this.#outboundAssociations, link))
   }
 
   #associate(associations: Map<string, Association>, link: StreamLink): Association {
@@ -200,7 +203,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
 
   #offered(link: StreamLink, body: Uint8Array): void {
     if (this.#socket === undefined) throw new MeshError('ERR_UNSUPPORTED', 'This node is not accepting datagrams')
-    const association = (link.state as Association | undefined) ?? this.#associate(this.#theirs, link)
+    const association = (link.state as Association | undefined) ?? this.#associate(this.#inboundAssociations, link)
     const answer = this.#sessions.answer(association, decodeOffer(body))
     link.send(Kind.answer, encodeAnswer({ ...answer, addresses: this.#addresses(this.#socket.local) }), false)
   }
@@ -229,7 +232,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     const link = anyLink as StreamLink
     const association = link.state as Association | undefined
     if (association === undefined) return
-    const associations = link.direction === 'outbound' ? this.#ours : this.#theirs
+    const associations = link.direction === 'outbound' ? this.#outboundAssociations : this.#inboundAssociations
     if (associations.get(link.peer) === association) associations.delete(link.peer)
     this.#sessions.end(association)
     association.end(error)

@@ -54,7 +54,7 @@ class OutboundLinks {
 
 /** Default links have their own index. Each combination of requested transport and protection has another. */
 export class OutboundLinkTable {
-  readonly #usual = new OutboundLinks()
+  readonly #defaultLinks = new OutboundLinks()
   readonly #chosen = new Map<string, OutboundLinks>()
 
   get(
@@ -64,12 +64,12 @@ export class OutboundLinkTable {
     transport: ConnectionTransport | undefined,
     securitySpec: ChannelSecuritySpec | undefined
   ): StreamLink | undefined {
-    return this.#among(transport, securitySpec)?.get(peer, protocol, lane)
+    return this.#linksFor(transport, securitySpec)?.get(peer, protocol, lane)
   }
 
   set(link: StreamLink): void {
     const { transport, security } = link
-    let links = this.#among(transport, security?.securitySpec)
+    let links = this.#linksFor(transport, security?.securitySpec)
     if (links === undefined) {
       links = new OutboundLinks()
       this.#chosen.set(keyOf(transport, security?.securitySpec), links)
@@ -80,26 +80,26 @@ export class OutboundLinkTable {
   /** Does nothing if the link has been replaced. */
   delete(link: StreamLink): void {
     const { transport, security } = link
-    const links = this.#among(transport, security?.securitySpec)
+    const links = this.#linksFor(transport, security?.securitySpec)
     links?.delete(link)
-    if (links !== this.#usual && links?.empty) this.#chosen.delete(keyOf(transport, security?.securitySpec))
+    if (links !== this.#defaultLinks && links?.empty) this.#chosen.delete(keyOf(transport, security?.securitySpec))
   }
 
   *to(peer: string): Iterable<StreamLink> {
-    yield* this.#usual.to(peer)
+    yield* this.#defaultLinks.to(peer)
     for (const links of this.#chosen.values()) yield* links.to(peer)
   }
 
   *[Symbol.iterator](): Iterator<StreamLink> {
-    yield* this.#usual
+    yield* this.#defaultLinks
     for (const links of this.#chosen.values()) yield* links
   }
 
-  #among(
+  #linksFor(
     transport: ConnectionTransport | undefined,
     securitySpec: ChannelSecuritySpec | undefined
   ): OutboundLinks | undefined {
-    if (transport === undefined && securitySpec === undefined) return this.#usual
+    if (transport === undefined && securitySpec === undefined) return this.#defaultLinks
     return this.#chosen.get(keyOf(transport, securitySpec))
   }
 }

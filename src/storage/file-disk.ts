@@ -82,9 +82,9 @@ export class FileDisk implements Disk {
 class OpenFile implements DiskFile {
   readonly #fd: number
   /** A second descriptor with O_DSYNC, opened on first use. Resolves to undefined if that is unsupported. */
-  #through: Promise<number | undefined> | undefined
+  #writeThrough: Promise<number | undefined> | undefined
   /** That descriptor, once it is open. */
-  #throughFd: number | undefined
+  #writeThroughFd: number | undefined
   #size: number
 
   constructor(fd: number, size: number) {
@@ -102,8 +102,8 @@ class OpenFile implements DiskFile {
 
   /** Writes and syncs in one thread-pool task instead of two, which matters for small groups. */
   writeThrough(bytes: Uint8Array, at: number): Promise<void> {
-    if (this.#throughFd !== undefined) return this.#write(this.#throughFd, bytes, at)
-    this.#through ??= reopenSynced(this.#fd).then((fd) => (this.#throughFd = fd))
+    if (this.#writeThroughFd !== undefined) return this.#write(this.#writeThroughFd, bytes, at)
+    this.#writeThrough ??= reopenSynced(this.#fd).then((fd) => (this.#writeThroughFd = fd))
     return this.write(bytes, at).then(() => this.sync())
   }
 
@@ -141,7 +141,7 @@ class OpenFile implements DiskFile {
 
   /** Must be the last call, because the descriptor may be reused. */
   async close(): Promise<void> {
-    const through = await this.#through
+    const through = await this.#writeThrough
     if (through !== undefined) await closeDescriptor(through)
     await closeDescriptor(this.#fd)
   }

@@ -56,7 +56,7 @@ export class SpanQueue implements SpanProcessor {
   /** Never rejects. */
   #export(): Promise<void> {
     const batch = this.#waiting.splice(0, BATCH_SIZE)
-    this.#exporting = this.#give(batch).then((failure) => {
+    this.#exporting = this.#exportBatch(batch).then((failure) => {
       this.#exporting = undefined
       if (failure !== undefined) this.onDropped(batch.length, this.#isFailing ? undefined : failure)
       this.#isFailing = failure !== undefined
@@ -65,7 +65,7 @@ export class SpanQueue implements SpanProcessor {
   }
 
   /** Resolves with the reason if the export fails. */
-  #give(batch: ReadableSpan[]): Promise<string | undefined> {
+  #exportBatch(batch: ReadableSpan[]): Promise<string | undefined> {
     const { promise, resolve } = Promise.withResolvers<string | undefined>()
     const timer = this.#clock.after(EXPORT_TIMEOUT_MS, () => resolve(`no answer within ${EXPORT_TIMEOUT_MS} ms`))
     const settled = ({ code, error }: ExportResult): void =>

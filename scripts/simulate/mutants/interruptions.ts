@@ -20,7 +20,7 @@ export const interruptions: readonly Mutant[] = [
     ...NODE,
     name: 'a handover rejects the open calls',
     file: 'src/jobs/worker/job-steps.ts',
-    find: '!goesOn || ',
+    find: '!jobContinues || ',
     replace: 'true || '
   },
   {

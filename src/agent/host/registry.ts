@@ -234,14 +234,14 @@ export class AgentRegistry {
     if (group === undefined) return undefined
     if (instance !== undefined) return group.find(({ agent }) => agent.instance === instance)?.agent
     if (group.length === 1) return group[0]?.agent
-    const agent = this.#among(group, affinityKeyOf(item))
+    const agent = this.#pickInstance(group, affinityKeyOf(item))
     // A total order stays with one instance, whatever the types of its messages.
     if (agent?.inbox.queueFor(item) !== undefined || message.guarantee?.ordering === 'total') return agent
     const capable = group.filter((entry) => entry.agent.inbox.queueFor(item) !== undefined)
-    return this.#among(capable, affinityKeyOf(item)) ?? agent
+    return this.#pickInstance(capable, affinityKeyOf(item)) ?? agent
   }
 
-  #among(group: readonly Entry[], key: string | undefined): LocalAgent | undefined {
+  #pickInstance(group: readonly Entry[], key: string | undefined): LocalAgent | undefined {
     return key === undefined ? this.#idlest(group) : ownerOf(key, group)
   }
 

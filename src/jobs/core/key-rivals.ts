@@ -12,7 +12,10 @@ export interface KeyRivalsTable {
   holdsKey(row: number): boolean
 }
 
-/** What the rivals of a submission have in common with it. Without an `owner`, they may have any. */
+/**
+ * The *rivals* of a submission are the unfinished jobs that share these fields with it. An undefined `owner` matches
+ * every owner.
+ */
 export interface Rivalry {
   readonly key: number
   readonly type: string
@@ -20,7 +23,7 @@ export interface Rivalry {
   readonly owner: string | undefined
 }
 
-/** Part of the job table. It has only the unfinished jobs with a key. */
+/** The job table's index of unfinished jobs by key. */
 export class KeyRivals {
   /** The jobs that are known to have started. Only version 3 has them. */
   readonly started: Set<number> = new Set()
@@ -55,7 +58,10 @@ export class KeyRivals {
     return this.rowsOf(key).filter(isRival)
   }
 
-  /** A job that holds its key after its `maxDelay` stays, or a stream of sends could starve it. */
+  /**
+   * Whether a new submission may cancel the job. A job that holds its key after its `maxDelay` is not replaced, because
+   * a steady stream of submissions would otherwise keep any job with that key from finishing.
+   */
   isReplaceable(row: number, time: number, onKey: Terms['onKey'] = 'replace'): boolean {
     const isOverdue = this.#table.holdsKey(row) && (this.deadlines.get(row) ?? Infinity) <= time
     return !isOverdue && !this.#table.undoing.has(row) && (onKey === 'restart' || !this.started.has(row))

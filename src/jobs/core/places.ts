@@ -1,12 +1,19 @@
-/** Tracks which jobs count towards the concurrency and the rate of limits, and who waits for those. */
+/**
+ * Enforces the concurrency and rate limits of jobs on the leader.
+ *
+ * A *place* is a job's permit to run, as in a semaphore. It counts towards every `Bound` that applies to the job,
+ * across all workers. A *slot*, in contrast, is part of one worker's `concurrency`. A job is identified by its row in
+ * the table.
+ */
 
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { type Bound, roomAt } from './limit-table.ts'
 
 export interface PlacesComponents<Waiter> {
   boundsOf(row: number): readonly Bound[]
+  /** A bound that the waiter was passed to `wait` for may have capacity now. */
   unblocked(waiter: Waiter): void
-  /** The run that has asked for a place has one now. */
+  /** A run that `resume` had queued has been given its place. */
   placed(row: number): void
 }
 
@@ -16,7 +23,10 @@ class Meter<Waiter> implements Due {
   at = 0
   slot = -1
   readonly rows = new Set<number>()
-  /** The starts that the table does not have yet. Those of unstarted jobs count too, or they could all start at once. */
+  /**
+   * The starts that are reserved under the rate but not committed to the table. A job reserves its start with its
+   * place, because otherwise all loaded jobs could start at once.
+   */
   starts = 0
   waiters: Set<Waiter> | undefined
   /** The runs that want their places back, oldest first. They go ahead of new jobs. */
@@ -29,7 +39,7 @@ class Meter<Waiter> implements Due {
 
 interface Place<Waiter> {
   readonly meters: readonly Meter<Waiter>[]
-  /** Its start is part of the `starts` of its meters. */
+  /** Whether the job has a reservation in the `starts` of its meters. */
   hasToken: boolean
   isUnstarted: boolean
 }
@@ -74,7 +84,7 @@ export class Places<Waiter> {
     for (const { waiters } of this.#places.get(row)?.meters ?? []) yield* waiters ?? []
   }
 
-  /** The first bound that has no room for a run. Rates apply only if that `isStart`. */
+  /** Returns the first bound without capacity for a run. Rates apply only if `isStart`, and not to a resumed run. */
   refusal(bounds: readonly Bound[], now: number, isStart: boolean, hasPlace = false): Bound | undefined {
     return bounds.find((bound) => this.isFull(bound, hasPlace) || (isStart && this.#startAt(bound) > now))
   }
@@ -113,7 +123,10 @@ export class Places<Waiter> {
     this.#withdraw(row)
   }
 
-  /** The job has started. If a rate counts that, it returns the function to call once the table has the start. */
+  /**
+   * Records that the job has started. If it has reserved a start under a rate, this returns a function that ends the
+   * reservation. Call that function once the table counts the start.
+   */
   started(row: number): (() => void) | undefined {
     const place = this.#places.size === 0 ? undefined : this.#places.get(row)
     if (!place?.isUnstarted) return undefined
@@ -125,7 +138,10 @@ export class Places<Waiter> {
     }
   }
 
-  /** A run wants its place back. Returns whether it has one now. Otherwise `placed` follows. */
+  /**
+   * Reacquires the place of a run that released it to wait. If a bound is full, this queues the run and returns false,
+   * and `poll` later calls `placed`.
+   */
   resume(row: number): boolean {
     const isFull = ({ key, concurrency }: Bound): boolean =>
       (this.#meters.get(key)?.rows.size ?? 0) >= (concurrency?.settings?.concurrency ?? Number.POSITIVE_INFINITY)
@@ -156,7 +172,7 @@ export class Places<Waiter> {
     for (const meter of this.#meters.values()) this.#freed(meter, 0)
   }
 
-  /** Hands out the room that has become free. */
+  /** Gives freed capacity to the resuming runs first, and then wakes the waiters. */
   poll(now: number): void {
     const { placed, unblocked } = this.#components
     for (let meter = this.#due.take(now); meter !== undefined; meter = this.#due.take(now)) {

@@ -7,14 +7,14 @@ import { type Bound, boundsIn, type Scope, weightIn } from './limit-table.ts'
 import { Places } from './places.ts'
 import { NONE, RowList } from './rows.ts'
 
-/** In place of a row's link: the row is not in its lane. */
+/** Stored as a row's `previous` link while the job is taken, and so is in no list of its lane. */
 const TAKEN = -2
 /** Added to the order of a job that resumes, which makes it negative. */
 const RESUMES = -(2 ** 52)
 
 export interface SchedulerComponents {
   readonly table: JobTable
-  /** Whether the table's owners are names that access rules vouch for. */
+  /** Whether access rules are in force, so that the owners in the table are authenticated names. */
   hasRules(): boolean
   /** Whether a worker that has not reported may hold jobs of the agent. */
   awaits(agent: string): boolean
@@ -56,17 +56,19 @@ export class FlowQueue {
     this.scopes = scopes
   }
 
-  /** Whether anything but the order of the queue decides its next job. */
+  /** Whether several tenants, a limit or a resuming job may make the flow depart from FIFO order. */
   get isContended(): boolean {
     return this.lanes.size > 1 || this.scopes.length > 0 || this.resuming.size > 0
   }
 }
 
 /**
- * A queued job is either in the lane of its tenant, or *taken*: loaded, held by a worker or skipped.
+ * Weighted fair queue of jobs. A *flow* is the jobs of one agent, type and priority, and has a *lane* for each tenant.
+ * A queued job is either in its lane, or *taken*: loaded, held by a worker or skipped.
  *
  * Invariants:
- * - Only a taken job has a place, and a job loses its place at the latest when it leaves the flow's queue.
+ * - Only a taken job has a place (see `Places`), and a job loses its place at the latest when it leaves the flow's
+ *   queue.
  * - A lane with rows is active, unless it waits for a limit of its tenant.
  */
 export class Scheduler {
@@ -207,7 +209,7 @@ export class Scheduler {
     }
   }
 
-  /** The number of the flow's oldest jobs among which the job is. It may be too high. */
+  /** An upper bound on the job's position in its flow's queue, counted from 1. `Flow.reach` must cover it. */
   reachOf(row: number): number {
     const { queue, rows } = this.#lanes[row]!
     const isOldest = queue.lanes.size === 1 && rows.head === row

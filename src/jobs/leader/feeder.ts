@@ -207,7 +207,7 @@ export class Feeder {
     if (window.size === undefined && !window.queue.isContended) return MAX_JOBS
     if (this.#isFailing(window, clock.monotonic())) return MAX_JOBS
     if (window.size === undefined)
-      dispatcher.gate.recall(window.contend((window.jobs > 0 && dispatcher.gate.unstarted().get(window)) || []))
+      dispatcher.gate.recall(window.onContended((window.jobs > 0 && dispatcher.gate.unstarted().get(window)) || []))
     return window.size!
   }
 

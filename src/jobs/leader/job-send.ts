@@ -27,7 +27,7 @@ import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
 import type { Term } from './term.ts'
 
-/** What the log says about a job's attempts, or soon will. */
+/** The state of a job's attempts in its latest update, which may not be committed yet. */
 export type Recorded = Pick<Update, 'kind' | 'attempt' | 'worker' | 'setbacks'>
 
 const NO_ATTEMPT: Recorded = { kind: 'waiting', attempt: 0, worker: '', setbacks: undefined }
@@ -39,7 +39,7 @@ export interface Occupancy {
   leave(bytes: number, startedAfter?: number): void
 }
 
-/** It never expires in the runner, because the table has the lifetimes of all jobs. */
+/** A loaded job, as `AttemptRunner` sends it. It has no deadline there, because the job table expires jobs. */
 export class JobSend extends PendingSend {
   readonly row: number
   readonly sequence: number
@@ -49,6 +49,7 @@ export class JobSend extends PendingSend {
   recorded: Recorded
   /** The worker of the current or last attempt. */
   worker: string
+  /** The highest attempt whose outcome is final. Reports of attempts up to this one are ignored. */
   closed: number
   bound: StoredSetbacks['bound']
   /** The group of the last worker that claimed the job, if its agent is coordinated. It outlasts the claim. */
@@ -73,9 +74,11 @@ export class JobSend extends PendingSend {
   awaited: AwaitedEvents | undefined
   /** After an interruption or a wait, the job may start again until this time, even beyond its ttl. In ms since 1970. */
   resumeBy = 0
-  /** Set while `worker` holds the job without an attempt of this leader: when it last said so, in monotonic ms. */
+  /**
+   * Set while `worker` holds the job without an attempt of this leader: the time of its last report, in monotonic ms.
+   */
   adoptedAt: number | undefined
-  /** The process that said so, once this node knows it. */
+  /** The instance that sent that report, once this node knows it. */
   adoptedFrom: Member | undefined
   override tenant = ''
   /** Its submission cannot be read, and `id` is an alias. */

@@ -25,7 +25,7 @@ import { keyFingerprint } from '../core/id-index.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
-import { goesOn, nameSteps } from './step-reader.ts'
+import { jobContinues, nameSteps } from './step-reader.ts'
 
 const MAX_WORKERS = 65_536
 /** In place of a row: the peer may not host the agent. The run is dropped, whether or not the job exists. */
@@ -103,7 +103,7 @@ export class ReportHandler {
       if (row === NONE || table.rows.sequence[row] !== sequences[i] || table.rows.status[row] === Status.succeeded) {
         verdicts[i] = Verdict.done
       } else if (verdicts[i] === Verdict.keep && !table.isQueued(row)) verdicts[i] = Verdict.drop
-      if (verdicts[i] === Verdict.drop && runs[i]!.phase === 'running' && goesOn(state, row))
+      if (verdicts[i] === Verdict.drop && runs[i]!.phase === 'running' && jobContinues(state, row))
         verdicts[i] = Verdict.moved
       const inbox = runs[i]!.steps?.awaited && table.inboxes.get(row)
       if (inbox) notified.push([i, inbox.count])

@@ -16,7 +16,10 @@ export interface StartGateComponents extends Term {
   putBack(send: JobSend): void
 }
 
-/** `since` is in ms since 1970. The submission's command is no earlier, so it replaces no job that was safe by then. */
+/**
+ * Keeps the replaceable jobs with a key from starting until `end`. Replaceability is evaluated at `since`, in ms since
+ * 1970. The submission's command has no earlier time, so it cannot replace a job that the hold has let through.
+ */
 interface KeyHold {
   readonly since: number
   readonly end: Promise<void>
@@ -131,7 +134,10 @@ export class StartGate {
     send.hasLostPlace &&= need === 'held' && send.isResting
   }
 
-  /** Tells the job's worker to ask again: for the step with this key, or without one for its place. It also polls. */
+  /**
+   * Tells the job's worker to repeat its request for the quota of the step with this key, or without a key for the
+   * run's place. A failed call is ignored, because the worker also polls.
+   */
   proceed(row: number, key = ''): void {
     const { channel, sending } = this.#components
     const send = this.#components.sends.get(row)

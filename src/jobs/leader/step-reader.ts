@@ -35,7 +35,7 @@ const READ_AHEAD = 16
  * Whether a worker that has lost the job is to hand it over silently, because the job has neither failed nor been
  * cancelled.
  */
-export function goesOn({ table }: JobState, row: number): boolean {
+export function jobContinues({ table }: JobState, row: number): boolean {
   return table.rows.status[row]! < Status.failed && !table.undoing.has(row)
 }
 
@@ -53,7 +53,7 @@ export function checkAttempt(
   proposer.requireUpgrade(STEP_CALLS)
   const row = state.table.find(agent, id)
   if (state.table.isQueued(row) && dispatcher.get(row)?.accepts(peer, attempt) !== false) return row
-  const code = version > 2 && goesOn(state, row) ? 'ERR_FENCED' : 'ERR_ABORTED'
+  const code = version > 2 && jobContinues(state, row) ? 'ERR_FENCED' : 'ERR_ABORTED'
   throw new MeshError(code, `Job "${id}" was cancelled, or another worker has it now.`)
 }
 
@@ -104,7 +104,7 @@ export async function loadSteps(
 async function checkUnstored(state: JobState, { agent, id, attempt, from }: CallOf<'steps'>): Promise<void> {
   const row = state.table.find(agent, id)
   const steps = state.table.steps.get(row)
-  if (steps === undefined || goesOn(state, row)) return
+  if (steps === undefined || jobContinues(state, row)) return
   for await (const found of read(state, steps, from, Math.min(from + 1, steps.length)))
     if (found instanceof MeshError || found?.update.attempt === attempt)
       throw found instanceof MeshError

@@ -11,12 +11,17 @@ const WAIT_MS = 50
 const SATURATED_MS = 1_000
 /** A longer time from loading a job to hearing of its start is a wait, and not a round trip. */
 const MAX_ROUND_TRIP_MS = 500
-/** The jobs that may wait for particular workers, for each other worker, without keeping further jobs from the pool. */
-const TIED_JOBS = 8
+/**
+ * A late job that is pinned to one worker must not fill the window while other workers are free. The minimum size
+ * therefore grows by one for each such job, up to this many per other worker.
+ */
+const PINNED_JOBS = 8
 
 /**
- * A new tenant waits behind the loaded jobs, and they hold places. The window of a contended flow therefore follows the
- * demand: it grows with each job that starts at once, and shrinks with each that has waited. Times are monotonic ms.
+ * Adaptive prefetch window of one flow. A large window keeps the workers busy, but loaded jobs hold places under
+ * limits, and a new tenant has to wait behind them. The window of a contended flow therefore follows the demand: it
+ * grows with each job that starts at once, and shrinks with each job that has waited for a slot. Times are monotonic
+ * ms.
  */
 export class Window implements Occupancy {
   readonly queue: FlowQueue
@@ -31,13 +36,13 @@ export class Window implements Occupancy {
   retryAt = Number.POSITIVE_INFINITY
   /** The window waits for a page, or for a longer reach. */
   waiting = false
-  /** The newest jobs that it may load beyond its size, and when it next gets more of them. */
+  /** While the pool is failing: how many probe jobs may be loaded beyond `size`, and when that allowance is renewed. */
   probes = 0
   probesAt = 0
   /** It loads no job before this time. */
   yieldsUntil = 0
   #lateAt = Number.NEGATIVE_INFINITY
-  #least = MIN_JOBS
+  #minSize = MIN_JOBS
   #roundTrip = MAX_ROUND_TRIP_MS
   readonly #wake: (window: Window) => void
 
@@ -54,7 +59,7 @@ export class Window implements Occupancy {
   leave(bytes: number, startedAfter?: number): void {
     if (this.size !== undefined && startedAfter !== undefined) {
       this.#roundTrip = Math.min(this.#roundTrip, startedAfter)
-      if (startedAfter > this.#roundTrip + WAIT_MS) this.size = Math.max(this.#least, this.size - 1)
+      if (startedAfter > this.#roundTrip + WAIT_MS) this.size = Math.max(this.#minSize, this.size - 1)
       else if (2 * this.jobs >= this.size) this.size = Math.min(MAX_JOBS, this.size + 1)
     }
     this.jobs--
@@ -72,18 +77,18 @@ export class Window implements Occupancy {
   }
 
   /** The flow has become contended. Returns the jobs to put back. `sends` are the loaded ones, oldest first. */
-  contend(sends: readonly JobSend[]): JobSend[] {
-    return sends.slice((this.size = this.#least = MIN_JOBS))
+  onContended(sends: readonly JobSend[]): JobSend[] {
+    return sends.slice((this.size = this.#minSize = MIN_JOBS))
   }
 
   /** Shrinks by the jobs that have waited too long, and returns as many to put back. */
   trim(sends: readonly JobSend[], workers: number, now: number): JobSend[] {
     const late = sends.filter((send) => this.isLate(send, now))
     if (late.length > 0) this.#lateAt = now
-    const tied = late.filter(({ holder, wanted }) => (holder ?? wanted?.peer ?? wanted?.key) !== undefined).length
-    this.#least = MIN_JOBS + Math.min(tied, TIED_JOBS * Math.max(0, workers - 1))
-    const kept = sends.length - Math.max(0, late.length - this.#least)
-    this.size = Math.max(this.#least, kept < sends.length ? Math.min(this.size!, kept) : this.size!)
+    const pinned = late.filter(({ holder, wanted }) => (holder ?? wanted?.peer ?? wanted?.key) !== undefined).length
+    this.#minSize = MIN_JOBS + Math.min(pinned, PINNED_JOBS * Math.max(0, workers - 1))
+    const kept = sends.length - Math.max(0, late.length - this.#minSize)
+    this.size = Math.max(this.#minSize, kept < sends.length ? Math.min(this.size!, kept) : this.size!)
     return sends.slice(kept)
   }
 }

@@ -16,7 +16,10 @@ import { describeSelector } from './declaration.ts'
 /** How often a step asks whether the steps in flight have left room in its budget. */
 const BUDGET_POLL_MS = 500
 
-/** The table spends each estimate, so no change of leader can exceed a rate or a budget. This only says who is next. */
+/**
+ * Serves the steps that ask for a quota. It decides only their order. The replicated table deducts each estimate, so a
+ * change of leader cannot exceed a rate or a budget.
+ */
 export class Quotas {
   readonly queue: QuotaQueue
   readonly #components: Dispatching

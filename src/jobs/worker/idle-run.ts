@@ -1,4 +1,6 @@
-/** Decides what becomes of a run that has open calls, but no active one. */
+/**
+ * Frees the resources of an *idle* run, whose open calls all wait, for example for a child, a timer or a notification.
+ */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import type { AwaitedEvents, ReportedSteps } from '../../../protocols/replicated-jobs/messages.ts'
@@ -52,7 +54,7 @@ export interface IdleRunComponents {
   readonly store: StepStore
   readonly waits: JobWaits
   readonly calls: ReadonlyMap<unknown, OpenCall>
-  /** Calls `act` again if the run is still idle. */
+  /** Calls `onIdle` again if the run is still idle. */
   review(): void
   /** The run has something to report now. */
   changed(): void
@@ -60,7 +62,11 @@ export interface IdleRunComponents {
   end(reason: MeshError, delay?: number): void
 }
 
-/** An idle run gives up its slot. It later *parks* its job at the voters, unless it awaits a child. */
+/**
+ * An idle run first releases its *slot* in the worker's `concurrency` and its *place* under concurrency limits, while
+ * its handler stays in memory. If the wait lasts and is not for a child, the run *parks* its job: the run ends, the
+ * voters store what it waits for, and the handler is replayed when that event occurs.
+ */
 export class IdleRun {
   /** Set once the run has ended to wait at the voters. `seen` is the number of notifications that it knew of. */
   parked: { readonly awaited: AwaitedEvents; readonly seen: number } | undefined
@@ -70,7 +76,7 @@ export class IdleRun {
   /** Set while the run has no slot. */
   #waiting: { readonly bytes: number; readonly since: number } | undefined
   #parkTimer: Timer | undefined
-  #placed: PromiseWithResolvers<void> | undefined
+  #placeGranted: PromiseWithResolvers<void> | undefined
 
   constructor(components: IdleRunComponents) {
     this.#components = components
@@ -80,7 +86,7 @@ export class IdleRun {
     return this.#waiting === undefined
   }
 
-  /** Whether the run has only waited for a while. */
+  /** Whether the run has been idle without a slot for at least `WAITING_MS`. */
   get isWaiting(): boolean {
     return this.#waiting !== undefined && this.#components.worker.clock.monotonic() - this.#waiting.since >= WAITING_MS
   }
@@ -91,7 +97,7 @@ export class IdleRun {
     return calls.values().some((call) => call.hasOwnWork(worker.clock.monotonic()))
   }
 
-  /** The handler's code runs only while the run has its place and its slot. */
+  /** Reacquires the run's place and then its slot. The handler must not continue until the run has both. */
   reclaim(): Promise<void> | undefined {
     const { run, worker, changed } = this.#components
     worker.waitingBytes -= this.#waiting?.bytes ?? 0
@@ -100,30 +106,34 @@ export class IdleRun {
     if (this.place === undefined) return run.slot?.reclaim()
     if (this.place === 'released') changed()
     this.place = 'wanted'
-    return (this.#placed ??= Promise.withResolvers()).promise.then(() => run.slot?.reclaim())
+    return (this.#placeGranted ??= Promise.withResolvers()).promise.then(() => run.slot?.reclaim())
   }
 
-  /** The leader has answered a report. A run also loses its place to a new limit, or while its worker is cut off. */
-  placed(mayGoOn: boolean): void {
-    if (!mayGoOn) {
+  /**
+   * Applies the leader's answer about the run's place. A refusal may come unrequested, because a run also loses its
+   * place to a new limit, or while its worker is unreachable.
+   */
+  onPlaceReply(isGranted: boolean): void {
+    if (!isGranted) {
       this.#components.store.isLimited = true
       this.place ??= 'released'
     } else if (this.place === 'wanted') this.stop()
   }
 
-  /** The run waits for no place any more. */
+  /** Ends the wait for a place, because the place was granted or the attempt is over. */
   stop(): void {
-    this.#placed?.resolve()
-    this.place = this.#placed = undefined
+    this.#placeGranted?.resolve()
+    this.place = this.#placeGranted = undefined
   }
 
-  /** A run that is still to get its place has not gone on, so another worker can do that instead. */
+  /** The worker is stopping. A run that waits for its place has not resumed yet, so it can move to another worker. */
   leave(): void {
     const { run, end } = this.#components
     if (this.place === 'wanted' && run.isLeaving && run.mayRestart && !this.hasOwnWork) end(WORKER_STOPPING)
   }
 
-  act(): void {
+  /** Decides whether the idle run keeps its slot, releases it, or ends so that its job continues in another run. */
+  onIdle(): void {
     const { run, worker, store, waits, calls, changed, end } = this.#components
     const bytes = RUN_BYTES + run.bytes + store.bytes
     const wantsNewAttempt = calls.values().some(({ wantsNewAttempt }) => wantsNewAttempt)
@@ -147,7 +157,10 @@ export class IdleRun {
     }
   }
 
-  /** A handler whose open calls are only waits that it does not want is busy with plain code. */
+  /**
+   * A run keeps its slot during a short retry delay. It also does if its only open calls are waits that the handler
+   * does not await, such as the losers of a race, because the handler is then running code outside any step.
+   */
   #keepsSlot(): boolean {
     const { calls, waits } = this.#components
     if (calls.values().some(({ keepsSlot }) => keepsSlot)) return true

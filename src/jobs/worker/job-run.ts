@@ -93,7 +93,7 @@ export interface ReportedRun extends RunAddress {
   readonly unreached?: readonly number[] | undefined
   readonly portable?: Portable | undefined
   readonly steps?:
-    | Pick<JobSteps<JobRun>, 'store' | 'isWaiting' | 'awaited' | 'notified' | 'place' | 'placed' | 'proceed'>
+    | Pick<JobSteps<JobRun>, 'store' | 'isWaiting' | 'awaited' | 'notified' | 'place' | 'onPlaceReply' | 'proceed'>
     | undefined
   readonly isUndo?: boolean
 }
@@ -137,6 +137,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   reported = false
   /** Where the job's commit record is, if it has one. */
   recordedIn: RecordPlace | undefined
+  /** The job has committed to this worker's local state, so its retries must run here. */
   isHome = false
   /** The leader has no use for the run any more. */
   dropped = false
@@ -269,7 +270,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     this.#host.changed(this, true)
   }
 
-  /** Answers the leader's message. It has the outcome already, so only a success needs saying. */
+  /** Acknowledges or returns the leader's message. The outcome travels in a report, so this carries no error. */
   answer(succeeded: boolean): void {
     this.#writable?.resolve()
     this.#stored?.resolve()
@@ -278,7 +279,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     else this.#current.refuse(RETURNED)
   }
 
-  /** The leader has committed a report that said that the run is portable. */
+  /** The leader has committed a report that marks the run as portable, so another gateway can take it over. */
   confirmed(): void {
     if (this.parts.length > 0) return
     this.#stored?.resolve()
@@ -346,6 +347,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.steps
   }
 
+  /** Rejects once the handler is blocked on a call that will never settle, so that its caller can stop waiting. */
   get stranded(): Promise<never> {
     return handled((this.#stranded ??= Promise.withResolvers()).promise)
   }
@@ -519,7 +521,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   done(): void {
-    if (this.steps?.defers(() => this.done(), 'succeeded')) return
+    if (this.steps?.deferEnd(() => this.done(), 'succeeded')) return
     if (this.attempt > 1 && !this.#isResumed && !this.isUndo && this.phase === 'running') {
       const unreached = this.steps?.unreached()
       // In a report, an empty list stands for a handler that has made no call.
@@ -540,7 +542,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (this.phase === 'ended') return
     const again = (): void => this.refuse(reason, delay, thrown, advice)
     const end = endOf(reason, thrown)
-    if (this.steps?.defers(again, end, reason, advice?.transient)) return
+    if (this.steps?.deferEnd(again, end, reason, advice?.transient)) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= again
     else if (this.isTurn && !this.isUndo && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))

@@ -52,7 +52,10 @@ import { StepUndo, UNDONE } from './step-undo.ts'
 const LINGER_MS = 120_000
 /** A timer may have begun this long before the call that it has beaten, as a deadline for several steps does. */
 const TIMER_LEAD_MS = 600_000
-/** The longest delay of a replayed error. The second is for a late one, and for a job suspected of crashing workers. */
+/**
+ * The longest delay before a replayed error is thrown (see `#delayOf`). The longer limit applies to an error that
+ * occurred during a handover, and to a job that is suspected of crashing workers.
+ */
 const ERROR_DELAY_MS = 1_000
 const LONG_ERROR_DELAY_MS = 10_000
 
@@ -131,7 +134,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** The end of the run, while it waits for calls. */
   #end: { finish(): void; timer: Timer; isSuccess: boolean } | undefined
   #isReviewDue = false
-  /** Since when a call waits for the next worker, in monotonic ms. */
+  /** When the first call was held back for the next worker because this one is stopping, in monotonic ms. */
   #movingSince: number | undefined
   /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
   #finishedChildren: StepOrder | undefined
@@ -196,11 +199,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#idle.place
   }
 
-  placed(mayGoOn: boolean): void {
-    this.#idle.placed(mayGoOn)
+  onPlaceReply(isGranted: boolean): void {
+    this.#idle.onPlaceReply(isGranted)
   }
 
-  /** The leader has room for the step with this key, or without one for the run. */
+  /** The leader has quota for the step with this key. An empty key means that it has a place for the run. */
   proceed(key: string): void {
     if (key === '') this.#host.changed(this.#run, true)
     else this.#quota?.invited(key)
@@ -217,7 +220,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.#waits.notified(count)
   }
 
-  /** Whether the run has only waited for a while. */
+  /** See `IdleRun.isWaiting`. */
   get isWaiting(): boolean {
     return this.#idle.isWaiting
   }
@@ -227,8 +230,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     return this.#idle.hasSlot && this.#open.values().some(({ isChild, mayPark }) => isChild || mayPark)
   }
 
-  /** Whether steps that may be paid for are about to end without a slot: after the handler, or around a short sleep. */
-  get lingers(): boolean {
+  /**
+   * Whether a drain should wait for steps that hold no slot, because repeating them could cost money. These are steps
+   * that outlive their handler, and steps that have done work and are now in a short sleep.
+   */
+  get hasFinishingSteps(): boolean {
     if (this.#end !== undefined) return true
     const isShort = (this.awaited?.until ?? Number.POSITIVE_INFINITY) < this.#waits.now + DRAIN_TIMEOUT_MS
     return isShort && this.#idle.hasOwnWork
@@ -339,11 +345,16 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const { remote } = this.#run
     const call = new OpenCall(step, child !== undefined, scope, outer, this.clock.monotonic(), remote)
     const { signal } = call.controller
-    const { isTimed } = call
-    const mayRace = isTimed && !isReplayOnly && !this.#isFrozen(call)
-    const rivalAt = !mayRace ? undefined : remote?.timing === 'crossed' ? scope.lastBeganAt : scope.rival?.beganAt
-    const racedMs = rivalAt === undefined ? undefined : call.beganAt - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
-    if (isTimed && step.overlaps && !step.isWait)
+    const { dependsOnTiming } = call
+    const mayRace = dependsOnTiming && !isReplayOnly && !this.#isFrozen(call)
+    const candidateAt = !mayRace
+      ? undefined
+      : remote?.timing === 'crossed'
+        ? scope.lastBeganAt
+        : scope.raceCandidate?.beganAt
+    const racedMs =
+      candidateAt === undefined ? undefined : call.beganAt - Math.max(scope.beganAt, candidateAt - TIMER_LEAD_MS)
+    if (dependsOnTiming && step.overlaps && !step.isWait)
       this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     const expire = step.expiry && ((): void => call.controller.abort(step.expiry!.reason))
     if (expire !== undefined) step.expiry!.addEventListener('abort', expire)
@@ -637,14 +648,14 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
    * Neither does a wait that the handler has left open, whose rejection would often be unhandled.
    */
   #fail(reason: MeshError, isWait = false): Promise<never> {
-    const goesOn =
+    const jobContinues =
       reason.code === 'ERR_STOPPED' ||
       isPostponement(reason) ||
       this.#run.hasMoved ||
       this.#refusal !== undefined ||
       ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
-    if (!goesOn || this.#run.portable !== undefined) return Promise.reject(reason)
+    if (!jobContinues || this.#run.portable !== undefined) return Promise.reject(reason)
     this.#run.strand(reason)
     return new Promise(() => {})
   }
@@ -706,7 +717,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   /** A step whose nested waits are not awaited is doing work of its own. */
-  waitsRest(): void {
+  onWaitsIdle(): void {
     for (const call of this.#open.values()) {
       if (call.interest === undefined || call.outer === undefined) continue
       call.blockOuter(call.interest.isWanted, this.clock.monotonic())
@@ -843,11 +854,11 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (this.#active.size > 0 || this.#abort.signal.aborted) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
       else if (this.#undo?.hasBegun === false && !this.#mustMove()) this.#undo.stalled()
-      else if (this.#open.size > 0) this.#idle.act()
+      else if (this.#open.size > 0) this.#idle.onIdle()
     })
   }
 
-  /** Ends the attempt at no charge. With a `delay`, the job is due again after it. */
+  /** Ends the attempt without using up a retry. With a `delay`, the job is due again after it. */
   #interrupt(reason: MeshError, delay?: number): void {
     if (this.parked && !this.#run.isLeaving && !this.#isCalledByName) this.#replay.warnOfUnreached()
     this.abort(reason)
@@ -857,8 +868,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   // ---- the end of the attempt --------------------------------------------------------------------------------------
 
-  /** The attempt ends. Returns true if `finish` is called later, because steps that are paid for already still run. */
-  defers(finish: () => void, end: AttemptEnd, error?: unknown, isTransient = false): boolean {
+  /**
+   * Begins the end of the attempt. Running steps may have been paid for, so they get time to finish and store their
+   * outcomes. Returns false if the caller should end the run now. Otherwise this object ends it, normally through
+   * `finish`.
+   */
+  deferEnd(finish: () => void, end: AttemptEnd, error?: unknown, isTransient = false): boolean {
     if (this.#abort.signal.aborted) return false
     if (this.#end !== undefined) return true
     if (this.#undo !== undefined) {

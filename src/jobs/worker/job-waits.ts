@@ -10,7 +10,7 @@ import { WaitInterest } from '../../messaging/wait-interest.ts'
 /** A longer read has been repeated, so its duration says nothing about the age of its reply. */
 const MAX_REPLY_AGE_MS = 2_000
 /** Later waits would end late by the duration of a slow read, such as one during an election, so it is repeated once. */
-const MAX_DOUBT_MS = 250
+const MAX_CLOCK_UNCERTAINTY_MS = 250
 
 export interface Waiter {
   readonly name: string
@@ -46,7 +46,7 @@ export interface JobWaitsHost {
   /** False while the attempt is ending, or while a child may turn out to have ended by this time. */
   mayEndWait(at: number): boolean
   /** No wait can end now. */
-  waitsRest(): void
+  onWaitsIdle(): void
 }
 
 /** A deadline, or a notification, that can end a wait. */
@@ -70,30 +70,30 @@ export class JobWaits {
   readonly #checked = new WeakMap<StoredNotification, Checked>()
   /** The children that had ended before this attempt, and that let earlier events go first. */
   readonly #children = new Map<() => void, number>()
-  /** The notifications up to `#through` are known here, and the job has at least `#count`. */
-  #through = 0
+  /** The notifications up to `#readUpTo` are known here, and the job has at least `#count`. */
+  #readUpTo = 0
   #count = 0
   /** The leader's time at the last read, and its lead over the monotonic clock. */
   #readAt = 0
   #offset = 0
-  /** How much older than that the reply may have been. */
-  #doubt = 0
+  /** How far `now` may be behind the leader's clock, because the reply with the leader's time spent time in transit. */
+  #clockUncertaintyMs = 0
   #reviews = 0
-  #state: 'resting' | 'busy' | 'stopped' = 'resting'
+  #state: 'idle' | 'busy' | 'stopped' = 'idle'
   #timer: Timer | undefined
 
   constructor(host: JobWaitsHost) {
     this.#host = host
   }
 
-  /** The leader's time at least, in ms since 1970. */
+  /** A lower bound on the leader's time, in ms since 1970. */
   get now(): number {
     return this.#host.clock.monotonic() + this.#offset
   }
 
-  /** Its time at most. A wait counts from then, so that it never ends early. */
+  /** An upper bound on the leader's time. A wait counts from this time, so that it never ends early. */
   get latest(): number {
-    return this.now + this.#doubt
+    return this.now + this.#clockUncertaintyMs
   }
 
   get isOpen(): boolean {
@@ -107,7 +107,7 @@ export class JobWaits {
 
   /** The number of notifications that this run knows of. */
   get seen(): number {
-    return this.#through
+    return this.#readUpTo
   }
 
   /** Undefined if the handler wants none of its waits. */
@@ -129,11 +129,11 @@ export class JobWaits {
 
   /** `askedAt` is in monotonic ms. */
   read({ time, count, unread, through }: InboxReply, askedAt: number): void {
-    this.#doubt = Math.min(this.#host.clock.monotonic() - askedAt + 1, MAX_REPLY_AGE_MS)
+    this.#clockUncertaintyMs = Math.min(this.#host.clock.monotonic() - askedAt + 1, MAX_REPLY_AGE_MS)
     for (const notification of unread) this.#unread.add(notification)
     this.#offset = time - this.#host.clock.monotonic()
     this.#readAt = time
-    this.#through = through
+    this.#readUpTo = through
     this.notified(count)
   }
 
@@ -168,13 +168,13 @@ export class JobWaits {
   /** Returns whether the run may end to wait at the voters, and then it must. It stays if a deadline is within `ms`. */
   park(ms: number): boolean {
     const wanted = this.#wanted()
-    if (this.#state !== 'resting' || wanted.some(({ dueAt }) => dueAt < this.now + ms)) return false
+    if (this.#state !== 'idle' || wanted.some(({ dueAt }) => dueAt < this.now + ms)) return false
     return WaitInterest.abandon(wanted.map(({ interest }) => interest))
   }
 
   /** Acts at the end of the event loop iteration, when the handler has begun to await its waits. */
   review(): void {
-    if (this.#state !== 'resting' || this.#waiters.size + this.#children.size === 0) return
+    if (this.#state !== 'idle' || this.#waiters.size + this.#children.size === 0) return
     this.#state = 'busy'
     this.#timer?.cancel()
     this.#host.endOfIteration(() => void this.#endWaits())
@@ -194,7 +194,7 @@ export class JobWaits {
       const frozen = this.#nextEvent(wanted.filter(({ end }) => end!.isFrozen()))
       const isDue = event !== undefined && this.#dueAt(event) < Number.POSITIVE_INFINITY
       const isInDoubt = isDue && event.notification === undefined && event.at > this.#readAt
-      if (listeners.length > 0 && (this.#through < this.#count || isInDoubt)) {
+      if (listeners.length > 0 && (this.#readUpTo < this.#count || isInDoubt)) {
         turnOf = undefined
         await this.#readInbox(listeners)
         continue
@@ -206,7 +206,7 @@ export class JobWaits {
       }
       const dueAt = Math.min(this.#dueAt(event), this.#dueAt(frozen))
       for (const [resolve, time] of this.#children) if (time <= dueAt && this.#children.delete(resolve)) resolve()
-      if (!isDue || !this.#host.mayEndWait(event.at)) return this.#rest(isDue ? undefined : event?.at)
+      if (!isDue || !this.#host.mayEndWait(event.at)) return this.#becomeIdle(isDue ? undefined : event?.at)
       if (turnOf !== event.waiter) await (turnOf = event.waiter).end!.awaitTurn()
       else {
         turnOf = undefined
@@ -224,10 +224,10 @@ export class JobWaits {
 
   async #readInbox(listeners: readonly Waiter[]): Promise<void> {
     const read = async (askedAt = this.#host.clock.monotonic()): Promise<void> =>
-      this.read(await this.#host.readInbox(this.#through), askedAt)
+      this.read(await this.#host.readInbox(this.#readUpTo), askedAt)
     try {
       await read()
-      if (this.#doubt > MAX_DOUBT_MS) await read()
+      if (this.#clockUncertaintyMs > MAX_CLOCK_UNCERTAINTY_MS) await read()
     } catch (error) {
       for (const waiter of listeners) if (this.#waiters.delete(waiter)) waiter.end!.fail(error)
     }
@@ -272,10 +272,10 @@ export class JobWaits {
     waiter.end!.take(notification, notification && this.#checked.get(notification))
   }
 
-  #rest(until = NEVER): void {
-    this.#state = 'resting'
+  #becomeIdle(until = NEVER): void {
+    this.#state = 'idle'
     if (until < NEVER)
       this.#timer = this.#host.clock.after(Math.min(Math.ceil(until - this.now), MAX_TIMER_MS), () => this.review())
-    this.#host.waitsRest()
+    this.#host.onWaitsIdle()
   }
 }

@@ -104,7 +104,7 @@ export class JobWorker implements RunHost {
       describe: (runs) => this.#describe(runs),
       runs: () => this.#runs.values(),
       reporting: (run) => this.#reporting(run),
-      judged: (run, report, verdict) => this.#judged(run, report, verdict),
+      onVerdict: (run, report, verdict) => this.#onVerdict(run, report, verdict),
       tooLarge: (run, report, error) => this.#dropValue(run, report, error)
     })
   }
@@ -119,11 +119,14 @@ export class JobWorker implements RunHost {
     }
   }
 
-  /** Whether an outcome or a claim waits for the leader. */
+  /** Whether an outcome or a claim waits for the leader, or steps are finishing without a slot. */
   get busy(): boolean {
     return this.#runs
       .values()
-      .some((run) => run instanceof JobRun && (run.phase === 'ended' || run.phase === 'claiming' || run.steps?.lingers))
+      .some(
+        (run) =>
+          run instanceof JobRun && (run.phase === 'ended' || run.phase === 'claiming' || run.steps?.hasFinishingSteps)
+      )
   }
 
   /** The peer has become the leader, and waits to hear what this node holds. */
@@ -299,7 +302,7 @@ export class JobWorker implements RunHost {
     return { ephemeral, stateful, ...(blocked.length > 0 && { blocked }) }
   }
 
-  #judged(run: ReportedRun, { phase, firstPart, parts, steps, portable }: RunReport, verdict: number): void {
+  #onVerdict(run: ReportedRun, { phase, firstPart, parts, steps, portable }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
     if (verdict === Verdict.recall) {
       // A job with a commit record is about to report that, and returning it would deny the commit.

@@ -29,8 +29,8 @@ export interface ReporterComponents<R extends ReportedRun> {
   runs(): Iterable<R>
   /** The run is about to be reported. Returns false if it need not be. */
   reporting(run: R): boolean
-  /** `report` is what was said about the run. */
-  judged(run: R, report: RunReport, verdict: number): void
+  /** The leader has answered `report`. The run may have changed since that report was sent. */
+  onVerdict(run: R, report: RunReport, verdict: number): void
   /** The leader refuses the size of the report's result, or else of its last part or step. */
   tooLarge(run: R, report: RunReport, error: MeshError): void
 }
@@ -67,7 +67,7 @@ export class Reporter<R extends ReportedRun> {
     this.#schedule()
   }
 
-  /** Asks which leadership is current. A lower one is, if the control plane has been founded again. */
+  /** Asks for the current leadership index. It can be lower than the known one if the control plane was recreated. */
   probe(): void {
     this.#probing = true
     this.#schedule()
@@ -181,7 +181,7 @@ export class Reporter<R extends ReportedRun> {
 
   /** Resolves with false if the report has to be repeated. */
   async #send(taken: ReadonlyMap<R, RunReport>): Promise<boolean> {
-    const { client, clock, describe, judged } = this.#components
+    const { client, clock, describe, onVerdict } = this.#components
     const { leadershipIndex } = this
     const unknown = this.#unknown
     const complete = unknown?.values().every((run) => taken.has(run)) === true
@@ -216,11 +216,11 @@ export class Reporter<R extends ReportedRun> {
     if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
     for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.notified(count)
-    for (const [position, mayGoOn] of reply.places ?? []) reported[position]?.steps?.placed(mayGoOn)
+    for (const [position, isGranted] of reply.places ?? []) reported[position]?.steps?.onPlaceReply(isGranted)
     let i = 0
     for (const [run, report] of taken) {
       unknown?.delete(run)
-      judged(run, report, reply.verdicts[i++]!)
+      onVerdict(run, report, reply.verdicts[i++]!)
     }
     return true
   }

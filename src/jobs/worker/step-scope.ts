@@ -53,15 +53,15 @@ export class OpenCall {
   readonly ordinal: number
   readonly round: number
   readonly stage: Stage
-  /** Timing may have decided its place among the calls. */
-  readonly isTimed: boolean
+  /** The call may have been triggered by a timer or other I/O, so a replay could make it in a different order. */
+  readonly dependsOnTiming: boolean
   /** In monotonic ms. */
   readonly beganAt: number
   /** The scope of the calls within it. */
   inner: StepScope | undefined
   /** The open calls within it, other than waits that it does not await. */
   nested = 0
-  /** How long its function has run without an open call within it, in ms, and since when it does so again. */
+  /** How long the step's function has run with no nested call open, in ms, and when the current such period began. */
   ownMs = 0
   ownSince = 0
   /** Its progress so far and the size of that, or undefined once there is too much to store. */
@@ -76,7 +76,10 @@ export class OpenCall {
   conflict: RetryPlan['conflict']
   /** It waits for a child, for its place in the order, for its own retry or for the handover. */
   isWaiting = false
-  /** It waits for a retry that is due soon. A free slot would only start more calls of a provider that is down. */
+  /**
+   * The call waits for a retry that is due soon. Releasing the slot would only start more jobs against a provider that
+   * is down.
+   */
   keepsSlot = false
   /** It waits for a retry after it has reported progress, which a client discards only when the attempt changes. */
   wantsNewAttempt = false
@@ -115,8 +118,8 @@ export class OpenCall {
     this.groupSeen = scope.oldest?.groupSeen ?? this.seen
     this.ordinal = scope.order.calls
     this.round = scope.order.round
-    this.isTimed = !step.forgetsErrors && (!scope.order.called() || timing !== undefined)
-    this.stage = scope.nextStage(this.isTimed || step.forgetsErrors)
+    this.dependsOnTiming = !step.forgetsErrors && (!scope.order.called() || timing !== undefined)
+    this.stage = scope.nextStage(this.dependsOnTiming || step.forgetsErrors)
     this.beganAt = now
   }
 
@@ -178,12 +181,12 @@ export class StepScope {
   /** Oldest first. Waits are apart, because the loser of a race may stay open for good. */
   readonly open: Set<OpenCall> = new Set()
   readonly waits: Set<OpenCall> = new Set()
-  /** The caller has had the outcomes below this position. */
+  /** The caller has received the outcomes below this position in the job's list of steps. */
   seen = 0
-  /** The same before its latest outcome, and when the call of that outcome began. */
+  /** The value of `seen` before the latest outcome, and when the call with that outcome began. */
   seenBefore = 0
   lastBeganAt = 0
-  /** The caller has had an error, so it matters what its later calls follow. */
+  /** The caller has received an error. From then on, `planRetry` needs to know which outcomes preceded each call. */
   hasError = false
   /** The key of the outer step, once a race needs it. */
   key: string | undefined
@@ -206,14 +209,14 @@ export class StepScope {
     return this.open.size === 0 ? undefined : this.open.values().next().value
   }
 
-  /** The oldest open call, or else the oldest open wait. */
-  get rival(): OpenCall | undefined {
+  /** The call that a timer may have beaten in a race: the oldest open call, or else the oldest open wait. */
+  get raceCandidate(): OpenCall | undefined {
     return this.oldest ?? (this.waits.size === 0 ? undefined : this.waits.values().next().value)
   }
 
-  /** The branch of a timed call is unknown, so it counts as later than all outcomes. */
-  nextStage(isTimed: boolean): Stage {
-    if (isTimed) this.#stage = { depth: this.#maxDepth, after: '' }
+  /** The branch of a timing-dependent call is unknown, so the call counts as later than all outcomes. */
+  nextStage(dependsOnTiming: boolean): Stage {
+    if (dependsOnTiming) this.#stage = { depth: this.#maxDepth, after: '' }
     return this.#stage
   }
 

@@ -79,7 +79,7 @@ export class LogWay implements Way, WaySender<PublicationLog> {
       own: this.log,
       replica: (publisher, pattern, logId) =>
         components.streamed(publisher, pattern, logId) ?? this.client.replica(publisher, pattern),
-      send: (peer, kind, body) => (peer === self ? this.#here(kind, body) : outbound.offer(peer, kind, body)),
+      send: (peer, kind, body) => (peer === self ? this.#deliverLocally(kind, body) : outbound.offer(peer, kind, body)),
       unreadable: (peer, error) =>
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
       missed: (peer, reader, reason, messages) => {
@@ -130,7 +130,7 @@ export class LogWay implements Way, WaySender<PublicationLog> {
   }
 
   /** Delivers a frame to this node asynchronously, as a link would. */
-  #here(kind: number, body: Uint8Array): boolean {
+  #deliverLocally(kind: number, body: Uint8Array): boolean {
     this.#c.clock.endOfIteration(() => this.#entries(this.#c.self, kind, body))
     return true
   }

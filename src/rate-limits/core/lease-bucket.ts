@@ -264,11 +264,11 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   #asked(from: string, ask: Ask, now: number, sink: Sink<LeaseEffect>): void {
     const until = from === this.#options.self ? Number.POSITIVE_INFINITY : now + TERM
     const granted = this.#asks.add(from, ask, until)
-    if (granted !== undefined) this.#give(granted, now, sink)
+    if (granted !== undefined) this.#sendGrant(granted, now, sink)
     else this.#serve(ask.key, now, sink)
   }
 
-  #give({ to, ask, tokens, remaining }: Granted, now: number, sink: Sink<LeaseEffect>): void {
+  #sendGrant({ to, ask, tokens, remaining }: Granted, now: number, sink: Sink<LeaseEffect>): void {
     const { id, key, stamp } = ask
     const message: Grant = { kind: 'grant', id, key, stamp, tokens, remaining }
     if (to === this.#options.self) this.#granted(to, message, now, sink)
@@ -276,7 +276,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   }
 
   #serve(key: string, now: number, sink: Sink<LeaseEffect>): void {
-    for (const granted of this.#asks.serve(key, now)) this.#give(granted, now, sink)
+    for (const granted of this.#asks.serve(key, now)) this.#sendGrant(granted, now, sink)
     // A wait of 0 means that the key limit is blocking the request, so poll instead.
     this.#wake(now + (this.#asks.wait(key) || RETRY))
   }

@@ -53,7 +53,7 @@ export class FailureStreak<Worker> {
   #probes = 0
   #probeBeganAt = Number.NEGATIVE_INFINITY
   #nextProbeAt = 0
-  #patience = EVIDENCE_MS
+  #probeWaitMs = EVIDENCE_MS
   #followers = 0
   #lentRetries = 0
   /** The number of the last probe of each origin. */
@@ -78,7 +78,7 @@ export class FailureStreak<Worker> {
     if (began < this.#probeBeganAt) return
     this.probed.add(worker)
     if (pool.every((one) => this.probed.has(one))) this.probed.clear()
-    this.#patience = Math.max(EVIDENCE_MS, 2 * (now - began))
+    this.#probeWaitMs = Math.max(EVIDENCE_MS, 2 * (now - began))
     this.probeEnded(began, now)
   }
 
@@ -134,7 +134,7 @@ export class FailureStreak<Worker> {
     this.#lastProbes.touch(best.origin, ++this.#probes)
     this.#runningSince = Math.min(this.#runningSince, now)
     this.#probeBeganAt = now
-    this.#nextProbeAt = now + this.#patience
+    this.#nextProbeAt = now + this.#probeWaitMs
     return best.item
   }
 }

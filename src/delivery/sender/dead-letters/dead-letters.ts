@@ -170,7 +170,7 @@ export class DeadLetterQueue implements DeadLetters {
         const refused = record !== '' && (cause as MeshError).code === 'ERR_STORAGE'
         const closed = refused && (cause as MeshError).details?.['reason'] === 'closed'
         if (!refused || closed) {
-          this.#unkept(letter, cause)
+          this.#reportStoreFailure(letter, cause)
           return !closed
         }
         await sleep(this.#components.clock, Math.min(RETRY_MAX, RETRY_BASE * tries))
@@ -204,7 +204,7 @@ export class DeadLetterQueue implements DeadLetters {
       const head = { ...letter, id: `${pipeline}/${draft.idText}`, peer: '', number: 0 }
       await this.#add({ ...head, pipeline: [pipeline, stage, sequence] }, draft, undefined, [])
     } catch (cause) {
-      this.#unkept(letter, cause)
+      this.#reportStoreFailure(letter, cause)
     }
   }
 
@@ -215,7 +215,7 @@ export class DeadLetterQueue implements DeadLetters {
       const head = { ...letter, id: message.id, peer: '', number: 0, topic: message.routing!.topic }
       await this.#add(head, Draft.of(message.outgoing()), undefined, [])
     } catch (cause) {
-      this.#unkept(letter, cause)
+      this.#reportStoreFailure(letter, cause)
     }
   }
 
@@ -250,7 +250,10 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   /** Reports a dead letter that could not be stored. Any outbox record remains. */
-  #unkept({ agent, code, attempts }: { agent: string; code: string; attempts: number }, cause: unknown): void {
+  #reportStoreFailure(
+    { agent, code, attempts }: { agent: string; code: string; attempts: number },
+    cause: unknown
+  ): void {
     const message = `not kept: ${reasonOf(cause)}`
     this.#components.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
   }

@@ -41,7 +41,7 @@ export class RemoteTask {
   readonly #client: RemoteClient
   readonly #options: FollowOptions
   /** Aborted when the wait for an authorization is over. */
-  readonly #patience = new AbortController()
+  readonly #authorizationWait = new AbortController()
   readonly #signal: AbortSignal
   #timer: Timer | undefined
   #snapshot: Task | undefined
@@ -49,7 +49,7 @@ export class RemoteTask {
   constructor(client: RemoteClient, options: FollowOptions) {
     this.#client = client
     this.#options = options
-    this.#signal = AbortSignal.any([options.signal, this.#patience.signal])
+    this.#signal = AbortSignal.any([options.signal, this.#authorizationWait.signal])
   }
 
   /** The error that the task's status stands for. Undefined if the task has completed. */
@@ -78,7 +78,7 @@ export class RemoteTask {
   }
 
   get #isOpen(): boolean {
-    return this.#isWorking || (needsAuthorization(this.task.status) && !this.#patience.signal.aborted)
+    return this.#isWorking || (needsAuthorization(this.task.status) && !this.#authorizationWait.signal.aborted)
   }
 
   /** Reads a task that may have continued by itself. Undefined if the agent does not answer. */
@@ -226,8 +226,8 @@ export class RemoteTask {
     if (!needsAuthorization(status)) this.#timer?.cancel()
     if (!needsAuthorization(status) || waited) return
     const wait = this.#options.authorizationWait()
-    if (wait > 0) this.#timer = this.#options.clock.after(wait, () => this.#patience.abort())
-    else this.#patience.abort()
+    if (wait > 0) this.#timer = this.#options.clock.after(wait, () => this.#authorizationWait.abort())
+    else this.#authorizationWait.abort()
   }
 }
 

@@ -97,7 +97,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
         this.#gossip(input.from, input.id, input.hops, input.payload)
         break
       case 'have':
-        this.#have(input.from, input.items)
+        this.#onIHave(input.from, input.items)
         break
       case 'graft':
         this.#grafted(input.from, input.id)
@@ -158,7 +158,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     this.#sink.push({ kind: 'prune', to: from })
   }
 
-  #have(from: string, items: readonly Announcement[]): void {
+  #onIHave(from: string, items: readonly Announcement[]): void {
     const due = this.#now + this.#options.missingTimeout
     let missing = false
     for (const item of items) {

@@ -77,7 +77,7 @@ export class SharedQueue {
   readonly #replies: MemoryShare
   readonly #drops = new Map<QueueDropReason, number>()
   /** The part of the window's `missed` that is in the outboxes. */
-  #told = 0
+  #reportedMissed = 0
   #serial = 0
   /** Monotonic ms. */
   #activeAt: number
@@ -155,24 +155,24 @@ export class SharedQueue {
     if (number !== outbox.calls || this.#outboxes.get(member) !== outbox)
       return { ...reply, serial: call.serial, assignments: [] }
     const serial = ++outbox.serial
-    const messages = this.#hasGapFor(outbox) ? this.#window.missed - this.#told : 0
+    const messages = this.#hasGapFor(outbox) ? this.#window.missed - this.#reportedMissed : 0
     if (messages > 0) outbox.gap = { serial, messages }
-    this.#told += messages
+    this.#reportedMissed += messages
     const gap = messages > 0 ? { reason: this.#window.gapReason, messages } : undefined
     return (outbox.last = { ...reply, serial, assignments: outbox.assignments.splice(0), gap, readsAdvice: true })
   }
 
   #hasGapFor({ acknowledges, gap }: Outbox): boolean {
-    return acknowledges && gap === undefined && this.#window.missed > this.#told
+    return acknowledges && gap === undefined && this.#window.missed > this.#reportedMissed
   }
 
   /** A gap that was not seen goes to another member. */
   #endGap(outbox: Outbox | undefined, isSeen: boolean): void {
     if (outbox?.gap === undefined) return
-    this.#told -= outbox.gap.messages
+    this.#reportedMissed -= outbox.gap.messages
     if (isSeen) this.#window.missed -= outbox.gap.messages
     outbox.gap = undefined
-    if (this.#window.missed > this.#told) this.#pulls.wake()
+    if (this.#window.missed > this.#reportedMissed) this.#pulls.wake()
   }
 
   #join(peer: string, { member, acknowledges, serial }: Extract<Call, { op: 'pull' }>): Outbox {
