@@ -405,17 +405,20 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
           `The output of task "${this.id}" exceeds its limit of ${formatSize(MAX_PROGRESS_BYTES)}.`
         )
       const labelled = this.isTurn ? part : (this.steps?.label(part) ?? part)
-      if (!this.#isReplaying) this.#pushPart(labelled)
+      if (!this.#isReplayed(labelled)) this.#pushPart(labelled)
     } catch (error) {
       if (this.isTurn) throw error
       this.dropPart(this.firstPart + this.parts.length, error)
     }
   }
 
-  /** Whether the handler is repeating code whose progress is stored. */
-  get #isReplaying(): boolean {
+  /** Whether the handler is repeating code that has stored this part before. */
+  #isReplayed({ step }: Part): boolean {
     if (this.isUndo) return this.isOnlyReplayed
-    return this.#continues && (!this.#isResumed || this.remote !== undefined) && this.steps?.hasAdvanced !== true
+    const isCatchingUp =
+      this.#continues && (!this.#isResumed || this.remote !== undefined) && this.steps?.hasAdvanced !== true
+    // A deployment may have added a step before the wait.
+    return isCatchingUp && (step === undefined || this.steps!.store.mayHaveParkedIn(step))
   }
 
   repeatPart(part: Part): void {

@@ -96,6 +96,16 @@ export class StepStore {
     return this.#steps.slice(position + 1).some((later) => later?.name.startsWith(`${name}/`))
   }
 
+  /**
+   * Whether the job may have parked within this unfinished step. A wait for a quota stores nothing, so without an open
+   * sleep or `waitFor()` that can be any step.
+   */
+  mayHaveParkedIn(name: string): boolean {
+    if (this.#timers.keys().every((key) => this.#outcomes.has(key))) return true
+    const prefix = `${name}/`.slice(0, SHOWN_CHARS)
+    return this.#steps.some((nested) => nested?.name.startsWith(prefix))
+  }
+
   timerOf(key: string): KnownStep | undefined {
     return this.#timers.get(key)
   }

@@ -131,6 +131,18 @@ describe('ctx.sleep()', () => {
     assert.deepEqual(progressOf(await collect(kit.jobs.watch('worker', 'job'))), ['asked'])
   })
 
+  it('keeps the progress of a step that a deployment has added before it', async () => {
+    await using kit = await waitsMesh()
+    const handlerWith = (names: string[]) => async (ctx) => {
+      for (const name of names) await ctx.step(name, () => ctx.progress(name))
+      await ctx.sleep('nap', 5_000)
+    }
+    await kit.start(handlerWith(['draft']))
+    await kit.parked()
+    await kit.deploy(handlerWith(['draft', 'polish']))
+    assert.deepEqual(progressOf(await collect(kit.jobs.watch('worker', 'job'))), ['draft', 'polish'])
+  })
+
   it('just sleeps outside a job, where waitFor() fails', async () => {
     await using mesh = await createMesh({ nodes: 1 })
     const nap = (_, ctx) => ctx.sleep('nap', 2_000).then(() => ctx.waitFor('go'))
