@@ -149,9 +149,13 @@ def _handler_work(attempt: Attempt, handler: Handler, job: Any) -> Work:
             return _stream(attempt, result)
         if not inspect.isgenerator(result):
             return result
-        for index, part in enumerate(result):
+        for index in itertools.count():
+            try:
+                part = next(result)
+            except StopIteration as end:
+                # The reader of a stream would get the value as one more part.
+                return end.value if attempt.pulled["kind"] == "message" else None
             _wait_in_thread(attempt, _send_part(attempt, index, part))
-        return None
 
     return work, lambda result: plain_member(result, "result")
 

@@ -8,7 +8,7 @@ import queue
 import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
 
 from ._attempt import Attempt, Call, Event, Frame, Interrupted, Misuse
@@ -16,9 +16,10 @@ from ._awaited import Done, MustAwait
 from ._channel import data_in, log
 from ._data import from_plain
 from ._frames import plain_member, run_in_thread, step_value, step_work
-from ._http import ChildOptions, Duration, milliseconds, query_of
+from ._http import ChildOptions, Duration, check_options, milliseconds, query_of
 from ._inputs import digest_of_inputs
 from ._loop import has_random_start
+from .errors import MeshError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -37,6 +38,21 @@ _UNORDERED: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("phoen
 class Notification(Generic[T]):
     name: str
     data: T
+
+
+def _checks_arguments(method: F) -> F:
+    """Turns the error for an invalid argument into a Misuse with the same code."""
+
+    @functools.wraps(method)
+    def call(*args: Any, **options: Any) -> Any:
+        try:
+            return method(*args, **options)
+        except MeshError as error:
+            misuse = Misuse(error.message)
+            misuse.code, misuse.args = error.code, error.args
+            raise misuse from None
+
+    return cast(F, call)
 
 
 class _JobBase:
@@ -64,6 +80,7 @@ class _JobBase:
         """Set once the result of the current step or handler is no longer wanted. Only a thread needs to check it."""
         return self._frame.cancelled
 
+    @_checks_arguments
     def progress(self, value: Any) -> Done:
         """Stores a value that the job's followers get. It does not wait."""
         self._send({"op": "progress"}, plain_member(value, "progress"))
@@ -82,10 +99,12 @@ class _JobBase:
         """Restarts the worker's `max_duration`."""
         self._send({"op": "working"})
 
+    @_checks_arguments
     def postpone(self, delay: Duration) -> NoReturn:
         """Ends the attempt. The job runs again after the delay, without using a retry."""
         self._end({"op": "postpone", "ms": milliseconds(delay, "`delay`")})
 
+    @_checks_arguments
     def nak(self, delay: Duration | None = None) -> NoReturn:
         """Ends the attempt, and uses a retry."""
         self._end({"op": "nak", "ms": None if delay is None else milliseconds(delay, "`delay`")})
@@ -112,6 +131,7 @@ class _JobBase:
         log.error("Job %r has failed. %s", self.id, problem)
         self.term(problem)
 
+    @_checks_arguments
     def _step(self, name: str, function: Any, retries: int, timeout: Any, uses: Any, undo: Any) -> Call:
         if not callable(function):
             if inspect.iscoroutine(function):
@@ -126,13 +146,17 @@ class _JobBase:
         members["inputs"] = digest_of_inputs(function)
         return self._call(name, members, function=function, undo=undo)
 
+    @_checks_arguments
     def _child(self, name: str, agent: str, data: Any, timeout: Duration | None, options: Event) -> Call:
+        check_options("child", options, ChildOptions)
         members = {"op": "child", "name": name, "agent": agent, "query": query_of(options), **_timeout(timeout)}
         return self._call(name, members, data=plain_member(data, "data"))
 
+    @_checks_arguments
     def _sleep(self, name: str, time: Duration | datetime) -> Call:
         return self._call(name, {"op": "sleep", "name": name, **_time(time)})
 
+    @_checks_arguments
     def _wait(self, names: str | Sequence[str], timeout: Duration | datetime | None) -> Call:
         listed = [names] if isinstance(names, str) else list(names)
         members = {"op": "wait", "names": listed, **({} if timeout is None else _time(timeout))}
@@ -359,7 +383,9 @@ def _timeout(timeout: Duration | None) -> Event:
 
 def _time(time: Duration | datetime) -> Event:
     if not isinstance(time, datetime):
-        return {"ms": milliseconds(time)}
+        # A replay may compute a negative duration from a deadline that has passed.
+        seconds = time.total_seconds() if isinstance(time, timedelta) else time
+        return {"ms": 0 if isinstance(seconds, int | float) and seconds < 0 else milliseconds(time)}
     if time.utcoffset() is None:
         raise Misuse("A deadline needs a time zone, as in datetime.now(timezone.utc).")
     return {"until": max(0, round(time.timestamp() * 1000))}

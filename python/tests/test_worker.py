@@ -4,6 +4,7 @@ import asyncio
 import threading
 import time
 from collections import Counter
+from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
@@ -243,6 +244,40 @@ def test_a_wrong_use_of_the_job_is_paid_for_once(pool: Pool) -> None:
     pool.start(lambda _, job: job.step("ask", lambda: job.used(100)))
     record = pool.finished(pool.submit())
     assert (record["attempts"], record["error"]["code"]) == (1, "ERR_CONFIG")
+
+
+@pytest.mark.parametrize(
+    ("mistake", "code"),
+    [
+        (lambda job: job.progress(object()), "ERR_UNREPRESENTABLE"),
+        (lambda job: job.child("mail", "mailer", object()), "ERR_UNREPRESENTABLE"),
+        (lambda job: job.child("mail", "mailer", id="mail-7"), "ERR_CONFIG"),
+        (lambda job: job.step("inner", list, timeout="1"), "ERR_CONFIG"),
+        (lambda job: job.sleep("rest", "3d"), "ERR_CONFIG"),
+        (lambda job: job.wait_for("approve", "3d"), "ERR_CONFIG"),
+        (lambda job: job.postpone(-1), "ERR_CONFIG"),
+        (lambda job: job.nak(-1), "ERR_CONFIG"),
+    ],
+)
+def test_an_invalid_argument_is_paid_for_once(pool: Pool, mistake: Callable[[Job], Any], code: str) -> None:
+    pool.start(lambda _, job: job.step("ask", lambda: mistake(job)))
+    record = pool.finished(pool.submit())
+    assert (record["attempts"], record["error"]["code"]) == (1, code)
+
+
+def test_a_wait_takes_the_time_until_a_deadline_that_has_passed(pool: Pool) -> None:
+    pool.start(lambda _, job: [job.sleep("rest", -1.5), job.wait_for("approve", timedelta(days=-1))])
+    assert pool.result(pool.submit()) == [None, None]
+
+
+def test_a_generator_returns_the_result_of_its_job(pool: Pool) -> None:
+    def handler(_: None, job: Job) -> Generator[str, None, str]:
+        yield "half"
+        return "whole"
+
+    pool.start(handler)
+    id = pool.submit()
+    assert (pool.progress(id), pool.result(id)) == (["half"], "whole")
 
 
 def test_a_thread_pool_within_a_step_gets_its_own_values_in_a_retry(pool: Pool) -> None:
