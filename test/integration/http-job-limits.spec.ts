@@ -75,6 +75,12 @@ describe('tenants, limits and budgets over HTTP', function () {
     for (const changed of [true, false]) assert.deepEqual(await admin('DELETE', selector), { status: 200, changed })
   })
 
+  it('counts tenants for every caller in a mesh without rules', async () => {
+    await submit('a', '&tenant=acme')
+    const tenants = [{ tenant: 'acme', waiting: 1, running: 0 }]
+    assert.partialDeepStrictEqual(await ask('GET', 'counts'), { counts: [{ agent, tenants }] })
+  })
+
   it('refuses bad input', async () => {
     for (const query of ['concurrency=1', 'agent=a', 'agent=a&rate=-1', 'agent=a&rate=1&tenant=', 'agent=a&limit=1'])
       assert.equal((await ask('PUT', `limits?${query}`)).status, 400, query)

@@ -270,7 +270,9 @@ export class Queries {
       if (paused > 0) sums.paused = (sums.paused ?? 0) + paused
       byAgent.set(agent, sums)
     }
-    const tenants = rights?.allowsAll === false ? undefined : tenantsByAgent(this.#components)
+    // Without rules, an outside caller may read every job except the turns of other callers.
+    const hidesTenants = rights?.allowsAll === false && this.#components.access.hasRules
+    const tenants = hidesTenants ? undefined : tenantsByAgent(this.#components)
     const all = Array.from(byAgent, ([agent, sums]) => ({
       agent,
       ...sums,
