@@ -48,6 +48,15 @@ groups:
           summary: Agent {{ $labels.agent }} on {{ $labels.instance }} has work but started none for 30 minutes.
           description: A handler may be waiting for something that never completes.
 
+      # The rule above needs a running worker. The window bridges a change of leader.
+      - alert: PhoenixJobsWithoutWorker
+        expr: max by (job, agent) (max_over_time(phoenix_jobs_waiting{reason=~"no-worker|no-handler|unreachable"}[2m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Jobs of agent {{ $labels.agent }} have waited for 30 minutes without a worker that can run them.
+          description: Start its workers, and check that they have a handler for each type in `phoenix jobs list`.
+
       - alert: PhoenixOutboxGrowing
         expr: min_over_time(phoenix_outbox_messages[15m]) > 1000 and deriv(phoenix_outbox_messages[15m]) > 0
         for: 15m

@@ -18,6 +18,10 @@ const INCIDENTS: Record<string, Record<string, string>> = {
   PhoenixNodeOverloaded: { phoenix_overload_level: '2x45' },
   PhoenixAgentFailing: { phoenix_agent_failures_total: '0+5x45' },
   PhoenixAgentStalled: { phoenix_agent_handled_total: '7x45', phoenix_agent_failures_total: '0x45' },
+  PhoenixJobsWithoutWorker: {
+    'phoenix_jobs_waiting{reason="no-worker",instance="former"}': '3x38 stale',
+    'phoenix_jobs_waiting{reason="no-worker",instance="leader"}': '_x40 3x5'
+  },
   PhoenixOutboxGrowing: { phoenix_outbox_messages: '2000+10x45' },
   PhoenixDeadLetters: { phoenix_dead_letters: '1x45' },
   PhoenixJobsFailing: { 'phoenix_replicated_jobs{state="failed"}': '2x40 3x4' },
@@ -44,6 +48,7 @@ const HEALTHY = {
   phoenix_agent_pending: '3x45',
   phoenix_agent_handled_total: '0+20x45',
   phoenix_agent_failures_total: '0+1x45',
+  'phoenix_jobs_waiting{reason="busy"}': '50x45',
   phoenix_outbox_messages: '2000x45',
   phoenix_dead_letters: '0x45',
   'phoenix_replicated_jobs{state="failed"}': '2x45',
