@@ -257,6 +257,8 @@ export interface RunSlot {
   readonly maxDuration: number | undefined
   readonly retries: RetryOptions | undefined
   readonly isReleased: boolean
+  /** When the run last stored a step or took its slot back, in monotonic ms. */
+  readonly advancedAt: number | undefined
   /** Lets another job use the slot, and suspends `maxDuration`. */
   release(): void
   /** Resolves once the run has its slot again. Undefined if it has it now. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Mesh } from '../../src/dashboard/web/model/mesh.ts'
 import { problemsOf } from '../../src/dashboard/web/model/problems.ts'
-import type { MeshObserver } from '../../src/index.ts'
+import type { MeshObserver, Receiver } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 
 const never = () => new Promise<never>(() => {})
@@ -36,6 +36,28 @@ describe('"Needs attention"', () => {
     assert.deepEqual(
       observer.snapshot().agents.map(({ name, oldest, overdue }) => `${name} ${Math.round(oldest / 1_000)} ${overdue}`),
       ['caller 0 0', 'hung 305 1', 'quick 305 1', 'slow 305 0']
+    )
+  })
+
+  it('does not report a job that stores steps or awaits a child as stuck [slow]', async () => {
+    await using mesh = await createMesh({ nodes: [{ controlPlane: { expect: 1 } }], disks: true })
+    const node = mesh.nodes[0]!
+    const handlers: Record<string, Receiver> = {
+      parent: (_, ctx) => ctx.child('later', 'hung', 0, { type: 'run', delay: 3_600_000 }),
+      hung: (_, ctx) => ctx.step('first', ignore).then(never),
+      async steady(_, ctx) {
+        for (;;) await ctx.step('think', () => mesh.sleep(50_000))
+      }
+    }
+    for (const [name, run] of Object.entries(handlers)) {
+      const agent = await node.agent(name, { receive: { run }, handle: { ask: run } })
+      for (const type of ['run', 'ask']) await agent.send(name, 0, { type, durable: 'replicated' })
+    }
+    await mesh.advance(310_000)
+    await using observer = await node.observe()
+    assert.deepEqual(
+      observer.snapshot().agents.map(({ name, overdue }) => `${name} ${overdue}`),
+      ['hung 2', 'parent 0', 'steady 0']
     )
   })
 

@@ -78,10 +78,11 @@ export class ActiveHandlers {
   }
 
   /** The handlers that have not returned. Streams are left out, because they may be endless. */
-  *runs(): Iterable<{ owner: RunOwner; startedAt: number }> {
-    for (const { owner, startedAt } of this.#contexts.values()) yield { owner: owner!, startedAt: startedAt! }
+  *runs(): Iterable<{ owner: RunOwner; startedAt: number; job: JobOutput | undefined }> {
+    for (const { owner, startedAt, inbound } of this.#contexts.values())
+      yield { owner: owner!, startedAt: startedAt!, job: inbound.job }
     for (const { owner, startedAt, phase, call } of this.calls.values()) {
-      if (phase === 'handler' && call.streamed !== true) yield { owner, startedAt: startedAt! }
+      if (phase === 'handler' && call.streamed !== true) yield { owner, startedAt: startedAt!, job: call.job }
     }
   }
 

@@ -373,7 +373,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   /** Gives a replicated job its slot. */
   protected lend(job: JobOutput, run: SlotRun): Slot {
     if (this.#leaving) job.leave()
-    return (job.slot = new Slot(this, run))
+    return (job.slot = new Slot(this.#host.clock, this, run))
   }
 
   /** An external slot is taken by the call of the handler, so that call cannot wait. */

@@ -67,12 +67,15 @@ export interface SlotRun {
 /** Invariant: the run counts in `queue.running` unless `isReleased`. It must be closed before it ends. */
 export class Slot implements RunSlot {
   isReleased = false
+  advancedAt: number | undefined
+  readonly #clock: Clock
   readonly #queue: SlotQueue
   readonly #run: SlotRun
   #taken: PromiseWithResolvers<void> | undefined
   #isClosed = false
 
-  constructor(queue: SlotQueue, run: SlotRun) {
+  constructor(clock: Clock, queue: SlotQueue, run: SlotRun) {
+    this.#clock = clock
     this.#queue = queue
     this.#run = run
   }
@@ -103,6 +106,7 @@ export class Slot implements RunSlot {
 
   take(): void {
     this.isReleased = false
+    this.advancedAt = this.#clock.monotonic()
     this.#queue.running++
     this.#queue.returning.delete(this)
     if (!this.#isClosed) this.#run.renew()
@@ -116,6 +120,7 @@ export class Slot implements RunSlot {
   }
 
   advanced(isChild: boolean): void {
+    this.advancedAt = this.#clock.monotonic()
     if ((isChild || this.maxDuration === undefined) && !this.#isClosed) this.#run.renew()
   }
 

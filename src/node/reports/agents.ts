@@ -37,10 +37,11 @@ export function measureAgents(
     const queued = pending - running
     let [oldest, overdue] = [0, 0]
     const longest = runs.has(name) ? recent.longest : 0
-    for (const { owner, startedAt } of runs.get(name) ?? []) {
-      const age = Math.round(now - startedAt)
-      oldest = Math.max(oldest, age)
-      if (age > overdueAfter(owner.prefetch.meanRunMs, longest)) overdue++
+    for (const { owner, startedAt, job } of runs.get(name) ?? []) {
+      // A job that only waits does not count as running, and one that keeps storing steps is not stuck.
+      if (job?.slot?.isReleased) continue
+      oldest = Math.max(oldest, Math.round(now - startedAt))
+      if (now - (job?.slot?.advancedAt ?? startedAt) > overdueAfter(owner.prefetch.meanRunMs, longest)) overdue++
     }
     const jobs = { running, queued, oldest, overdue }
     agents.push({ name, instances: instances.length, ...jobs, rate, failureRate, handled, failed, recent })
