@@ -34,6 +34,22 @@ describe('the ttl', () => {
     assert.deepEqual(await secondsToExpiry(true), { postponement: 0, retry: 0, sleep: 5 })
   })
 
+  it('drops a postponed publication without a dead letter', async () => {
+    await using kit = await modelMesh()
+    const reader = await kit.workers[0]!.agent('reader')
+    const runs: unknown[] = []
+    for (const queue of [undefined, 'readers'])
+      await reader.subscribe('news', (_, ctx) => runs.push(queue) && ctx.postpone(2_000), {
+        delivery: 'at-least-once',
+        queue
+      })
+    await kit.mesh.advance(500)
+    await kit.front.publish('news', null, { delivery: 'at-least-once', ttl: 1_000 })
+    await kit.mesh.advance(5_000)
+    assert.deepEqual(runs.sort(), ['readers', undefined])
+    for (const node of kit.mesh.nodes) assert.deepEqual(await Array.fromAsync(node.deadLetters.list()), [])
+  })
+
   it('counts from the end of a delay, and lets a running job finish', async () => {
     await using kit = await modelMesh()
     await kit.serve(({ id }) => kit.mesh.sleep(id === 'job' ? 2_000 : 0), { concurrency: 2 })
