@@ -88,10 +88,14 @@ function formation(nodes: readonly AnnouncedNode[]): Diagnosis {
     return { reason: 'mismatch', message }
   }
   const missing = expect - candidates.length
+  const progress =
+    candidates.length === 1
+      ? 'This is normal at a first start. If it lasts, check that the founder can write to disk.'
+      : 'They are agreeing on the founder list. If this lasts, check that they reach each other and can write to disk.'
   const advice =
     missing > 0
       ? `Start ${missing} more with a dataDir and controlPlane: { expect: ${expect} }, and check that they join this mesh.`
-      : 'They are agreeing on the founder list. If this lasts, check that they reach each other and can write to disk.'
+      : progress
   const seen = `${Math.min(candidates.length, expect)} of ${expect} founders seen`
   return { reason: 'forming', message: `The control plane has not formed yet: ${seen}. ${advice}` }
 }

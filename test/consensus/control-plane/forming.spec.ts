@@ -55,6 +55,13 @@ describe('controlPlane.expect', () => {
     assert.equal(cluster.leader!.events.at(-1)!.phase, 'voter')
   })
 
+  it('does not tell a lone founder to reach other founders', async () => {
+    await using cluster = new Cluster()
+    const { events } = await cluster.start('a', { controlPlane: { expect: 1 } })
+    await cluster.until('the first event', () => events.length > 0)
+    assert.match(events[0]!.message, /1 of 1 founders seen. This is normal at a first start/)
+  })
+
   it('explains a missing, forming, disagreeing and leaderless control plane', async () => {
     await using cluster = new Cluster()
     const { locator } = await cluster.start('client', CLIENT)
