@@ -53,6 +53,13 @@ describe('CLI settings', () => {
     await assert.rejects(readSettings({ data: false, expectVoters: '3' }, {}), /needs a dataDir/)
   })
 
+  it('leaves out the agents module of every source with --no-agents', async () => {
+    const args = ['start', '--print-config', '--json', '--config', await file('agents: ./a.mjs')]
+    assert.equal(JSON.parse((await within(args)).stdout).agents.value, './a.mjs')
+    const { stdout } = await within([...args, '--no-agents'], { PHOENIX_AGENTS: './b.mjs' })
+    assert.deepEqual(JSON.parse(stdout).agents, { source: '--no-agents' })
+  })
+
   it('preserves dots in keys such as peer addresses', async () => {
     const [far, shop] = ['https://127.0.0.1:8443', 'shop@127.0.0.1']
     const token = 'sixteen-characters'

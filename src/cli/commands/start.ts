@@ -67,6 +67,7 @@ export function withNodeFlags(command: Command): Command {
     .option('--region <region>', "the node's region")
     .option('--zone <zone>', "the node's zone within its region")
     .option('--agents <module>', 'a TypeScript or JavaScript module that exports agents by name')
+    .option('--no-agents', 'load no agents module, even if the settings name one')
     .option('--expect-voters <count>', 'form the control plane with this many nodes, or stand by for it')
     .option('--voter <peerId>', 'a voter of the control plane, the same list on every node; repeatable', collect)
     .option('--config <file>', 'a YAML or JSON settings file (./phoenix.yaml if it exists)')

@@ -14,7 +14,8 @@ export interface NodeFlags {
   name?: string
   region?: string
   zone?: string
-  agents?: string
+  /** False for `--no-agents`. */
+  agents?: string | false
   voter?: string[]
   expectVoters?: string
   debug?: boolean
@@ -29,6 +30,9 @@ const NAMES: Record<string, string> = {
   'controlPlane.voters': '--voter',
   'controlPlane.expect': '--expect-voters'
 }
+
+/** Flags that unset a setting. */
+const NEGATIONS: Record<string, string> = { dataDir: '--no-data', agents: '--no-agents' }
 
 export function flagLayer(flags: NodeFlags): Layer {
   const { listen, announce, bootstrap, data, name, region, zone, agents, voter, debug, logLevel } = flags
@@ -46,11 +50,12 @@ export function flagLayer(flags: NodeFlags): Layer {
     'controlPlane.expect': flags.expectVoters
   }
   const settings = new Map<string, unknown>(Object.entries(given).filter(([, value]) => value !== undefined))
-  // The key stays in the layer, so that it overrides the folder of a variable, the file or the default.
-  if (data === false) settings.set('dataDir', undefined)
+  const negated = Object.keys(NEGATIONS).filter((key) => settings.get(key) === false)
+  // The key stays in the layer, so that it overrides a variable, the file or the default.
+  for (const key of negated) settings.set(key, undefined)
   if (bootstrap !== undefined) settings.set('bootstrap', addressesOrFile(bootstrap))
   if (flags.http !== undefined) settings.set('transports.http2.listen', flags.http)
-  return { settings, source: (key) => (key === 'dataDir' && data === false ? '--no-data' : (NAMES[key] ?? `--${key}`)) }
+  return { settings, source: (key) => (negated.includes(key) ? NEGATIONS : NAMES)[key] ?? `--${key}` }
 }
 
 /** Unlike the library, the CLI has a default data folder, so that other commands can find the node. */

@@ -115,7 +115,7 @@ function resolve(options: NodeOptions, given: Map<string, { source: string }>): 
 }
 
 function agentsPath(given: { value: unknown; source: string } | undefined): string | undefined {
-  if (given === undefined) return undefined
+  if (given?.value === undefined) return undefined
   if (typeof given.value === 'string' && given.value !== '') return given.value
   const message = `agents must be the path of a module (from ${given.source})`
   throw new MeshError('ERR_CONFIG', message, { details: { key: 'agents', source: given.source } })
