@@ -53,9 +53,12 @@ export class Terminal implements AsyncDisposable {
     this.#shell.stdin!.write(`${command}\n`)
   }
 
+  hasPrinted(line: string, from = 0): boolean {
+    return new RegExp(`^${line.split('…').map(literal).join('.*')}$`, 'm').test(this.#screen.slice(from))
+  }
+
   async prints(line: string, from = 0): Promise<void> {
-    const pattern = new RegExp(`^${line.split('…').map(literal).join('.*')}$`, 'm')
-    const shown = () => pattern.test(this.#screen.slice(from))
+    const shown = () => this.hasPrinted(line, from)
     await until(`the line ${line}`, shown, 60_000).catch((error: Error) => {
       throw new Error(`${error.message}; there was:\n${this.#screen.slice(from)}`)
     })

@@ -30,7 +30,7 @@ import {
   withAi
 } from './programs.ts'
 import { env, install, run, runIn, writeFiles } from './run.ts'
-import { followTutorial } from './tutorial.ts'
+import { followFirstMesh, followGettingStarted, type Project } from './tutorial.ts'
 
 const root = join(import.meta.dirname, '..', '..')
 /** The tools of an application. They are installed beside the project, so that its size stays that of the package. */
@@ -398,15 +398,27 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     assert.equal(await node('five-lines.js'), 'hello world')
   })
 
-  needs('bash').it('runs the tutorial in a CommonJS project, on the oldest Node.js', async () => {
-    // Node.js and npx find the package in the parent folder.
-    const folder = join(project, 'tutorial')
+  /** Creates a CommonJS project for the oldest Node.js. Node.js and npx find the package in the parent folder. */
+  async function tutorialProject(name: string): Promise<Project> {
+    const folder = join(project, name)
     await mkdir(folder)
     await writeFile(join(folder, 'package.json'), '{ "type": "commonjs" }')
     const own = Object.entries(env).filter(([name]) => !/^(npm_|PHOENIX_)/i.test(name))
     const PATH = `${dirname(oldestNode())}${delimiter}${process.env.PATH}`
     // Without a terminal to ask on, npx would otherwise download a command that it does not find.
-    await followTutorial(folder, { ...Object.fromEntries(own), PATH, npm_config_yes: 'false' })
+    return { folder, env: { ...Object.fromEntries(own), PATH, npm_config_yes: 'false' } }
+  }
+
+  needs('bash').it('runs both tutorials in one CommonJS project, on the oldest Node.js', async () => {
+    const tutorial = await tutorialProject('tutorial')
+    await followGettingStarted(tutorial)
+    await followFirstMesh(tutorial)
+  })
+
+  needs('bash').it('runs the second tutorial directly after phoenix init', async () => {
+    const tutorial = await tutorialProject('first-mesh')
+    await inProject(join(project, 'node_modules', '.bin', 'phoenix'), 'init', tutorial.folder)
+    await followFirstMesh(tutorial)
   })
 
   it('contains the target of every relative link in its Markdown files', async () => {

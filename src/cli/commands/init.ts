@@ -1,50 +1,26 @@
-/** `phoenix init`: writes a starter configuration and agents module. */
+/** `phoenix init`: writes a starter project. */
 
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { MeshError } from '../../../protocols/errors.ts'
+import { shellWord } from '../../base/shell-word.ts'
 import { createFiles } from '../../system/folder.ts'
 import type { Register } from '../cli.ts'
 import { examples, withJson } from '../options.ts'
 import { Output } from '../output.ts'
-
-const CONFIG = `# Settings for \`phoenix start\`. List them all with \`phoenix start --print-config\`.
-agents: ./agents.mjs
-
-# Holds the node's private key and stored messages. Keep it out of version control.
-dataDir: ./data
-
-# To accept other machines, and to join a mesh:
-# listen: [/ip4/0.0.0.0/tcp/4001]
-# bootstrap: [/dns4/first.example/tcp/4001]
-`
-
-const AGENTS = `// Each export is an agent of that name.
-
-/** @type {import('phoenix-mesh').AgentHandlers} */
-export const greeter = {
-  // Answers requests, by type.
-  handle: {
-    greet: ({ data }) => \`hello \${data?.name ?? 'world'}\`,
-    // A generator answers with a stream.
-    async *count({ data }) {
-      for (let i = 1; i <= data; i++) yield i
-    }
-  },
-  // Receives one-way messages.
-  receive: ({ data }) => console.log('received', data)
-}
-`
-
-/** The .mjs extension works whatever the project's module type is. */
-const FILES = { 'phoenix.yaml': CONFIG, 'agents.mjs': AGENTS }
+import { JOB_SCRIPT, OPTIONAL_FILES, REQUIRED_FILES } from '../starter-files.ts'
 
 export const init: Register = (program, cli) => {
-  withJson(program.command('init').description('Write a starter phoenix.yaml and agents module'))
+  withJson(program.command('init').description('Write a starter phoenix.yaml, agents module and job script'))
     .argument('[folder]', 'where to write them', '.')
-    .addHelpText('after', examples('init && phoenix start'))
+    .addHelpText('after', examples(`init && node ${JOB_SCRIPT}`, 'init && phoenix start'))
     .action(async (folder: string, flags: { json?: boolean }) => {
       const files = await writeStarter(folder)
+      const script = join(folder, JOB_SCRIPT)
       const lines = [
-        `Wrote ${files.join(' and ')}. Run these in two terminals${folder === '.' ? '' : `, in ${folder}`}:`,
+        `Wrote ${files.slice(0, -1).join(', ')} and ${files.at(-1)}.`,
+        ...(files.includes(script) ? ['Run a job:', `  node ${shellWord(script)}`] : [`Kept your ${script}.`]),
+        `Start a node and call it from another terminal${folder === '.' ? '' : `, in ${folder}`}:`,
         '  npx phoenix start',
         `  npx phoenix request greeter '{"name":"Ada"}' --type greet`
       ]
@@ -53,8 +29,9 @@ export const init: Register = (program, cli) => {
 }
 
 async function writeStarter(folder: string): Promise<string[]> {
+  const missing = Object.entries(OPTIONAL_FILES).filter(([name]) => !existsSync(join(folder, name)))
   try {
-    return await createFiles(folder, FILES)
+    return await createFiles(folder, { ...REQUIRED_FILES, ...Object.fromEntries(missing) })
   } catch (cause) {
     const { code, path = folder } = cause as NodeJS.ErrnoException
     const problem = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
