@@ -1,5 +1,6 @@
 /** Creates private folders, fills them with new files and syncs them to disk. */
 
+import { existsSync } from 'node:fs'
 import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { syncFile, withFile } from './open-file.ts'
@@ -43,12 +44,20 @@ function syncParent(folder: string): Promise<void> {
   })
 }
 
-/** Writes all of the files or none, and never replaces an existing one. Returns their paths. */
-export async function createFiles(folder: string, files: Record<string, string>): Promise<string[]> {
+/**
+ * Writes all of the files or none, and never replaces an existing one. An `optional` file that exists is skipped.
+ * Returns the written paths.
+ */
+export async function createFiles(
+  folder: string,
+  files: Record<string, string>,
+  optional: Record<string, string> = {}
+): Promise<string[]> {
   await makeFolder(folder)
+  const missing = Object.entries(optional).filter(([name]) => !existsSync(join(folder, name)))
   const written: string[] = []
   try {
-    for (const [name, text] of Object.entries(files)) {
+    for (const [name, text] of [...Object.entries(files), ...missing]) {
       await writeFile(join(folder, name), text, { flag: 'wx' })
       written.push(join(folder, name))
     }

@@ -1,6 +1,5 @@
 /** `phoenix init`: writes a starter project. */
 
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { MeshError } from '../../../protocols/errors.ts'
 import { shellWord } from '../../base/shell-word.ts'
@@ -29,9 +28,8 @@ export const init: Register = (program, cli) => {
 }
 
 async function writeStarter(folder: string): Promise<string[]> {
-  const missing = Object.entries(OPTIONAL_FILES).filter(([name]) => !existsSync(join(folder, name)))
   try {
-    return await createFiles(folder, { ...REQUIRED_FILES, ...Object.fromEntries(missing) })
+    return await createFiles(folder, REQUIRED_FILES, OPTIONAL_FILES)
   } catch (cause) {
     const { code, path = folder } = cause as NodeJS.ErrnoException
     const problem = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
