@@ -23,7 +23,10 @@ export interface JobAttempt {
   readonly attempt: number
   /** The worker's peer ID. */
   readonly worker: string
-  /** Missing if the job succeeded at its first attempt, or if the attempt started during a change of leader. */
+  /**
+   * When the attempt started, or last resumed after a wait. Missing if the job succeeded at its first attempt, or if the
+   * attempt started during a change of leader.
+   */
   readonly startedAt?: number | undefined
   readonly endedAt: number
   /**

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { previewOf } from '../../src/cli/operations/preview.ts'
 import { exampleOf, signatureOf } from '../../src/dashboard/web/model/example.ts'
+import { timelineRows } from '../../src/dashboard/web/model/job-timeline.ts'
 import { shareOf } from '../../src/dashboard/web/model/jobs.ts'
 import { labelPoints, layOut } from '../../src/dashboard/web/model/layout.ts'
 import { amountsText, periodText, usageRows } from '../../src/dashboard/web/model/limits.ts'
@@ -14,6 +16,17 @@ function span(spanId: string, more: Partial<Span> = {}): Span {
 }
 
 describe("the dashboard's page", () => {
+  it('shows a notification without data by its name alone', () => {
+    assert.equal(previewOf({ name: 'approve', data: undefined }, 0, 100).text, '{"name":"approve"}')
+  })
+
+  it('starts an attempt that has resumed after a wait at its first step', () => {
+    const job = { state: 'succeeded', history: [{ attempt: 2, outcome: 'succeeded', startedAt: 900, endedAt: 950 }] }
+    const steps = [1, 2].map((attempt) => ({ name: 'ask', attempt, startedAt: 100 * attempt, endedAt: 250, bytes: 1 }))
+    const [{ kind, start, end }] = timelineRows(job, { steps, children: { jobs: [] } }, 1_000)
+    assert.deepEqual([kind, start, end], ['Attempt', 200, 950])
+  })
+
   it('shows small amounts, unused budgets, and resources named like inherited members', () => {
     assert.equal(
       amountsText({ dollars: 0.1 + 0.2, cents: 2e-5, tokens: 1_234_567 }),

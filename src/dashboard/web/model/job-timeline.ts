@@ -25,7 +25,10 @@ export function timelineRows(job: JobDetails, { steps, children }: JobTimeline, 
   }
   const isOpen = job.state === 'running' || job.waitingFor !== undefined
   const attempts = [...(job.history ?? []), ...(isOpen ? [running] : [])].map((each): TimelineRow => {
-    const start = each.startedAt ?? steps.find(({ attempt }) => attempt === each.attempt)?.startedAt
+    // After a wait, the attempt's own `startedAt` is the time at which it resumed.
+    const firstStep = steps.find(({ attempt }) => attempt === each.attempt)
+    const starts = [each.startedAt, firstStep?.startedAt].filter((time) => time !== undefined)
+    const start = starts.length === 0 ? undefined : Math.min(...starts)
     return { kind: 'Attempt', name: String(each.attempt), outcome: outcomeOf(each), start, end: each.endedAt }
   })
   const parts = [
