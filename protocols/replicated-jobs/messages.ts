@@ -748,6 +748,7 @@ export interface WireRecord extends JobAddress {
   readonly state: WireState
   readonly paused?: true
   readonly poolFailing?: true
+  readonly missing?: 'worker' | 'handler'
   readonly limitedBy?: Selector
   readonly tenant?: string
   readonly usage?: Amounts

@@ -31,6 +31,7 @@ const OPTIONAL_COLUMNS: Record<string, (job: JobRecord) => unknown> = {
   'NEXT ATTEMPT': ({ dueAt, waitingFor }) => formatTime(waitingFor ? undefined : dueAt),
   UNREAD: ({ unreadNotifications }) => unreadNotifications,
   'WAITING FOR': waitText,
+  MISSING: ({ missing }) => missing,
   'LIMITED BY': ({ limitedBy }) => limitedBy && selectorText(limitedBy)
 }
 

@@ -2,14 +2,19 @@
 
 import type { AttemptError, JobRecord } from '../jobs/types.ts'
 
+const MISSING = {
+  worker: "No worker of this agent is running. Start one, or check the agent's name.",
+  handler: "No worker of this agent handles the job's type. Check the type, or deploy a worker that handles it."
+}
 const POOL_FAILING = 'The pool is failing every job. This job runs as a probe, or once a probe has succeeded.'
 
-/** Undefined unless an attempt or a failing pool has made the job wait. The text has no user's text and no time. */
+/** Undefined unless an attempt or the pool has made the job wait. The text has no user's text and no time. */
 export function waitReasonOf(job: JobRecord): string | undefined {
   if (job.state !== 'scheduled' && job.state !== 'waiting') return undefined
   // The history ends with an earlier attempt, which is not what the job waits for now.
   if (job.waitingFor !== undefined) return undefined
-  return [lastSetbackOf(job), job.poolFailing && POOL_FAILING].filter(Boolean).join(' ') || undefined
+  const pool = job.missing ? MISSING[job.missing] : job.poolFailing && POOL_FAILING
+  return [lastSetbackOf(job), pool].filter(Boolean).join(' ') || undefined
 }
 
 function lastSetbackOf({ state, error, history }: JobRecord): string | undefined {

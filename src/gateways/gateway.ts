@@ -4,6 +4,7 @@ import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { AnyCall, CallProtocol } from '../../protocols/paged-groups/messages.ts'
 import type { Agent } from '../agent/agent.ts'
+import type { AgentEvent } from '../agent/events.ts'
 import type { ExternalSlots } from '../agent/handlers/handler-queue.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { DecodeBudget } from '../base/decode-budget.ts'
@@ -87,7 +88,9 @@ export interface GatewayComponents {
   isPlaced(name: string): boolean
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
-  emit(event: A2aEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent | TaskEvent): void
+  emit(
+    event: A2aEvent | AgentEvent | ContractEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent | TaskEvent
+  ): void
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
   metrics(): Metric[]

@@ -28,7 +28,7 @@ export async function requireJob(jobs: Jobs, { agent, id }: JobName, options: Ge
 export function noJob(agent: string, id: string): MeshError {
   const summary = `Agent "${agent}" has no replicated job "${id}".`
   const remedy =
-    'It was never stored, was purged or was lost in a recovery, or its record has expired (limits.jobRetention, limits.finishedJobBytes, disk space).'
+    "Check the agent and the id, and that it was sent with durable: 'replicated'. Otherwise it was purged or lost in a recovery, or its record has expired (limits.jobRetention, limits.finishedJobBytes, disk space)."
   return new MeshError('ERR_NO_JOB', `${summary} ${remedy}`, { details: { agent, id } })
 }
 

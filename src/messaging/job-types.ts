@@ -46,6 +46,8 @@ export interface JobRecord<Data = Payload, Result = Payload, Progress = Payload>
   readonly paused?: true
   /** Set if the job is waiting because its pool fails every job. It runs as a probe, or once a probe has succeeded. */
   readonly poolFailing?: true
+  /** Set if the job is waiting while its agent has no `'worker'`, or no worker has a `'handler'` for its type. */
+  readonly missing?: 'worker' | 'handler'
   /** Set while a limit holds the job or one of its steps. For a provider's `Retry-After`, it has only the `resource`. */
   readonly limitedBy?: LimitSelector
   readonly tenant?: string

@@ -87,6 +87,11 @@ export function messageOf(event: NodeEvent): string {
         `${Math.round(event.runningMs)} ms, although its signal was aborted (${event.reason}). ` +
         'Unless it reads a subscription, it keeps its slot until it returns. Pass ctx.signal to the calls that it awaits.'
       )
+    case 'step-not-stored':
+      return (
+        `step-not-stored: agent "${event.agent}" runs the step "${event.step}" for a "${event.type}" message ` +
+        `(${event.id}) that is not a job, so a retry runs the step again. To store it, send with durable: 'replicated'.`
+      )
     case 'job-step-ambiguous':
       return (
         `job-step-ambiguous: job ${event.id} of agent "${event.agent}" has several calls with the name of ` +

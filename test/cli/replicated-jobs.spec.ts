@@ -100,6 +100,20 @@ describe('phoenix jobs', function () {
     assert.deepEqual([progress.progress, record.state], [HOSTILE, 'succeeded'])
   })
 
+  it('says that a job has no worker, or no handler for its type', async () => {
+    await node.agent('writer', { receive: { write: () => {} } })
+    for (const [agent, missing, reason] of [
+      ['writter', 'worker', /^reason +No worker of this agent is running/m],
+      ['writer', 'handler', /^reason +No worker of this agent handles the job's type/m]
+    ] as const) {
+      await submit(agent, 'misspelt')
+      assert.match((await run('jobs', 'show', agent, 'misspelt')).stdout, reason)
+      assert.match((await run('jobs', 'list', '--agent', agent)).stdout, new RegExp(`MISSING\n.* ${missing}\n`))
+      await node.jobs.cancel(agent, 'misspelt')
+      await node.jobs.purge({ agent, state: 'cancelled' })
+    }
+  })
+
   it('has an exit code for each outcome', async () => {
     const outcome = async (...args: string[]) => {
       const { code, stderr } = await run('jobs', ...args, '--json')

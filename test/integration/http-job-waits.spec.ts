@@ -154,6 +154,18 @@ describe('the waits of jobs over HTTP', function () {
       await sent
     })
 
+    it('warns of a step outside a job', async () => {
+      const events = a.node.events()
+      const pulled = pull()
+      await until('the agent', () => a.node.agents(agent).length > 0)
+      const sent = a.post(`/agents/${agent}/messages`, 1)
+      const job = await pulled
+      await job.call('step?name=draft')
+      for await (const event of events) if (event.kind === 'step-not-stored' && event.agent === agent) break
+      await job.call('reply')
+      await sent
+    })
+
     it('swallows nothing in a wait that it has given up [slow]', async () => {
       await submit()
       const job = await pull()

@@ -88,7 +88,7 @@ describe('transient failures over HTTP', function () {
     assert.partialDeepStrictEqual(job, { error: { message: 'busy' }, history: [{ error: { status: 429 } }] })
     const { JobRecord, JobAttempt, Failure } = (await get('/openapi.json')).components.schemas
     for (const [names, { properties }] of [
-      [[...Object.keys(job), 'poolFailing'], JobRecord],
+      [[...Object.keys(job), 'poolFailing', 'missing'], JobRecord],
       [Object.keys(job.history![0]!), JobAttempt],
       [['transient', 'delay'], Failure]
     ])

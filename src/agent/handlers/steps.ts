@@ -35,6 +35,7 @@ import {
   timeoutOf,
   type WaitForOptions
 } from '../../messaging/wait-options.ts'
+import type { AgentEvent } from '../events.ts'
 import type { ChildOptions, Context } from '../types.ts'
 import { isCall, isReplay, type WorkItem } from '../work-item.ts'
 import { callWithin, checkStepOptions, pause, stepDelay } from './step-options.ts'
@@ -44,6 +45,8 @@ export interface StepHost {
   /** Sends as the handler's agent. */
   send(agent: string, data: unknown, options: TurnOptions): Promise<Receipt>
   jobResult(agent: string, id: string, options: WaitOptions): Promise<unknown>
+  /** Called when a step runs for a direct message that is not a job. */
+  stepNotStored(message: Message, step: string): void
   /** Undefined unless a contract declares notifications for the message's type. */
   notificationCheck?(message: Message): NotificationCheck | undefined
 }
@@ -84,6 +87,7 @@ export class Steps {
     step.uses = uses?.length ? uses : undefined
     step.undo = options?.undo as Step['undo']
     if (outside !== undefined) Object.assign(step, outside)
+    if (isPlainSend(this.#item)) this.#host.stepNotStored(this.#item.message, name)
     // Every runner passes `used`.
     const fn = work as (context: StepContext) => T
     const call = (context: StepContext): unknown =>
@@ -154,6 +158,20 @@ export class Steps {
       return { result, hasOtherData, finishedAt }
     }
     return (await step.follow(this.#runner.child(step, { agent, type: rest.type, data, submit }))) as T
+  }
+}
+
+/** Only the sender of such an item can have forgotten to make it a job. A request or publication has no such option. */
+function isPlainSend(item: WorkItem): boolean {
+  return item.job === undefined && !isCall(item) && item.message.routing?.topic === undefined
+}
+
+/** Emits `step-not-stored` only once, because an agent may use the same handler for messages and jobs on purpose. */
+export function unstoredStepReporter(agent: string, emit: (event: AgentEvent) => void): StepHost['stepNotStored'] {
+  let isReported = false
+  return ({ type, id }, step) => {
+    if (!isReported) emit({ kind: 'step-not-stored', agent, type, id, step })
+    isReported = true
   }
 }
 

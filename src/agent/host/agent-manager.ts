@@ -44,6 +44,7 @@ import type { ExternalSlots } from '../handlers/handler-queue.ts'
 import { Inbox, type InboxHost } from '../handlers/inbox.ts'
 import { HandlerRecorder } from '../handlers/recorder.ts'
 import type { SlotOffers } from '../handlers/slot-offers.ts'
+import { unstoredStepReporter } from '../handlers/steps.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
 import { AgentStateStore } from '../state/state.ts'
 import { ReplicatedStateBackend, type StateBackend } from '../state/state-backend.ts'
@@ -440,6 +441,7 @@ export class AgentManager {
       offers,
       send: (target, data, options) => agent().send(target, data, options),
       jobResult: (target, id, options) => this.#components.node.jobResult(target, undefined, id, options),
+      stepNotStored: unstoredStepReporter(name, emit),
       notificationCheck: (message) => contract && notificationCheck(contract, message, emit),
       permits: (item, type) => registry.permits(item, type),
       protection: this.#components.protection,

@@ -85,6 +85,7 @@ export interface JobsApiComponents {
 /** A node that has just started needs a moment to hear of the control plane. */
 const DISCOVERY_MS = 2_000
 const DISCOVERY_POLL_MS = 50
+const SEE_RECORD = 'To see what it waits for, use jobs.get() or phoenix jobs show.'
 
 export class JobsApi implements TurnJobs {
   readonly #components: JobsApiComponents
@@ -183,7 +184,7 @@ export class JobsApi implements TurnJobs {
       const left =
         seen === undefined && timeout === undefined ? DEFAULT_TIMEOUT_MS : Math.max(0, deadline - clock.monotonic())
       const late = (): MeshError =>
-        new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues.`, {
+        new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues. ${SEE_RECORD}`, {
           details: { agent, id }
         })
       const reply = await this.#poll(

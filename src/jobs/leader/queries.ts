@@ -415,10 +415,15 @@ export class Queries {
     return isPaused ? { state, paused: true } : { state }
   }
 
-  #isPoolFailing(row: number): boolean {
+  #poolStatusOf(row: number): Pick<WireRecord, 'missing' | 'poolFailing'> {
     const { state, sending } = this.#components
     const { agent, type } = state.table.flowOf(row)
-    return sending.router.isFailing({ name: agent, operation: jobOperationOf(type) }, sending.clock.monotonic())
+    const { router, clock } = sending
+    const [route, now] = [{ name: agent, operation: jobOperationOf(type) }, clock.monotonic()]
+    return {
+      ...(!router.handles(route, now, undefined) && { missing: router.hosts(agent, undefined) ? 'handler' : 'worker' }),
+      ...(router.isFailing(route, now) && { poolFailing: true })
+    }
   }
 
   #awaitedBy(row: number, { update }: StoredJob): AwaitedEvents | undefined {
@@ -442,7 +447,7 @@ export class Queries {
       id: job.id,
       type: attributes.type,
       ...this.#statusOf(row),
-      ...(name === 'waiting' && this.#isPoolFailing(row) && { poolFailing: true }),
+      ...(name === 'waiting' && this.#poolStatusOf(row)),
       ...(awaited && {
         waitingFor: { notifications: awaited.notifications, sleeps: awaited.sleeps, until: timeOf(awaited.until) }
       }),

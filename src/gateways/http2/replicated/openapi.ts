@@ -88,6 +88,7 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       parent: record({ agent: STRING, id: STRING }),
       paused: BOOLEAN,
       poolFailing: { ...BOOLEAN, description: 'The job waits because its pool is failing every job' },
+      missing: { enum: ['worker', 'handler'], description: 'The agent has no worker, or no handler for this type' },
       limitedBy: { ...record({}, SELECTOR), description: 'The limit that holds the job or one of its steps' },
       tenant: STRING,
       usage: ref('Amounts'),

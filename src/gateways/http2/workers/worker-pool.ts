@@ -12,7 +12,7 @@ import type { Agent } from '../../../agent/agent.ts'
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
 import type { ExternalSlots } from '../../../agent/handlers/handler-queue.ts'
 import { pause } from '../../../agent/handlers/step-options.ts'
-import type { StepHost } from '../../../agent/handlers/steps.ts'
+import { type StepHost, unstoredStepReporter } from '../../../agent/handlers/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import { RETURNED } from '../../../agent/work-item.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
@@ -61,6 +61,7 @@ interface Offer {
  */
 export class WorkerPool implements ExternalSlots, AssignmentHost {
   readonly clock: Clock
+  readonly stepNotStored: StepHost['stepNotStored']
   readonly #components: GatewayComponents
   readonly #options: WorkerPoolOptions
   readonly #agent: Promise<Agent>
@@ -85,6 +86,7 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     this.clock = components.clock
     setMaxListeners(0, this.#closing.signal)
     this.#components = components
+    this.stepNotStored = unstoredStepReporter(options.spec.agent, components.emit)
     this.#options = options
     const { agent, types, maxDuration } = options.spec
     this.#contract = new PoolContract(components, agent, options.contracts, () => this.#advance())
