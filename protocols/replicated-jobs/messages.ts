@@ -699,8 +699,11 @@ export const OPERATIONS = {
   restart: ADDRESS,
   /** A `retry` that first sets these amounts of the job's budget. */
   extend: { ...ADDRESS, budget: AMOUNTS, discardSteps: f.flag },
-  /** With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing. */
-  retry: { ...ADDRESS, finishedAt: optionalCount },
+  /**
+   * With `finishedAt`, it applies only to a job that ended at that time, so a repeated call changes nothing.
+   * `hasOtherData` says that the job's parent now submits it with other data.
+   */
+  retry: { ...ADDRESS, finishedAt: optionalCount, hasOtherData: optionalFlag },
   /** Waits for the end of the job, or with `after` for any part or state that the client has not seen. */
   poll: {
     ...ADDRESS,

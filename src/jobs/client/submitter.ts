@@ -231,12 +231,12 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     return reruns
   }
 
-  /** Queues the job, if it has not ended again since. If its record has expired meanwhile, the send stays unsettled. */
+  /** Queues the job, if it has not ended again since. If its record is gone afterwards, the send stays unsettled. */
   async #rerun(pending: PendingJob, agent: string, known: ExistingJob | undefined): Promise<void> {
     const [, finishedAt, hasOtherData = false] = known ?? []
     const { source } = pending.attributes
     const caller = isForeign(source) ? agentOf(source) : undefined
-    const call = { op: 'retry', agent, id: pending.job.id, finishedAt, caller } as const
+    const call = { op: 'retry', agent, id: pending.job.id, finishedAt, hasOtherData, caller } as const
     let inDoubt = false
     const repeated = (): boolean => (inDoubt = finishedAt !== undefined)
     try {

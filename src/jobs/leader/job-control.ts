@@ -61,6 +61,8 @@ export class JobControl {
       proposer.add({ kind: 'budgeted', ...address, ...NO_VALUE, setbacks: { budget: call.budget } })
     }
     if (op === 'cancel') await this.#cancelUnfinished(row, id, effects)
+    else if (op === 'retry' && call.hasOtherData && (await this.#endedBeforeRedo(row)))
+      await this.#discard(row, id, mayRetry, effects)
     else await this.#retry(row, { id, discardSteps }, mayRetry, effects, new WantedChildren(state))
     const changed = (await Promise.all(effects)).includes(true)
     const current = table.find(agent, id)
@@ -108,6 +110,21 @@ export class JobControl {
     }
   }
 
+  /** Whether the job's parent was undone and retried after the job had ended. Its data may come from an undone step. */
+  async #endedBeforeRedo(row: number): Promise<boolean> {
+    const { rows, family } = this.#components.state.table
+    const parent = family.parentOf(row)
+    const redoneAt = parent === NONE ? undefined : await this.#read(parent, ({ update }) => update?.setbacks?.redoneAt)
+    return redoneAt !== undefined && rows.endsAt[row]! <= redoneAt
+  }
+
+  /** Deletes a failed child and cancels its descendants. The parent's worker then submits it again, with new data. */
+  async #discard(row: number, id: string, mayRetry: (stored: StoredJob) => boolean, effects: Effect[]): Promise<void> {
+    if (!(await this.#read(row, mayRetry, id))) return
+    await this.#cancelUnfinished(row, id, effects)
+    await this.#read(row, (job) => mayRetry(job) && effects.push(this.#remove(row, job, {})), id)
+  }
+
   /** Cancels the topmost matching ancestor instead, which could otherwise catch the job's error and pay for more. */
   async #cancelFamily(row: number, scan: JobScan, roots: Set<number>, effects: Effect[]): Promise<void> {
     const { sending, state } = this.#components
@@ -142,8 +159,8 @@ export class JobControl {
     return !(await matches(scan, parent)) || this.#isNeeded(parent, scan)
   }
 
-  /** Purges a job of a bulk call, or counts it in a dry run. */
-  #remove(row: number, stored: StoredJob, { dryRun }: Scan): Effect {
+  /** Purges a job, or counts it in a dry run. */
+  #remove(row: number, stored: StoredJob, { dryRun }: Partial<Scan>): Effect {
     const { state, proposer } = this.#components
     const { table } = state
     if (dryRun) return true

@@ -266,6 +266,39 @@ describe('the undo of a step', () => {
     assert.deepEqual(effects.slice(0, 3), ['reserve', 'child', 'label'])
   })
 
+  for (const end of ['failed', 'cancelled'])
+    it(`makes retry() replace a ${end} child whose data has changed, and continue one whose data has not`, async () => {
+      await using kit = await jobsMesh({ voters: 1 })
+      const effects: string[] = []
+      let seats = 0
+      const receive = {
+        work: async (_, ctx) => {
+          const seat = await ctx.step('reserve', () => ++seats, { undo() {} })
+          const mail = (name, data) => ctx.child(name, 'worker', data, { type: 'mail' })
+          const mails = [mail('ticket', `seat ${seat}`), mail('terms', 'terms')]
+          await Promise.allSettled(mails)
+          return Promise.all(mails)
+        },
+        mail: async ({ data }, ctx) => {
+          await ctx.step('draft', () => effects.push(data), { uses: { tokens: 1 } })
+          if (seats > 1) return data
+          if (data !== 'terms') void ctx.child('print', 'printer', data)
+          await ctx.sleep('post', end === 'failed' ? 100 : HOUR)
+          ctx.term('The mailbox is full.')
+        }
+      }
+      await kit.workers[0]!.agent('worker', { receive })
+      await kit.front.send('worker', null, { ...REPLICATED, id: 'job' })
+      await kit.mesh.advance(2_000)
+      if (end === 'cancelled') await kit.jobs.cancel('worker', 'job')
+      await assert.rejects(kit.jobs.result('worker', 'job'))
+      await kit.jobs.retry('worker', 'job')
+      assert.deepEqual(await kit.jobs.result('worker', 'job'), ['seat 2', 'terms'])
+      assert.deepEqual(effects.sort(), ['seat 1', 'seat 2', 'terms'])
+      assert.deepEqual((await kit.jobs.get('worker', 'job'))!.totalUsage, { tokens: 3 })
+      assert.equal((await kit.jobs.counts()).find(({ agent }) => agent === 'printer')!.cancelled, 1)
+    })
+
   it('is not spent on a broken worker after the job has failed on the healthy one', async () => {
     await using kit = await jobsMesh({ voters: 1, workers: 2 })
     const undone: number[] = []
