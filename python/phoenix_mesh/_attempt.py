@@ -15,6 +15,7 @@ from . import _thrown
 from ._awaited import MustAwait
 from ._channel import Channel, Command, log
 from ._connections import Connections
+from ._logs import FailureLog
 from ._loop import Quiet, is_gathering, timer_contexts
 from ._slots import Slots
 from .errors import MeshError
@@ -99,6 +100,7 @@ class Attempt:
         connections: Connections,
         slots: Slots,
         quiet: Quiet,
+        failure_log: FailureLog,
         start_frame: Callable[[Frame, Event], None],
     ) -> None:
         """`start_frame` calls the function of a new frame, in a task or a thread."""
@@ -115,6 +117,7 @@ class Attempt:
         self._slots = slots
         self._has_slot = False
         self._quiet = quiet
+        self._failure_log = failure_log
         self._ids = itertools.count(1)
         self._frames: dict[str, Frame] = {}
         self._started: set[str] = set()
@@ -233,8 +236,7 @@ class Attempt:
             frame.call.thrown = error
         elif not self._is_ending and not self._ends_replay(error):
             self.has_failed = True
-            event = self.pulled["event"]
-            log.error("The handler for %r has failed on %r.", event["type"], event["id"], exc_info=error)
+            self._failure_log.write(self.pulled, error)
         if id(error) in self._errors:
             return {"causes": [self._errors[id(error)][1]]}
         return {"error": _thrown.describe(error), "causes": self._causes_of(error), "final": is_final}

@@ -14,6 +14,7 @@ from ._channel import is_outage, log
 from ._connections import Connections
 from ._frames import Handler, start_frame
 from ._http import Duration, Gateway, Verify, error_in, milliseconds, query_of, segment
+from ._logs import FailureLog, announce
 from ._loop import Quiet
 from ._signals import calling_on_signals
 from ._slots import Slots
@@ -54,6 +55,7 @@ class Worker:
     ) -> None:
         if isinstance(concurrency, bool) or not isinstance(concurrency, int) or concurrency < 1:
             raise MeshError("ERR_CONFIG", f"`concurrency` must be an integer from 1 up, but is {concurrency!r}.")
+        self._agent = agent
         self._path = f"/agents/{segment(agent, 'An agent')}/jobs?"
         self._path += query_of({"lease": lease, "max_duration": max_duration, "idempotent": idempotent or None})
         self._gateway = Gateway(url, token, verify)
@@ -109,7 +111,7 @@ class Worker:
         streams = [name for name, handler in self._handlers.items() if handler.is_stream]
         path = f"{self._path}&{query_of({'commands': True, 'type': list(self._handlers), 'stream': streams})}"
         async with contextlib.aclosing(Connections(self._gateway)) as connections:
-            self._serving = _Serving(self._gateway, connections, path, self._handlers, self._concurrency)
+            self._serving = _Serving(self._agent, self._gateway, connections, path, self._handlers, self._concurrency)
             self._serving.stop(self._stops)
             try:
                 await self._serving.run(self._drain_seconds)
@@ -127,9 +129,16 @@ class _Serving:
     """One run of a worker, on one event loop."""
 
     def __init__(
-        self, gateway: Gateway, connections: Connections, path: str, handlers: dict[str, Handler], concurrency: int
+        self,
+        agent: str,
+        gateway: Gateway,
+        connections: Connections,
+        path: str,
+        handlers: dict[str, Handler],
+        concurrency: int,
     ) -> None:
         self.loop = asyncio.get_running_loop()
+        self._agent = agent
         self._gateway = gateway
         self._connections = connections
         self._url = connections.url_of(path)
@@ -137,6 +146,7 @@ class _Serving:
         self._pull_count = min(concurrency, _MAX_PULLS)
         self._slots = Slots(concurrency)
         self._quiet = Quiet()
+        self._failure_log = FailureLog()
         self._attempts: dict[Attempt, asyncio.Task[None]] = {}
         self._stopping = self.loop.create_future()
         self._hurrying = self.loop.create_future()
@@ -158,6 +168,8 @@ class _Serving:
         finally:
             try:
                 self.stop(1)
+                if self._has_pulled:
+                    announce(f"Stopping agent {self._agent!r}. Running handlers have up to {drain_seconds:g} s.")
                 await self._drain(pulls, "drain", drain_seconds, self._hurrying)
                 if self._attempts:
                     log.warning("%d jobs have outlasted `drain_timeout`, or reach no gateway.", len(self._attempts))
@@ -204,6 +216,8 @@ class _Serving:
             response = await self._connections.post(self._url, headers=_PULL, timeout=httpx.Timeout(15, connect=2))
             if response.status_code in (200, 204):
                 pulled: Event | None = response.json() if response.status_code == 200 else None
+                if not self._has_pulled and not self._stopping.done():
+                    announce(f"Serving agent {self._agent!r} with the types {', '.join(map(repr, self._handlers))}.")
                 self._has_pulled, self._problem = True, None
                 return pulled
             error = error_in(response)
@@ -230,7 +244,7 @@ class _Serving:
         def start(frame: Frame, event: Event) -> None:
             start_frame(frame, event, handler, job)
 
-        attempt = Attempt(pulled, self._connections, self._slots, self._quiet, start)
+        attempt = Attempt(pulled, self._connections, self._slots, self._quiet, self._failure_log, start)
         job = AsyncJob(attempt) if handler.is_async else Job(attempt)
         if self._stopping.done():
             attempt.leave("drain")
