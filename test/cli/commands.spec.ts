@@ -476,6 +476,20 @@ describe('the CLI', () => {
       assert.match(stderr, /looping\.mjs.* threw: enough/)
     })
 
+    it('names the agents that the default export registers after the node was announced [slow]', async () => {
+      const module = `export default async (node) => {
+        await new Promise((resolve) => process.once('SIGUSR2', resolve))
+        await node.agent('late')
+      }`
+      await writeFile(join(folder, 'late.mjs'), module)
+      const late = start('late', '--agents', './late.mjs')
+      await late.printed(/talk to it/)
+      late.process.kill('SIGUSR2')
+      await late.printed(/^agents: late$/m)
+      late.process.kill('SIGTERM')
+      assert.equal((await late.ended).code, 0)
+    })
+
     it('names the module and export that cannot be loaded', async () => {
       await writeFile(join(folder, 'wrong.mjs'), 'export const planner = 7')
       const wrong = await failure('start', '--data', 'wrong', '--agents', './wrong.mjs')

@@ -108,7 +108,8 @@ async function run(
   loading = false
   control?.answer(node)
   announce(output, node, names)
-  const error = await Promise.race([interrupted, running.then(() => interrupted), displaced])
+  const finished = announceLateAgents(output, node, running)
+  const error = await Promise.race([interrupted, finished.then(() => interrupted), displaced])
   if (error !== undefined) throw error
   output.note(`stopping: running handlers have up to ${drainTimeout / 1_000} s; a second signal stops at once`)
   await node.stop({ drain: true, timeout: drainTimeout })
@@ -131,9 +132,7 @@ function announce(output: Output, node: Node, agents: string[]): void {
   const peerId = node.peerId.toString()
   const multiaddrs = node.multiaddrs.map(String)
   const verb = config.announce?.length ? 'announcing' : 'listening on'
-  const hosted = node
-    .agents()
-    .flatMap((agent) => (agent.local && !agent.name.startsWith('phoenix.') ? [agent.name] : []))
+  const hosted = hostedAgents(node)
   const lines = [`node ${name}, PeerId ${peerId}`, ...multiaddrs.map((address) => `${verb} ${address}`)]
   if (multiaddrs.length === 0) lines.push('not listening: this node only dials')
   for (const endpoint of endpoints) lines.push(`serving ${endpoint}`)
@@ -143,6 +142,18 @@ function announce(output: Output, node: Node, agents: string[]): void {
     { peerId, name, multiaddrs, endpoints, agents, dataDir: config.dataDir, pid: process.pid },
     lines.join('\n')
   )
+}
+
+/** A default export that first waits for the voters, as `jobs.limit()` does, may register its agents after `announce()`. */
+async function announceLateAgents(output: Output, node: Node, running: Promise<unknown>): Promise<void> {
+  const announced = hostedAgents(node)
+  await running
+  const hosted = hostedAgents(node)
+  if (hosted.some((name) => !announced.includes(name))) output.note(`agents: ${[...new Set(hosted)].join(', ')}`)
+}
+
+function hostedAgents(node: Node): string[] {
+  return node.agents().flatMap((agent) => (agent.local && !agent.name.startsWith('phoenix.') ? [agent.name] : []))
 }
 
 function printConfig(output: Output, { origins }: Settings): void {
