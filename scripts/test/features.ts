@@ -89,7 +89,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
     'warnings'
   ],
   pipeline: ['pipeline', 'integration/processes'],
-  jobs: ['job', 'interruptions', 'replicated-tasks', 'agent-backend'],
+  jobs: ['job', 'interruptions', 'replicated-tasks', 'agent-backend', 'research-agent'],
   monitoring: ['monitoring'],
   gateways: ['gateway', 'http', 'mcp', 'erlang', 'python'],
   node: ['node', 'configuration', 'stop', 'cluster'],
