@@ -1,7 +1,7 @@
 /** Runs each call of a tool as a step. */
 
 import type { Tool, ToolExecutionOptions } from 'ai'
-import { toRemoteShape } from '../../protocols/errors.ts'
+import { propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import type { Value } from '../../protocols/replicated-jobs/messages.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
 import { transientOf } from '../delivery/transient-error.ts'
@@ -56,6 +56,8 @@ export function durableTool(name: string, tool: Tool, host: ToolHost): Tool {
     } catch (error) {
       options.abortSignal?.throwIfAborted()
       if (transientOf(error, Date.now()) !== undefined) throw error
+      // As a stored value, this error would outlast a retry with a larger budget, and the child would never continue.
+      if (propertyOf(error, 'code') === 'ERR_BUDGET_EXCEEDED') throw error
       return { error: toRemoteShape(error).message.slice(0, SHOWN_ERROR_CHARS), encoded: encodeStepError(error) }
     }
   }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { isStepCount, ToolLoopAgent, tool } from 'ai'
 import { durable, stepOf } from '../../src/ai/index.ts'
+import type { Receiver } from '../../src/index.ts'
 import { until } from '../kit/until.ts'
 import { ask, MODES, NEVER, QUERY, researcher, searchTool, useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
@@ -119,6 +120,22 @@ describe('durable tools', () => {
       assert.equal((await job.shown()).join(''), mode === 'stream' ? 'summaryFound: page summary_yes' : '')
       const names = (await job.record()).steps!.map(({ name }) => name)
       assert.equal(names.filter((name) => new RegExp(`^tool search \\w+/${mode} gpt-4o \\w+$`).test(name)).length, 1)
+    })
+
+    it(`continue the children that the budget has stopped, after a retry with a larger one: ${mode}`, async () => {
+      await using provider = await mockProvider(researcher(['a', 'b', 'c']))
+      const read: Receiver = ({ data }, ctx) =>
+        ctx.step('read', () => `page ${data}`, { uses: { tokens: data === 'c' ? 1 : 100 * TOKENS } })
+      await node().agent(`costly-${mode}`, { receive: { read } })
+      const research: Receiver = (_, ctx) => {
+        const tools = searchTool((query) => ctx.child('read', `costly-${mode}`, query, { type: 'read' }))
+        return ask(durable(ctx), mode, { model: provider.models.chat, tools })
+      }
+      const job = await run(research, { budget: { tokens: 10 * TOKENS } })
+      assert.equal((await job.failure()).code, 'ERR_BUDGET_EXCEEDED')
+      await node().jobs.retry(job.agent, job.id, { budget: { tokens: 300 * TOKENS } })
+      assert.match(String(await job.result()), /page a.*page b.*page c/)
+      assert.equal(provider.requests.length, 2)
     })
 
     it(`are aborted by a cancellation: ${mode}`, async () => {
