@@ -1,6 +1,7 @@
 /** Converts node events into log entries: a level, a message and fields. */
 
-import { describeThrown } from '../../protocols/errors.ts'
+import { describeThrown, propertyOf } from '../../protocols/errors.ts'
+import { transientOf } from '../delivery/transient-error.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { NodeEvent } from './events.ts'
 
@@ -73,13 +74,19 @@ export function fieldsOf(event: NodeEvent): Record<string, unknown> {
   return fields
 }
 
+/** A gateway also reports the crash of an HTTP worker as a handler's error, and that is not retried as an outage. */
+function isOutage({ error, at }: { error: unknown; at: number }): boolean {
+  return propertyOf(error, 'code') !== 'ERR_WORKER_LOST' && transientOf(error, at) !== undefined
+}
+
 /** The log message for an event. A kind without a case is logged as its name, its `message` and its other fields. */
 export function messageOf(event: NodeEvent): string {
   switch (event.kind) {
     case 'handler-failed':
       return (
         `handler-failed: agent "${event.agent}" threw on "${event.topic ?? event.type}" ` +
-        `(message ${event.id}, attempt ${event.attempt}): ${describeThrown(event.error)}`
+        `(message ${event.id}, attempt ${event.attempt}${isOutage(event) ? ', transient error' : ''}): ` +
+        describeThrown(event.error)
       )
     case 'handler-stuck':
       return (

@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream'
 import { mock } from 'node:test'
 import { pino } from 'pino'
 import { EventHub } from '../../src/base/event-hub.ts'
-import { createNode, type Logger } from '../../src/index.ts'
+import { createNode, type Logger, MeshError } from '../../src/index.ts'
 import { EventLog } from '../../src/node/event-log.ts'
 import type { NodeEvent } from '../../src/node/events.ts'
 import { FileDisk } from '../../src/storage/file-disk.ts'
@@ -38,6 +38,13 @@ describe('the event log', () => {
     assert.equal(entries('log-suppressed')[0]?.fields.suppressed, 150)
     log.write(failure('noisy'))
     assert.equal(entries('handler-failed').length, 51)
+  })
+
+  it("marks a handler's transient error", () => {
+    const answered = (status: number) => failure(Object.assign(new Error('no'), { status }))
+    assert.match(printed(textLogger, answered(503)), /attempt 1, transient error\): no/)
+    assert.match(printed(textLogger, answered(400)), /attempt 1\): no/)
+    assert.match(printed(textLogger, failure(new MeshError('ERR_WORKER_LOST', 'lost'))), /attempt 1\): /)
   })
 
   it('gives pino the stack, even of a frozen error', () => {
