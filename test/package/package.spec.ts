@@ -436,17 +436,20 @@ needs('git').describe('the packed package in an empty project [slow]', function 
   })
 
   it('has examples that import only their own files, installed packages and those that their README names', async () => {
-    const { dependencies } = JSON.parse(await readFile(installed('package.json'), 'utf8'))
+    const { dependencies, exports } = JSON.parse(await readFile(installed('package.json'), 'utf8'))
+    const entries = Object.keys(exports).map((path) => `phoenix-mesh${path.slice(1)}`)
     const files = shipped('examples/*/*.{ts,js,mjs}')
     assert.ok(files.includes('examples/agent-team/main.ts'))
     for (const file of files) {
       const folder = installed(dirname(file))
       const readme = await readFile(join(folder, 'README.md'), 'utf8')
+      const commands = readme.match(/(?<=npm install )[^`#\n]+/g) ?? []
+      const named = commands.flatMap((words) => words.split(' ')).map((word) => word.replace(/@\d.*/, ''))
       const source = await readFile(installed(file), 'utf8')
       for (const [, name = ''] of source.matchAll(/(?:\bfrom |\bimport[ (]|import\.meta\.resolve\()'([^']+)'/g)) {
         const isOwn = name.startsWith('./') && existsSync(join(folder, name))
-        const isInstalled = name.startsWith('node:') || name === 'phoenix-mesh' || name in dependencies
-        assert.ok(isOwn || isInstalled || readme.includes(`npm install ${name}`), `${file} imports ${name}`)
+        const isInstalled = name.startsWith('node:') || entries.includes(name) || name in dependencies
+        assert.ok(isOwn || isInstalled || named.includes(name), `${file} imports ${name}`)
       }
     }
   })
