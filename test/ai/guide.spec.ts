@@ -6,6 +6,7 @@ import { z } from 'zod'
 import { durable, stepOf } from '../../src/ai/index.ts'
 import type { Receiver } from '../../src/index.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
+import { until } from '../kit/until.ts'
 import { useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
 
@@ -30,23 +31,30 @@ describe('the handlers of docs/ai.md', () => {
     )
   })
 
-  it('stream text and reasoning', async () => {
+  it('stream text without the reasoning', async () => {
     await using provider = await mockProvider(sencha)
     const job = await run(handler('write', { model: provider.models.messages }))
-    assert.deepEqual(await job.shown(), [
-      { type: 'reasoning', text: 'Hm.' },
-      { type: 'text', text: await job.result() }
-    ])
+    assert.deepEqual(await job.shown(), [await job.result()])
   })
 
-  it('charge after an approval', async () => {
+  it('make only the approved one of two parallel charges', async () => {
     await using provider = await mockProvider(({ number }) =>
-      number === 1 ? { calls: [['charge', { cents: 450 }]] } : { tokens: ['Paid.'] }
+      number === 1
+        ? {
+            calls: [
+              ['charge', { cents: 90_000 }],
+              ['charge', { cents: 450 }]
+            ]
+          }
+        : { tokens: ['Paid.'] }
     )
     const payments: string[] = []
     const pay = (cents: number, key: string) => payments.push(`${cents} ${key}`)
     const job = await run(handler('sell', { model: provider.models.responses, pay }))
-    await node().jobs.notify(job.agent, job.id, 'approve')
+    const questions = async () => (await job.record()).waitingFor?.notifications ?? []
+    await until('both questions', async () => (await questions()).length === 2)
+    for (const name of (await questions()).toSorted())
+      await node().jobs.notify(job.agent, job.id, name, { isApproved: name.startsWith('charge 450 ') })
     assert.equal(await job.result(), 'Paid.')
     assert.match(payments.join(), /^450 [\w-]{36}$/)
   })
