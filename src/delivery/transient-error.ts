@@ -69,22 +69,27 @@ export function transientOf(error: unknown, now: number): Transient | undefined 
 /** Whether a transient error, or one of its causes, is a provider's rate limit. Never throws. */
 export function isRateLimit(error: unknown): boolean {
   const isLabel = (label: unknown): boolean => THROTTLING_LABELS.has(label) || RATE_LIMIT_LABELS.includes(label)
+  return withCauses(error).some(
+    (one) => errorStatusOf(one) === 429 || LABEL_PATHS.some((path) => isLabel(fieldAt(one, path)))
+  )
+}
+
+/** Whether the first HTTP status among the error and its causes is a 4xx. Never throws. */
+export function isClientError(error: unknown): boolean {
+  const status = withCauses(error)
+    .map(statusOf)
+    .find((each) => each !== undefined)
+  return status !== undefined && status >= 400 && status < 500
+}
+
+/** Yields the error and its causes, outermost first, up to `MAX_ERRORS` in all. */
+function* withCauses(error: unknown): Generator<object> {
   const errors = new Set([error])
   for (const one of errors) {
     if (typeof one !== 'object' || one === null) continue
-    if (errorStatusOf(one) === 429 || LABEL_PATHS.some((path) => isLabel(fieldAt(one, path)))) return true
+    yield one
     for (const cause of causesOf(one, MAX_ERRORS - errors.size)) if (errors.size < MAX_ERRORS) errors.add(cause)
   }
-  return false
-}
-
-/** Whether the error has a 4xx status, or wraps an error or a `Response` that has one. Never throws. */
-export function isClientError(error: unknown): boolean {
-  for (let one = error, depth = 0; one !== undefined && depth <= MAX_DEPTH; one = propertyOf(one, 'cause'), depth++) {
-    const status = statusOf(one)
-    if (status !== undefined) return status >= 400 && status < 500
-  }
-  return false
 }
 
 /** What a worker tells the sender about the error that a handler with these options has thrown. */
