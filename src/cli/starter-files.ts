@@ -18,6 +18,20 @@ dataDir: ./data
 const AGENTS = `// Each export is an agent of that name.
 
 /** @type {import('phoenix-mesh').AgentHandlers} */
+export const greeter = {
+  // Answers requests, by type.
+  handle: {
+    greet: ({ data }) => \`hello \${data?.name ?? 'world'}\`,
+    // A generator answers with a stream.
+    async *count({ data }) {
+      for (let i = 1; i <= data; i++) yield i
+    }
+  },
+  // Receives one-way messages.
+  receive: ({ data }) => console.log('received', data)
+}
+
+/** @type {import('phoenix-mesh').AgentHandlers} */
 export const reporter = {
   // Runs a job. After a crash or a wait it starts again, and finished steps return their stored values.
   async receive({ data: topic }, ctx) {
@@ -37,20 +51,6 @@ async function askModel(prompt) {
   // Replace this with a call to your provider.
   console.log(\`paid call: \${prompt}\`)
   return \`text #\${crypto.randomUUID().slice(0, 4)}\`
-}
-
-/** @type {import('phoenix-mesh').AgentHandlers} */
-export const greeter = {
-  // Answers requests, by type.
-  handle: {
-    greet: ({ data }) => \`hello \${data?.name ?? 'world'}\`,
-    // A generator answers with a stream.
-    async *count({ data }) {
-      for (let i = 1; i <= data; i++) yield i
-    }
-  },
-  // Receives one-way messages.
-  receive: ({ data }) => console.log('received', data)
 }
 `
 

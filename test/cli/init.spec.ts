@@ -31,6 +31,14 @@ describe('phoenix init', () => {
     })
   }
 
+  it('shows a node and a request before a job', async () => {
+    await using folder = await temporaryFolder()
+    const { stdout } = await within(['init', folder.path])
+    assert.match(stdout, /npx phoenix start\n.*npx phoenix request greeter .*\nRun a job:/)
+    const agents = await readFile(join(folder.path, 'agents.mjs'), 'utf8')
+    assert.deepEqual(agents.match(/(?<=^export const )\w+/gm), ['greeter', 'reporter'])
+  })
+
   it('writes no setting with which a node would found a control plane', async () => {
     await using folder = await temporaryFolder()
     const { files } = JSON.parse((await within(['init', folder.path, '--json'])).stdout)

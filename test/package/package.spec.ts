@@ -30,7 +30,7 @@ import {
   withAi
 } from './programs.ts'
 import { env, install, run, runIn, writeFiles } from './run.ts'
-import { followFirstMesh, followGettingStarted, type Project } from './tutorial.ts'
+import { followFirstJob, followFirstMesh, type Project } from './tutorial.ts'
 
 const root = join(import.meta.dirname, '..', '..')
 /** The tools of an application. They are installed beside the project, so that its size stays that of the package. */
@@ -411,14 +411,14 @@ needs('git').describe('the packed package in an empty project [slow]', function 
 
   needs('bash').it('runs both tutorials in one CommonJS project, on the oldest Node.js', async () => {
     const tutorial = await tutorialProject('tutorial')
-    await followGettingStarted(tutorial)
     await followFirstMesh(tutorial)
+    await followFirstJob(tutorial)
   })
 
   needs('bash').it('runs the second tutorial directly after phoenix init', async () => {
-    const tutorial = await tutorialProject('first-mesh')
+    const tutorial = await tutorialProject('first-job')
     await inProject(join(project, 'node_modules', '.bin', 'phoenix'), 'init', tutorial.folder)
-    await followFirstMesh(tutorial)
+    await followFirstJob(tutorial)
   })
 
   it('contains the target of every relative link in its Markdown files', async () => {

@@ -1,7 +1,7 @@
 /** Follows the two tutorials in a project that has the package installed. */
 
 import assert from 'node:assert/strict'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isLocked } from '../../src/storage/folder/folder-lock.ts'
 import { freePort } from '../kit/free-port.ts'
@@ -17,8 +17,41 @@ export interface Project {
 /** A shell's exit status for a process that SIGKILL ended. */
 const KILLED = 137
 const TIMEOUT_MS = 60_000
+const { version } = JSON.parse(readRepositoryFile('package.json'))
+const INSTALL = `npm init -y\nnpm install ./phoenix-mesh-${version}.tgz\n`
 
-export async function followGettingStarted({ folder, env }: Project): Promise<void> {
+/** Starts in an empty project, so the page must create every file that it uses. */
+export async function followFirstMesh({ folder, env }: Project): Promise<void> {
+  assert.deepEqual(await readdir(folder), ['package.json'])
+  assert.equal(fences(readRepositoryFile('docs/first-mesh.md'))[0]!.text, INSTALL)
+
+  await using terminals = new AsyncDisposableStack()
+  const shell = terminals.use(new Terminal(folder, env))
+  const nodes = new Map<Terminal, Typed>()
+  for await (const step of commandsOf('docs/first-mesh.md', folder)) {
+    if (!step.command.includes('phoenix start')) {
+      await shell.type(step)
+      continue
+    }
+    const terminal = terminals.use(new Terminal(folder, env))
+    nodes.set(terminal, step)
+    // A node's later lines depend on the following steps.
+    const started = step.lines.findIndex((line) => line.startsWith('talk to it'))
+    await leaveRunning(terminal, { ...step, lines: step.lines.slice(0, started + 1) })
+  }
+
+  assert.equal(nodes.size, 2)
+  for (const [terminal, { lines }] of nodes) {
+    for (const line of lines) await terminal.prints(line)
+    assert.doesNotMatch(terminal.screen, /founders seen|more than one control plane/)
+  }
+
+  await terminals.disposeAsync()
+  for (const data of ['data', 'data-2']) await untilStopped(join(folder, data))
+}
+
+/** Needs the files of `phoenix init`. */
+export async function followFirstJob({ folder, env }: Project): Promise<void> {
   await using terminals = new AsyncDisposableStack()
   const open = () => terminals.use(new Terminal(folder, env))
   const [shell, voter, first, second, dashboard] = [open(), open(), open(), open(), open()]
@@ -43,31 +76,7 @@ export async function followGettingStarted({ folder, env }: Project): Promise<vo
   assert.deepEqual(paidCalls(voter), [])
 
   await terminals.disposeAsync()
-  await until('the voter to stop', async () => !(await isLocked(join(folder, 'data'))), TIMEOUT_MS)
-}
-
-/** Needs the files of `phoenix init`. */
-export async function followFirstMesh({ folder, env }: Project): Promise<void> {
-  await using terminals = new AsyncDisposableStack()
-  const shell = terminals.use(new Terminal(folder, env))
-  const nodes = new Map<Terminal, Typed>()
-  for await (const step of commandsOf('docs/first-mesh.md', folder)) {
-    if (!step.command.includes('phoenix start')) {
-      await shell.type(step)
-      continue
-    }
-    const terminal = terminals.use(new Terminal(folder, env))
-    nodes.set(terminal, step)
-    // A node's later lines depend on the following steps.
-    const started = step.lines.findIndex((line) => line.startsWith('talk to it'))
-    await leaveRunning(terminal, { ...step, lines: step.lines.slice(0, started + 1) })
-  }
-
-  assert.equal(nodes.size, 2)
-  for (const [terminal, { lines }] of nodes) {
-    for (const line of lines) await terminal.prints(line)
-    assert.doesNotMatch(terminal.screen, /founders seen|more than one control plane/)
-  }
+  await untilStopped(join(folder, 'data'))
 }
 
 /**
@@ -85,7 +94,7 @@ async function* commandsOf(page: string, folder: string): AsyncGenerator<Typed> 
     else if (language === 'diff') await applyDiff(agents, text)
     else if (file !== undefined) await writeFile(join(folder, file), text)
     // The suite has already installed the tarball.
-    else if (language === 'sh') assert.match(text, /^npm init -y\nnpm install \S+\.tgz\n$/)
+    else if (language === 'sh') assert.equal(text, INSTALL)
     else assert.ok((await readFile(agents, 'utf8')).includes(text), `${page}:${line} differs from agents.mjs`)
   }
 }
@@ -95,6 +104,10 @@ async function applyDiff(path: string, diff: string): Promise<void> {
   const parts = (await readFile(path, 'utf8')).split(without(/^\+.*\n/gm))
   assert.equal(parts.length, 2, `This diff must apply in one place:\n${diff}`)
   await writeFile(path, parts.join(without(/^-.*\n/gm)))
+}
+
+async function untilStopped(dataDir: string): Promise<void> {
+  await until(`the node of ${dataDir} to stop`, async () => !(await isLocked(dataDir)), TIMEOUT_MS)
 }
 
 async function leaveRunning(terminal: Terminal, step: Typed): Promise<void> {

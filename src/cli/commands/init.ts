@@ -12,16 +12,16 @@ import { JOB_SCRIPT, OPTIONAL_FILES, REQUIRED_FILES } from '../starter-files.ts'
 export const init: Register = (program, cli) => {
   withJson(program.command('init').description('Write a starter phoenix.yaml, agents module and job script'))
     .argument('[folder]', 'where to write them', '.')
-    .addHelpText('after', examples(`init && node ${JOB_SCRIPT}`, 'init && phoenix start'))
+    .addHelpText('after', examples('init && phoenix start', `init && node ${JOB_SCRIPT}`))
     .action(async (folder: string, flags: { json?: boolean }) => {
       const files = await writeStarter(folder)
       const script = join(folder, JOB_SCRIPT)
       const lines = [
         `Wrote ${files.slice(0, -1).join(', ')} and ${files.at(-1)}.`,
-        ...(files.includes(script) ? ['Run a job:', `  node ${shellWord(script)}`] : [`Kept your ${script}.`]),
         `Start a node and call it from another terminal${folder === '.' ? '' : `, in ${folder}`}:`,
         '  npx phoenix start',
-        `  npx phoenix request greeter '{"name":"Ada"}' --type greet`
+        `  npx phoenix request greeter '{"name":"Ada"}' --type greet`,
+        ...(files.includes(script) ? ['Run a job:', `  node ${shellWord(script)}`] : [`Kept your ${script}.`])
       ]
       new Output(cli, flags).value({ files }, lines.join('\n'))
     })
