@@ -1,4 +1,4 @@
-/** Checks what docs/recipes.md says about failures. The handlers are those of the page, with hooks for the faults. */
+/** Checks the handlers of docs/recipes.md and the approval of docs/waits.md under failures, with hooks for faults. */
 
 import assert from 'node:assert/strict'
 import { z } from 'zod'
@@ -11,6 +11,7 @@ const REPLICATED = { durable: 'replicated' } as const
 const MINUTE = 60_000
 /** The rest of a handler whose process is about to be killed. */
 const never = (): Promise<never> => new Promise(() => {})
+const approvalHandler = (scope: Record<string, unknown>): Receiver => recipeHandler('post', scope, 'docs/waits.md')
 
 describe('the recipes under failures [slow]', () => {
   it('numbers progress across the attempts of a job whose worker is killed', async () => {
@@ -106,7 +107,7 @@ describe('the recipes under failures [slow]', () => {
     const { mesh, front, jobs, until } = kit
     const calls: string[] = []
     const keys: string[] = []
-    const post = recipeHandler('post', {
+    const post = approvalHandler({
       model: (topic: string) => calls.push(`draft ${topic}`),
       askReviewer: (id: string) => void calls.push(`ask ${id}`),
       publish: (_: unknown, key: string) => (keys.push(key) === 1 ? never() : undefined)
@@ -136,7 +137,7 @@ describe('the recipes under failures [slow]', () => {
     await using kit = await jobsMesh()
     const { mesh, front, jobs } = kit
     const published: string[] = []
-    const post = recipeHandler('post', {
+    const post = approvalHandler({
       model: (topic: string) => topic,
       askReviewer: (id: string) => id === 'rejected' && jobs.notify('editor', id, 'reject'),
       publish: (text: string) => published.push(text)
