@@ -28,6 +28,7 @@ import { agentCases } from './cases/agents.ts'
 import { cases, kinds } from './cases/index.ts'
 import { peerCases } from './cases/peers.ts'
 import { ALONE, type Case, lacksOf } from './cases/types.ts'
+import { baselineName, versionOf } from './harness/baseline.ts'
 import { Comparison, nameOf, type Pace } from './harness/compare.ts'
 import { folderText } from './harness/folder.ts'
 import { installPeerClients } from './harness/peer-clients.ts'
@@ -167,6 +168,7 @@ async function run(it: Case): Promise<void> {
     if (it.sideBySide && !options.alone) installPeerClients()
     for (const row of await comparison.compare({ ...it, against }, paceOf(it))) {
       results.rows.push(row)
+      if (row.case.endsWith('/release')) results.versions ??= `${versionOf()} : ${baselineName()}`
       if (options.json) console.log(JSON.stringify(row))
     }
     delete results.missing[it.name]

@@ -1,11 +1,10 @@
 /** Benchmark cases for replicated jobs that HTTP workers run. */
 
-import { RELEASE_0_2 } from '../../release.ts'
 import { measureInSlices, measurePair } from '../harness/pair.ts'
 import type { Job } from '../harness/types.ts'
 import { missingPython } from '../ours/http-workers/python.ts'
 import { timed } from './peers.ts'
-import { type Case, rate } from './types.ts'
+import { type Case, latestRelease, rate } from './types.ts'
 
 const SLOTS = 32
 
@@ -22,8 +21,7 @@ export const httpWorkers: readonly Case[] = [
     kind: 'ours one-way',
     measureBoth: measureInSlices,
     ours: plain,
-    // The last release whose gateways did not wait for the voters.
-    against: [{ name: '0.2.0', job: { ...plain, released: RELEASE_0_2 }, atLeast: 1 }]
+    against: [latestRelease({ ...common, ours: plain })]
   },
   {
     ...common,

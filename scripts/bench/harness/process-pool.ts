@@ -11,7 +11,7 @@ export function acquireProcess<Calls>(entry: URL, { used, released, isolated }: 
   if (isolated) return new Forked<Calls>(entry, deadline, ISOLATED)
   if (released) {
     // Installs the release, if necessary, before a deadline starts. The child's own children inherit its arguments.
-    const root = baselineRoot(released === true ? undefined : released)
+    const root = baselineRoot()
     const hook = `${import.meta.resolve('./use-release.ts')}?${new URLSearchParams({ root })}`
     return new Forked<Calls>(entry, deadline, { execArgv: ['--import', hook] })
   }

@@ -58,8 +58,8 @@ export interface Job {
   /** The implementation under test: a baseline, `ours`, or a named configuration of the mesh. */
   contender: string
   pattern: Pattern
-  /** The latest release, or the one with this commit id, runs in place of the working tree. */
-  released?: boolean | string
+  /** The latest release, or the commit `BENCH_BASE`, runs in place of the working tree. */
+  released?: boolean
   /** A single-process job runs in a private network namespace, with the servers that it starts. */
   isolated?: boolean
   /** The sender reuses one buffer, and the handler borrows its bytes. */

@@ -36,7 +36,6 @@ const BOUND_LAYOUT: Layout = {
   ]
 }
 const COST_LAYOUT: Layout = { head: ['Compared with', 'Ratio'], cells: (row, baseline) => [baseline, ratioOf(row)] }
-const RELEASE_LAYOUT: Layout = { head: ['Ratio'], cells: (row) => [ratioOf(row)] }
 const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)] }
 const SUMMARY_HEAD = ['Workload', 'phoenix-mesh', 'Peer', 'Factor']
 
@@ -67,7 +66,7 @@ export function renderPage(page: string, results: Results): string {
     [SIDE_BY_SIDE, SIDE_BY_SIDE_LAYOUT],
     [BOUNDS, BOUND_LAYOUT],
     [COSTS, COST_LAYOUT],
-    [RELEASE, RELEASE_LAYOUT],
+    [RELEASE, releaseLayout(results)],
     [FIGURES, FIGURE_LAYOUT]
   ] as const) {
     for (const [name, table] of Object.entries(tables)) {
@@ -75,6 +74,11 @@ export function renderPage(page: string, results: Results): string {
     }
   }
   return withRegions(page, regions)
+}
+
+/** The head names the measured versions, because the figures stay on the page after the next release. */
+function releaseLayout({ versions }: Results): Layout {
+  return { head: [versions === undefined ? 'Ratio' : `Ratio, ${versions}`], cells: (row) => [ratioOf(row)] }
 }
 
 /** A table that names its own command and hardware stays until a run has tried one of its cases. */

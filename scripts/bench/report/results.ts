@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { availableParallelism, cpus, machine, totalmem, type } from 'node:os'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { versionOf } from '../harness/baseline.ts'
 import type { Row } from '../harness/compare.ts'
 
 export const RESULTS_FILE = fileURLToPath(new URL('../../../.data/bench-results.json', import.meta.url))
@@ -13,6 +14,8 @@ export interface Results {
   readonly runs: number
   readonly hardware: string
   readonly software: string
+  /** The two versions in the comparisons with a release, such as "0.4.0 : 0.3.0". Set once one is measured. */
+  versions?: string
   seconds: number
   readonly rows: Row[]
   /** Why rows are missing, by the name of a case or by `case/baseline`. */
@@ -22,7 +25,7 @@ export interface Results {
 export function newResults(command: string, runs: number): Results {
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB of memory`
   const hardware = `${cpus()[0]?.model ?? 'Unknown processor'}, ${availableParallelism()} cores, ${memory}`
-  const software = `${type()} ${machine()}, Node.js ${process.versions.node}`
+  const software = `phoenix-mesh ${versionOf()}, ${type()} ${machine()}, Node.js ${process.versions.node}`
   return { command, runs, hardware, software, seconds: 0, rows: [], missing: {} }
 }
 

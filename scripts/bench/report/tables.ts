@@ -87,7 +87,6 @@ export const BOUNDS: Tables = {
     ['replicated-waits-worker-cpu/no-jobs', 'Idle CPU time of the worker with those jobs', NO_JOBS],
     ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
   ],
-  workers: [['http-workers-plain/0.2.0', 'Jobs through a plain HTTP worker', 'Release 0.2.0']],
   limits: [['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants']]
 }
 
@@ -120,9 +119,12 @@ export const RELEASE: Tables = {
   })
 }
 
-/** Figures without a baseline. */
+/** Figures that are shown without a baseline. */
 export const FIGURES: Tables = {
-  python: [['http-workers-python/200-per-s', 'Jobs through one worker on the Python package', '']],
+  workers: [
+    ['http-workers-plain/release', 'Jobs through a plain HTTP worker', ''],
+    ['http-workers-python/200-per-s', 'Jobs through one worker on the Python package', '']
+  ],
   recovery: [
     ['consensus-failover/1500-ms', 'From killing a Raft leader to the next write', ''],
     ['recovery-100000/limit', 'Start of a node with 100,000 undelivered durable messages', ''],
@@ -141,10 +143,10 @@ export const ALL_ROWS: readonly TableRow[] = Object.values({
   ...FIGURES
 }).flat()
 
-/** The README's cases: those by which a user of jobs would choose, whether the mesh is ahead in them or behind. */
+/** The README's cases: first those of messaging, then those of jobs. Each group includes one where the mesh is behind. */
 export const HEADLINES: readonly string[] = [
-  ...['replicated-jobs', 'replicated-steps', 'replicated-steps-lone', 'replicated-job-lone'],
-  ...['agent-tokens', 'agent-chat', 'http-workers-plain', 'http-workers-python']
+  ...['peer-requests', 'agent-tokens', 'agent-fan-out', 'agent-chat'],
+  ...['replicated-jobs', 'replicated-steps', 'replicated-job-lone', 'http-workers-python']
 ]
 
 /** A run ends with these tables, so one that `--minutes` cuts short still has the README's rows. */

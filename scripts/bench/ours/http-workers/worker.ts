@@ -1,4 +1,4 @@
-/** Entry point of a worker that only pulls and replies, so that it also works with 0.2.0. */
+/** Entry point of a worker that only pulls and replies, without steps or a client library. */
 import { Agent, request } from 'node:http'
 
 /** A write for each job would add to the gateway's work. */
