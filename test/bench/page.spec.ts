@@ -161,6 +161,7 @@ describe('the generated tables of docs/speed.md', () => {
     assert.deepEqual(
       tableOf(text, 'headlines').flatMap(([, mesh, ...rest]) => (mesh === 'not measured' ? [] : [rest])),
       [
+        ['gRPC stream: 3,000', '4.12'],
         ['DBOS on PostgreSQL: 2,000', '0.80, behind'],
         ['none measured', '']
       ]
@@ -180,6 +181,18 @@ describe('the generated tables of docs/speed.md', () => {
     }
     assert(readme.includes(`has ${new Set(summary(page).map(([workload]) => workload)).size} rows`))
     assert(readme.includes(`[behind in ${tableOf(page, 'behind').length}]`))
+  })
+
+  it('give the README the rows that the next run writes, in the same order', () => {
+    const workloads = (text: string): string[] => tableOf(text, 'headlines').map(([workload]) => workload!)
+    assert.deepEqual(workloads(readme), workloads(renderReadme(readme, results)))
+  })
+
+  it('name the versions that were measured', () => {
+    const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
+    const text = renderPage(page, { ...results, versions: '2.0.0 : 1.0.0' })
+    assert(regionOf(text, 'run').includes(`| phoenix-mesh ${version}, `))
+    assert(regionOf(text, 'release').includes('| Ratio, 2.0.0 : 1.0.0 |'))
   })
 
   it('keep a table that names its own command until its case runs again', () => {
