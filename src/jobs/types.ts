@@ -217,7 +217,10 @@ export interface Jobs {
   ): Promise<number>
   /** Cancels the matching unfinished jobs. */
   cancelAll(filter: BulkJobOptions, options?: Omit<BulkJobOptions, keyof JobFilter>): Promise<number>
-  /** Deletes the matching finished jobs and frees their ids. It keeps the children that a remaining parent still needs. */
+  /**
+   * Deletes the matching finished jobs and frees their ids. It keeps the children that a remaining parent still needs.
+   * Deleted data [stays in the voters' files](docs/job-reference.md#when-deleted-data-leaves-the-disk) until compaction.
+   */
   purge(filter: BulkJobOptions, options?: Omit<BulkJobOptions, keyof JobFilter>): Promise<number>
   /**
    * Stops the agent's jobs from starting, until `resume()`. Running jobs finish, and new jobs are still stored. Resolves

@@ -25,6 +25,8 @@ const PAUSES = [
   ['resume', 'resumed', 'no such pause', 'End all pauses of an agent, or that of one type']
 ] as const
 const NO_JOBS = ', but no job has this agent and type. Check the spelling.'
+const PURGE_NOTE =
+  "\nThe data stays in the voters' files at first. See docs/job-reference.md#when-deleted-data-leaves-the-disk."
 const LIMIT_EXAMPLES = [
   '--agent writer --concurrency 50',
   "--agent writer --tenant '*' --concurrency 5",
@@ -52,6 +54,7 @@ export function jobsControl(jobs: Command, cli: Cli): void {
   calls(addFlags(failures, PARAMETERS.failures), 'jobs.failures', failureTable)
   for (const [name, method, done, description] of BULK) {
     const command = jobsCommand(jobs, name, description, '--agent worker --since 2h --dry-run')
+    if (name === 'purge') command.addHelpText('after', PURGE_NOTE)
     addFlags(command, PARAMETERS[method]).action((flags: JobFlags) => bulk(cli, `jobs.${method}`, done, flags))
   }
   for (const [name, done, unchanged, description] of PAUSES) {
