@@ -9,7 +9,7 @@ from .job import AsyncJob, Interrupted, Job, Notification
 from .records import JobRecord, JobState, JobUpdate, ProgressUpdate, StateUpdate
 from .worker import Worker
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "AsyncJob",

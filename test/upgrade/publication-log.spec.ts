@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { RELEASES, releaseRoot } from '../../scripts/release.ts'
+import { RELEASE_0_3, RELEASES, releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { createNode, type Node } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
@@ -53,7 +53,10 @@ needs('git', 'tar').describe('a flooded publication log and the releases [slow]'
       // No folder can be rolled back to the first release.
       if (commit === RELEASES[0]) return
       await using rolledBack = await release.createNode(options)
-      assert.equal((await read(rolledBack, rolledBack, 'orders')).gaps.length, 1)
+      const orders = await read(rolledBack, rolledBack, 'orders')
+      // Releases up to 0.3.0 do not read packed entries.
+      if (RELEASES.indexOf(commit) <= RELEASES.indexOf(RELEASE_0_3)) assert.equal(orders.gaps.length, 1)
+      else assert.deepEqual(orders, { data: numbers(20), gaps: [] })
     })
   }
 })
