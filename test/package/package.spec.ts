@@ -27,6 +27,7 @@ import {
   ownModules,
   ownTracing,
   readme,
+  redeployedJob,
   withAi
 } from './programs.ts'
 import { env, install, run, runIn, writeFiles } from './run.ts'
@@ -282,6 +283,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       'bundled.js': bundled,
       'typed.ts': typed,
       'readme.js': readme,
+      'job.js': redeployedJob,
       'application.js': application,
       'own-modules.ts': ownModules,
       'own-tracing.js': ownTracing,
@@ -303,8 +305,9 @@ needs('git').describe('the packed package in an empty project [slow]', function 
     assert.ok(size <= 150, `${size} MB`)
   })
 
-  it("runs the README's program", async () => {
-    assert.equal(await node('readme.js'), 'v1 planned the report, and v2 wrote it')
+  it("runs the README's program and a job", async () => {
+    assert.equal(await node('readme.js'), 'hello mesh\nno\nbroker\ndraft ready')
+    assert.equal(await node('job.js'), 'v1 planned the report, and v2 wrote it')
   })
 
   it("runs in an application's esbuild bundle", () => checkBundles(project))
@@ -558,6 +561,7 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       coreTarball = join(core, (await readdir(core))[0]!)
       const programs = {
         'readme.js': readme,
+        'job.js': redeployedJob,
         'application.js': application,
         'optional.js': optionalFeatures,
         'typed.ts': typed
@@ -577,8 +581,9 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       assert.ok(size <= 80, `${size} MB`)
     })
 
-    it("runs the README's program", async () => {
-      assert.equal(await inCore('readme.js'), 'v1 planned the report, and v2 wrote it')
+    it("runs the README's program and a job", async () => {
+      assert.equal(await inCore('readme.js'), 'hello mesh\nno\nbroker\ndraft ready')
+      assert.equal(await inCore('job.js'), 'v1 planned the report, and v2 wrote it')
     })
 
     it("runs in an application's esbuild bundle", () => checkBundles(core))
@@ -604,11 +609,12 @@ needs('git').describe('the packed package in an empty project [slow]', function 
       await checkCoreRoute(app.path, 'webpack')
     })
 
-    it("runs the README's program, which has a data folder, under Yarn PnP", async () => {
+    it('runs a job, which needs a data folder, under Yarn PnP', async () => {
       await using app = await temporaryFolder()
       const registry = await runIn(app.path, 'npm', 'config', 'get', 'registry')
       const settings = `npmRegistryServer: "${registry}"\nenableImmutableInstalls: false\n`
-      await writeFiles(app.path, { 'package.json': '{}', 'yarn.lock': '', '.yarnrc.yml': settings, 'main.mjs': readme })
+      const files = { 'package.json': '{}', 'yarn.lock': '', '.yarnrc.yml': settings, 'main.mjs': redeployedJob }
+      await writeFiles(app.path, files)
       await runIn(app.path, tool('yarn'), 'add', `phoenix-mesh@file:${coreTarball}`)
       assert.ok(existsSync(join(app.path, '.pnp.cjs')))
       assert.equal(await runIn(app.path, tool('yarn'), 'node', 'main.mjs'), 'v1 planned the report, and v2 wrote it')

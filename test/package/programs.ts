@@ -2,7 +2,12 @@
 
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 
-export const readme = fences(readRepositoryFile('README.md')).find(({ language }) => language === 'ts')!.text
+const firstProgram = (page: string): string =>
+  fences(readRepositoryFile(page)).find(({ language }) => language === 'ts')!.text
+
+export const readme = firstProgram('README.md')
+/** A job that outlives its submitter and its first worker. It has a data folder. */
+export const redeployedJob = firstProgram('docs/comparison.md')
 
 /** The application's own copies of libp2p packages, beside the bundled ones. It is valid TypeScript, in strict mode. */
 export const ownModules = `
