@@ -124,6 +124,7 @@ describe('requests between nodes', () => {
         }
       }
     })
+    await server.agent('probe', { handle: { ping: () => 1 } })
     const stream = caller.stream('fountain', null, { type: 'flow' })[Symbol.asyncIterator]()
     let read = 0
     const take = async (count: number): Promise<void> => {
@@ -136,8 +137,8 @@ describe('requests between nodes', () => {
       // The producer has stalled if it yields nothing during the round trip of another request.
       await until('the producer to stall', async () => {
         const now = made
-        await caller.request('mute', 0, { type: 'other' })
-        await caller.request('mute', 0, { type: 'other' })
+        await caller.request('probe', 0, { type: 'ping' })
+        await caller.request('probe', 0, { type: 'ping' })
         const stalled = now === before
         before = now
         return stalled
