@@ -27,7 +27,7 @@ const COMPLETE_MARKER = '.installed'
  * Node.js does not run TypeScript under `node_modules/.cache`. Several processes may call this at the same time.
  */
 export function releaseRoot(commit = RELEASED_COMMIT): string {
-  if (process.env['TEST_TIER'] === 'fast') {
+  if (process.env['TEST_OFFLINE'] !== undefined) {
     throw new Error('A release is installed from the npm registry. Add "[slow]" to the title of this test.')
   }
   // Fail without these programs even if the copy is cached. Otherwise a test that does not declare them would fail

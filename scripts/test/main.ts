@@ -1,14 +1,15 @@
 /**
- * Runs the test files in parallel. A test is in the slow tier if its title or a suite's title contains `[slow]`.
- * Every other test is in the fast tier.
+ * Runs the test files in parallel. Unit tests are in the fast tier, and the tests of files that start nodes or processes
+ * are in the slow tier. `[fast]` or `[slow]` in the title of a test or suite overrides that.
  *
  *   npm run mocha                                the fast tier
  *   npm run mocha -- --tier slow                 the slow tier; `all` runs both
+ *   npm run mocha -- --tier medium               every test that is not marked `[slow]`
  *   npm run mocha -- pubsub gossip               both tiers of these features, which are named like the folders of src/
  *   npm run mocha -- pubsub --tier fast          one tier of a feature
  *   npm run mocha -- integration/nat             both tiers of the files whose path contains any other word
  *   npm run mocha -- pubsub --times              adds a table of CPU time per file and test
- *   npm run mocha -- --jobs 1                    one worker process; the default is two more than the cores, up to 8
+ *   npm run mocha -- --jobs 1                    one worker process; by default there are more than cores, up to 8
  *   npm run mocha -- --hide-programs             the tests that declare a program, as if none were installed
  *
  * Prints a dot per file and failures as they occur. It ends with a `failed:` line for each failure, and then
@@ -24,17 +25,18 @@ import { bundle } from './bundles.ts'
 import { costTable, spent } from './cost.ts'
 import { FEATURES } from './features.ts'
 import { headlineOf, type Report } from './report.ts'
-import { select, TIERS, type Tier } from './selection.ts'
+import { select } from './selection.ts'
+import { TIERS, type Tier } from './tiers.ts'
 import { runFiles } from './worker-pool.ts'
 
-/** Tests often wait, so there are more workers than cores. Each worker takes up to 1 GB. */
-const DEFAULT_JOBS = Math.min(availableParallelism() + 2, 8)
+/** Each worker takes up to 1 GB. */
+const MAX_DEFAULT_JOBS = 8
 
 const { values: options, positionals: words } = argumentsOf(import.meta.url, {
   allowPositionals: true,
   options: {
     tier: { type: 'string' },
-    jobs: { type: 'string', default: String(DEFAULT_JOBS) },
+    jobs: { type: 'string' },
     times: { type: 'boolean', default: false },
     'hide-programs': { type: 'boolean', default: false }
   }
@@ -43,7 +45,9 @@ const { values: options, positionals: words } = argumentsOf(import.meta.url, {
 const hidesPrograms = options['hide-programs']
 const tier = (options.tier ?? (words.length > 0 || hidesPrograms ? 'all' : 'fast')) as Tier
 if (!TIERS.includes(tier)) usage(`--tier must be one of ${TIERS.join(', ')}, but is "${tier}".`)
-if (!/^[1-9]\d*$/.test(options.jobs)) usage(`--jobs must be a positive whole number, but is "${options.jobs}".`)
+// Extra workers fill the time in which tests wait, but each loads the source again. Fast tests seldom wait.
+const jobs = options.jobs ?? String(Math.min(availableParallelism() + (tier === 'fast' ? 1 : 2), MAX_DEFAULT_JOBS))
+if (!/^[1-9]\d*$/.test(jobs)) usage(`--jobs must be a positive whole number, but is "${jobs}".`)
 for (const word of words.filter((word) => select({ words: [word], tier: 'all' }).length === 0)) {
   usage(`"${word}" is not a feature or part of a test's path. The features are: ${Object.keys(FEATURES).join(', ')}.`)
 }
@@ -56,10 +60,10 @@ if (hidesPrograms) {
   process.env['PATH'] = new RestrictedPath().path
   for (const variable of Object.values(PATH_VARIABLES)) delete process.env[variable]
 }
-if (tier === 'fast') {
-  // These make a fast test that needs the registry fail on every machine, and not only on one that is offline.
+if (tier === 'fast' || tier === 'medium') {
+  // These make a test that needs the registry fail on every machine, and not only on one that is offline.
   process.env['npm_config_offline'] = 'true'
-  process.env['TEST_TIER'] = tier
+  process.env['TEST_OFFLINE'] = 'true'
 } else if (!hidesPrograms) {
   installReleases()
 }
@@ -68,7 +72,7 @@ const reports = new Map<string, Report>()
 let passed = 0
 const failed: string[] = []
 const skipped: string[] = []
-await runFiles(assignments, Number(options.jobs), (file, report) => {
+await runFiles(assignments, Number(jobs), (file, report) => {
   // A second report blames a worker's last file for a leak, and has no times.
   if (!reports.has(file)) reports.set(file, report)
   passed += report.passed.length

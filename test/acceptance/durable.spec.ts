@@ -32,7 +32,7 @@ describe('durable messages over loopback, with data folders', () => {
     return found
   }
 
-  it('are stored before delivery, and the receipt reports both steps', async () => {
+  it('are stored before delivery, and the receipt reports both steps [fast]', async () => {
     const a = await life('a')
     const sender = await a.agent('sender')
     const receipt = await sender.send('worker', { job: 1 }, DURABLE)

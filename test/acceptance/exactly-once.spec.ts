@@ -81,7 +81,7 @@ describe('exactly-once over loopback, with data folders', () => {
     return agent.receive(receive, { ...ONCE, concurrency })
   }
 
-  it('applies each effect once, for remote and local senders', async () => {
+  it('applies each effect once, for remote and local senders [fast]', async () => {
     const b = await life('b')
     const agent = await counter(b)
     const a = await life('a', [b])

@@ -10,7 +10,7 @@ const add: Receiver = async ({ data }, ctx) => {
 }
 
 describe('the default control plane', () => {
-  it('places and moves agents over real links, and preserves their state across hosts', async () => {
+  it('places and moves agents over real links, and preserves their state across hosts [fast]', async () => {
     await using folder = await temporaryFolder()
     const dataDir = (i: number): string => join(folder.path, String(i))
     // The first start stores a PeerId in the folder.

@@ -33,7 +33,7 @@ describe('message protection', () => {
       { signed: true, authenticated: true, encrypted: true }
     ]
   ] as const) {
-    it(`applies the requested protection: ${Object.keys(asked)}`, async () => {
+    it(`applies the requested protection: ${Object.keys(asked)} [fast]`, async () => {
       for (const delivery of ['at-least-once', 'exactly-once'] as const) {
         const receipt = await planner.send('worker', { n: 1 }, { delivery, ...asked })
         assert.equal(receipt.status, 'delivered')

@@ -19,7 +19,7 @@ describe('rate limit API', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('grants available tokens, or reports how many remain', async () => {
+  it('grants available tokens, or reports how many remain [fast]', async () => {
     node.rateLimits.create('tool-calls', { capacity: 5, refillRate: NEVER })
     assert.deepEqual(await node.rateLimits.acquire('tool-calls', 3), { granted: true, remaining: 2 })
     assert.deepEqual(await node.rateLimits.acquire('tool-calls', 3), { granted: false, remaining: 2 })

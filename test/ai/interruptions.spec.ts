@@ -25,7 +25,7 @@ function plannerProvider(onCall: (name: string) => unknown) {
 describe('an interrupted job that uses the AI SDK', () => {
   const { submit, node } = useJobs()
 
-  it('repeats no call through deployments, and an added call gets its own answer', async () => {
+  it('repeats no call through deployments, and an added call gets its own answer [fast]', async () => {
     const interrupted = ['round 0', 'search b']
     const calls: string[] = []
     let held = Promise.withResolvers<void>()

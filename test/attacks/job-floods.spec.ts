@@ -86,7 +86,7 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
     assert.deepEqual([stalled.every(({ closed }) => closed), served], [true, 2])
   })
 
-  it('bounds the open polls of one peer', async () => {
+  it('bounds the open polls of one peer [slow]', async () => {
     let open = 0
     const { channel, linkTo } = voter(() => never().finally(void open++))
     const link = linkTo('p')
@@ -96,7 +96,7 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
     assert.equal(errorIn(link.sent[0]!), 'ERR_OVERLOADED')
   })
 
-  it('stops queueing large replies that are not read, and then closes the link', async () => {
+  it('stops queueing large replies that are not read, and then closes the link [slow]', async () => {
     const { channel, linkTo, expire } = voter(async () => new Uint8Array(8 * MIB))
     const [deaf, reading] = [linkTo('p', { reads: false }), linkTo('p')]
     for (let i = 0; i < 6; i++) channel.frame(deaf, Kind.call, POLL)

@@ -4,7 +4,7 @@ import { Comparison } from '../../scripts/bench/harness/compare.ts'
 import { measureInSlices } from '../../scripts/bench/harness/pair.ts'
 import { measureSolosInSlices } from '../../scripts/bench/harness/solo.ts'
 
-describe('the comparison with the latest release', () => {
+describe('the comparison with the latest release [fast]', () => {
   const ours = job({ contender: 'ours', pattern: 'requests', messages: 100 })
   const pace = { runs: 3, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
   const measured = (messages: number) => ({ messages, seconds: 1, cpuSeconds: 1, peakMiB: 1 })

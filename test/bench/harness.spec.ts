@@ -26,7 +26,7 @@ describe('the benchmark harness', () => {
     assert.equal(median([4, 1, 3, 2]), 2.5)
   })
 
-  it('reassembles frames from arbitrary chunks', async () => {
+  it('reassembles frames from arbitrary chunks [slow]', async () => {
     const frames = [0, 1, 3, 200, 70_000, 5].map((length, i) => Buffer.alloc(length, i))
     for (const framing of [eachFrame, batchedFrames]) {
       const { pipe, written } = recorder()
@@ -43,7 +43,7 @@ describe('the benchmark harness', () => {
     }
   })
 
-  it('reassembles MQTT packets from arbitrary chunks', async () => {
+  it('reassembles MQTT packets from arbitrary chunks [slow]', async () => {
     const bodies = [0, 1, 127, 128, 16_384, 5].map((length, i) => Buffer.alloc(length, i))
     const bytes = Buffer.concat(bodies.map((body) => packet(Kind.publish, body)))
     for (const step of [1, 2, 3, 7, 200, bytes.length]) {

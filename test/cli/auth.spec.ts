@@ -11,7 +11,7 @@ const RULES = `
 - { effect: deny, action: '*', from: mallory, to: '*' }
 `
 
-describe('phoenix auth with a rules file', () => {
+describe('phoenix auth with a rules file [fast]', () => {
   it('lists the rules', async () => {
     const { code, stdout } = await auth('--json')
     assert.equal(code, 0)

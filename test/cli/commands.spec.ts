@@ -199,7 +199,7 @@ describe('the CLI', () => {
       assert.deepEqual(JSON.parse((await piped.ended).stdout).data, { plan: { piped: true } })
     })
 
-    it('prints a stream of replies, one per line', async () => {
+    it('prints a stream of replies, one per line [fast]', async () => {
       const { stdout } = await done(
         'request',
         'planner',

@@ -5,7 +5,7 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { until } from '../kit/until.ts'
 import { Phoenix, within } from './phoenix.ts'
 
-describe('phoenix start --expect-voters', function () {
+describe('phoenix start --expect-voters [fast]', function () {
   this.timeout(200_000)
 
   it('forms a control plane with a program, which phoenix consensus shows and a plain node uses [slow]', async () => {

@@ -6,7 +6,7 @@ import { temporaryFolder } from '../kit/folder.ts'
 import { within } from './phoenix.ts'
 
 // test/package starts a node from the generated files.
-describe('phoenix init', () => {
+describe('phoenix init [fast]', () => {
   for (const name of ['phoenix.yaml', 'agents.mjs']) {
     it(`changes nothing if ${name} exists`, async () => {
       await using folder = await temporaryFolder()

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { temporaryFolder } from '../kit/folder.ts'
 import { within } from './phoenix.ts'
 
-describe('a mistyped sub-command', () => {
+describe('a mistyped sub-command [fast]', () => {
   const CASES: Record<string, RegExp> = {
     'jobs get worker a': /^ERR_USAGE: "jobs" has no command "get"\. Did you mean "show"\?\n$/,
     'jobs lst': /Did you mean "list"/,

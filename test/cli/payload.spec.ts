@@ -17,7 +17,7 @@ describe('CLI payloads', () => {
     assert.deepEqual(await taken('[urgent] the disk is full'), { data: '[urgent] the disk is full', warning: '' })
   })
 
-  it("are checked against the node's limit if they are long JSON, wherever the tokens fall", async () => {
+  it("are checked against the node's limit if they are long JSON, wherever the tokens fall [slow]", async () => {
     for (let spaces = 0; spaces < 32; spaces++) {
       const text = `[${' '.repeat(spaces)}${'{"a":false,"b":"\\u00e9"},\n-1e-5,'.repeat(20_000)}`
       await assert.rejects(taken(text), { code: 'ERR_MESSAGE_TOO_LARGE', message: /limits\.decodedBytes/ })

@@ -37,7 +37,7 @@ describe('phoenix jobs', function () {
   })
   after(() => stack.disposeAsync())
 
-  it('shares its control plane with replicated publications and subscriptions', async () => {
+  it('shares its control plane with replicated publications and subscriptions [fast]', async () => {
     const publish = async (id: string) => (await run('publish', 'orders', id, '--replicated', '--id', id)).stdout
     const readOne = async (...args: string[]) => {
       const { stdout } = await run(

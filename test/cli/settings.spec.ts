@@ -7,7 +7,7 @@ import { type Layer, leaves, resolveLayers } from '../../src/cli/settings/layers
 import { readSettings } from '../../src/cli/settings/settings.ts'
 import { within } from './phoenix.ts'
 
-describe('CLI settings', () => {
+describe('CLI settings [fast]', () => {
   let folder: string
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'phoenix-settings-'))

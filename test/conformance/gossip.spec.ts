@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { GossipMap, Rumour } from '../../src/gossip/types.ts'
 import type { Node } from '../../src/node/node.ts'
 import type { SimulatedNodeOptions } from '../../src/testing/mesh.ts'
-import { type MeshBackend, meshes } from './meshes.ts'
+import { type MeshBackend, meshes, tierOf } from './meshes.ts'
 
 /** Collects the rumours that a node receives. */
 function hear(node: Node, pattern: string): Rumour[] {
@@ -34,7 +34,7 @@ for (const { name, lay, options } of grounds) {
     })
     after(() => fixture.stop())
 
-    it('delivers matching rumours to every node once, with origin and hop count', async () => {
+    it(`delivers matching rumours to every node once, with origin and hop count${tierOf(lay)}`, async () => {
       const [first] = nodes as [Node]
       const heard = nodes.map((node) => hear(node, 'config.*'))
       const data = { limit: 40, at: new Date(0), of: new Map([['a', Uint8Array.of(1, 2)]]), big: 2n ** 70n }

@@ -60,3 +60,8 @@ async function loopback(
     }
   }
 }
+
+/** Ends a title, so that the fast tier runs the test on real TCP sockets. */
+export function tierOf(backend: CreateBackend): string {
+  return backend === meshes['nodes on loopback'] ? ' [fast]' : ''
+}

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import type { Message } from '../../protocols/envelope/message/message.ts'
 import type { Node } from '../../src/node/node.ts'
-import { type MeshBackend, meshes } from './meshes.ts'
+import { type MeshBackend, meshes, tierOf } from './meshes.ts'
 
 async function collect<T>(items: AsyncIterable<{ data: T }>): Promise<T[]> {
   const found: T[] = []
@@ -20,7 +20,7 @@ const grounds: typeof meshes = {
 }
 
 for (const [name, lay] of Object.entries(grounds)) {
-  describe(`the patterns on ${name}`, () => {
+  describe(`the patterns on ${name}${tierOf(lay)}`, () => {
     let fixture: MeshBackend
     let a: Node
     let b: Node

@@ -68,7 +68,7 @@ describe('consensus: the size limit of the state', () => {
   })
 })
 
-describe('consensus: a response above the size limit', () => {
+describe('consensus: a response above the size limit [fast]', () => {
   it('fails its call', () => {
     const steps: unknown[] = []
     const route = { answered() {}, failed() {}, drop: () => void steps.push('dropped') }

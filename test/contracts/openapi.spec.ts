@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { createNode, defineAgent } from '../../src/index.ts'
 
 describe('contracts over HTTP', () => {
-  it('appear in /openapi.json as far as the caller may use them, and refuse invalid data with 400', async () => {
+  it('appear in /openapi.json as far as the caller may use them, and refuse invalid data with 400 [fast]', async () => {
     await using node = await createNode({
       transports: { http2: { listen: '127.0.0.1:0' } },
       authority: [{ effect: 'allow', action: 'request', from: 'anonymous', to: 'forest', type: 'plant' }]

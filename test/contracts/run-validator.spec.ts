@@ -8,7 +8,7 @@ import { maxDecodedBytes } from '../../src/base/decode-budget.ts'
 import { limitFor, runValidator } from '../../src/contracts/run-validator.ts'
 
 describe('runValidator with large data', () => {
-  it('allows two copies of data that a raised limit admits, until the heap is nearly full', () => {
+  it('allows two copies of data that a raised limit admits, until the heap is nearly full [slow]', () => {
     const max = maxDecodedBytes()
     const row = new Array(1_024).fill('text')
     const isExcessive = limitFor(new Array(Math.ceil((0.75 * max) / (32 * row.length))).fill(row))
@@ -20,7 +20,7 @@ describe('runValidator with large data', () => {
 
   const large = (): { items: number[] } => ({ items: new Array(70_000).fill(1) })
 
-  it('gives the output of the Standard Schema, without proxies', async () => {
+  it('gives the output of the Standard Schema, without proxies [slow]', async () => {
     const schemas: StandardSchemaV1[] = [
       z.object({ items: z.array(z.number().min(1)), added: z.string().default('x') }),
       z.object({ items: z.union([z.array(z.string()), z.array(z.number())]) }),

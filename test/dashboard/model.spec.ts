@@ -15,7 +15,7 @@ function span(spanId: string, more: Partial<Span> = {}): Span {
   return { ...usual, spanId, start: 100, duration: 1, depth: 1, ...more }
 }
 
-describe("the dashboard's page", () => {
+describe("the dashboard's page [fast]", () => {
   it('shows a notification without data by its name alone', () => {
     assert.equal(previewOf({ name: 'approve', data: undefined }, 0, 100).text, '{"name":"approve"}')
   })

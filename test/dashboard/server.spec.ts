@@ -87,7 +87,7 @@ describe('the dashboard server', () => {
     assert.deepEqual(licenses!.match(/^\S+(?= \d+\.\d+\.\d+$)/gm), ['d3-hierarchy', 'preact', 'uplot'])
   })
 
-  it('limits the tail of a busy topic, and unsubscribes when the page leaves', async () => {
+  it('limits the tail of a busy topic, and unsubscribes when the page leaves [fast]', async () => {
     const publisher = await node.agent('publisher')
     const response = await call('tail', { pattern: 'busy' })
     let lines = ''

@@ -45,7 +45,7 @@ describe('the directory on a real DHT', () => {
     return found
   }
 
-  it('works with two nodes', async () => {
+  it('works with two nodes [fast]', async () => {
     const [a, b] = await loopback.startMany(2)
     const signed = recordOf(a!)
     const [atA, atB] = [await directoryOf(a!, signed), await directoryOf(b!)]

@@ -54,7 +54,7 @@ function testChecker(check: (blocks: Block[]) => Promise<string[]>, languages: s
   })
 }
 
-describe('the code blocks of the manual', () => {
+describe('the code blocks of the manual [fast]', () => {
   it('are all visible to the type checkers', () => {
     assert.deepEqual(
       PAGES.flatMap((page) => uncheckedCode(page, readRepositoryFile(page))),

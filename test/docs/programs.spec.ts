@@ -59,7 +59,7 @@ describe('the example programs', () => {
   }
 
   for (const { location, file, text } of PROGRAMS) {
-    it(`print their documented output: ${location}${location.startsWith('README') ? '' : ' [slow]'}`, async () => {
+    it(`print their documented output: ${location} ${location.startsWith('README') ? '[fast]' : '[slow]'}`, async () => {
       const expected = Array.from(text.matchAll(/\/\/ → (.*)$/gm)).flatMap(([, lines]) => lines!.split(' → '))
       assert.deepEqual(await run(file), expected)
     })

@@ -15,7 +15,7 @@ import { levelOf } from '../../src/node/log-entries.ts'
 import { readRepositoryFile, rows } from '../kit/markdown.ts'
 import { ROOT } from '../kit/project.ts'
 
-describe('the references', () => {
+describe('the references [fast]', () => {
   for (const [page, render] of Object.entries({ 'docs/api.md': apiPage, 'docs/cli.md': cliPage })) {
     it(`have a current ${page}`, () => {
       assert(readRepositoryFile(page) === render(), `${page} is out of date. Run "npm run docs".`)
@@ -84,7 +84,7 @@ describe('the references', () => {
   })
 })
 
-describe('the advice in error messages', () => {
+describe('the advice in error messages [fast]', () => {
   const source = globSync('{src,protocols}/**/*.ts', { cwd: ROOT }).map(readRepositoryFile).join('\n')
   const advised = (subject: RegExp): string[] => {
     const advice = new RegExp(`\\b(?:raise|lower|set|check|use|run|see|with|in) [\\\\"\`]*(${subject.source})`, 'gi')
@@ -120,7 +120,7 @@ describe('the advice in error messages', () => {
   })
 })
 
-describe('ARCHITECTURE.md', () => {
+describe('ARCHITECTURE.md [fast]', () => {
   const text = readRepositoryFile('ARCHITECTURE.md')
 
   it('lists every feature', () => {

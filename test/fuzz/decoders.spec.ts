@@ -31,7 +31,7 @@ function sources(folder: string): string[] {
     .map((name) => readFileSync(join(ROOT, folder, name), 'utf8').replaceAll(COMMENT, ''))
 }
 
-describe('arbitrary network input', () => {
+describe('arbitrary network input [fast]', () => {
   for (const target of targets) {
     it(`is rejected or survives a round trip: ${target.name}`, () => {
       for (const seed of target.seeds()) assert.ok(target.play(seed), 'an input to begin with is refused')

@@ -30,7 +30,7 @@ describe('a map on disk', () => {
     assert.deepEqual([again.sum, seen], [map.sum, had])
   })
 
-  it('syncs periodically to bound its set of unsynced keys', async () => {
+  it('syncs periodically to bound its set of unsynced keys [slow]', async () => {
     const store = createMemoryStore()
     let synced = 0
     store.sync = async () => void synced++

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SharedMap } from '../../src/gossip/shared-map.ts'
 
 describe('a node’s replica of a map', () => {
-  it("merges a key's changes within a turn at constant cost each", () => {
+  it("merges a key's changes within a turn at constant cost each [slow]", () => {
     const changed = (): void => {}
     const parts = { newWriter: () => 'w/1', now: () => 1, random: () => 0, store: undefined, changed, closed: changed }
     const map = new SharedMap('last-writer-wins-map/x', parts)

@@ -20,7 +20,7 @@ const allow = (action: 'request' | 'send' | 'publish' | 'subscribe' | 'host' | '
   ({ effect: 'allow', action, from, to }) as const
 
 describe('authorization over libp2p', () => {
-  it('covers messages, requests, streams and datagrams, and reports denials', async () => {
+  it('covers messages, requests, streams and datagrams, and reports denials [fast]', async () => {
     const transports = { datagram: { listen: '127.0.0.1:0' } }
     await using mesh = await meshOf({ transports }, { transports })
     const [bank, shop] = mesh.nodes

@@ -48,7 +48,7 @@ describe('causal order over libp2p', () => {
       }
     }
 
-    it(`delivers a delayed message before its causal successors: ${delivery}`, async () => {
+    it(`delivers a delayed message before its causal successors: ${delivery} [fast]`, async () => {
       const { data, waited, first } = await run('causal')
       assert.deepEqual(data, ['m1', 'after m1'])
       assert.deepEqual(waited, [undefined, { dependencies: { [first]: 1 } }])

@@ -31,7 +31,7 @@ describe('consensus over libp2p', () => {
     await rm(folder, { recursive: true, force: true })
   })
 
-  it('serves writes, reads and compare-and-set to members and a client', async () => {
+  it('serves writes, reads and compare-and-set to members and a client [fast]', async () => {
     for (const [i, group] of groups.entries()) {
       await group.propose(`of ${i}`, { by: i, bytes: new Uint8Array(1_000) }, LONG_WAIT)
       for (const other of groups) assert.equal(((await other.read(`of ${i}`, LONG_WAIT)) as { by: number }).by, i)

@@ -16,7 +16,7 @@ async function overDatagrams(agent: Agent): Promise<void> {
 }
 
 describe('integration: datagrams over UDP', () => {
-  it('carry requests and messages in both directions', async () => {
+  it('carry requests and messages in both directions [fast]', async () => {
     await using mesh = await meshOf(DATAGRAMS, DATAGRAMS)
     const [a, b] = mesh.nodes
     const heard: unknown[] = []

@@ -99,7 +99,7 @@ needs('erl', 'epmd').describe('a node among Erlang nodes', () => {
       assert.deepEqual(received, [{ id: 1, sku: ['a', ['ok', 1.5]], at: new Date(0) }, ['order.placed', [null]]])
     })
 
-    it('answers calls and distinguishes failures from replies', async () => {
+    it('answers calls and distinguishes failures from replies [fast]', async () => {
       const call = (what: string) => shop.run(`gen_server:call({planner, '${PHOENIX}'}, ${what})`)
       assert.equal(await call('{double, 21}'), 42)
       assert.deepEqual(await call('#{<<"x">> => 1}'), new Map([[new Uint8Array([120]), 1]]))

@@ -7,7 +7,7 @@ import { until } from '../kit/until.ts'
 const mailbox = { messages: 200, highWatermark: 100, lowWatermark: 20 }
 
 describe('a receiver that does not keep up', () => {
-  it('blocks senders at its limit, reports it and loses no accepted message', async () => {
+  it('blocks senders at its limit, reports it and loses no accepted message [fast]', async () => {
     await using mesh = await meshOf({ limits: { mailbox, creditMessages: 500 } }, {})
     const [server, client] = mesh.nodes
     const gate = Promise.withResolvers<void>()

@@ -58,7 +58,7 @@ describe('ordinary HTTP clients', () => {
   })
   after(() => http.node.stop())
 
-  it('get the data of a reply as JSON, over either version', async () => {
+  it('get the data of a reply as JSON, over either version [fast]', async () => {
     assert.deepEqual(await http.post('/agents/desk/requests?type=echo', { a: 'é' }), { status: 200, body: { a: 'é' } })
     assert.deepEqual(await http.post('/agents/desk/requests/echo'), { status: 200, body: null })
     using client = new Client(http.url, '')

@@ -121,7 +121,7 @@ describe('the waits of jobs over HTTP', function () {
   })
 
   describe('an HTTP worker', () => {
-    it('takes each notification once, and tells a timeout from a repeat', async () => {
+    it('takes each notification once, and tells a timeout from a repeat [fast]', async () => {
       await submit()
       await notify('reject', 'no')
       await notify('approve', new Uint8Array([1]))

@@ -44,7 +44,7 @@ describe('HTTP workers', () => {
     assert.deepEqual(await parts, ['a', 'b'])
   })
 
-  it('take jobs in order as they become free, one at a time for each key', async () => {
+  it('take jobs in order as they become free, one at a time for each key [fast]', async () => {
     const sent = [1, 2, 3].map((n) => planner.send('worker', n, { type: 'job', key: n < 3 ? 'a' : 'b' }))
     const jobs = [await pull(), await pull()]
     assert.equal(await poll(), 204)

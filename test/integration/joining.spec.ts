@@ -43,7 +43,7 @@ describe('joining over libp2p', () => {
     assert.equal((await caller.request('worker', 0, { type: 'who' })).data, 5)
   })
 
-  it('rejoins an isolated node when its bootstrap peer returns at the same address', async () => {
+  it('rejoins an isolated node when its bootstrap peer returns at the same address [fast]', async () => {
     await using folder = await temporaryFolder()
     const first = await createNode({ name: 'seed', dataDir: folder.path, ...fast })
     const listen = first.multiaddrs.filter((address) => !`${address}`.includes('p2p-circuit'))

@@ -27,7 +27,7 @@ describe('monitoring over real sockets', () => {
   })
   after(() => mesh[Symbol.asyncDispose]())
 
-  it('phoenix request --trace draws a waterfall across three nodes, and phoenix trace finds it later', async () => {
+  it('phoenix request --trace draws a waterfall across three nodes, and phoenix trace finds it later [fast]', async () => {
     const { code, stdout, stderr } = await phoenix(
       'request',
       'gate',

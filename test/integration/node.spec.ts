@@ -79,7 +79,7 @@ describe('node introspection', () => {
     )
   })
 
-  it('explain() gives each choice with its reason and alternatives', async () => {
+  it('explain() gives each choice with its reason and alternatives [fast]', async () => {
     const distant = await b.agent('thinker')
     const { member, runnersUp, ...choices } = a.explain({ type: 'thought', data: { n: 1 } }, 'thinker')
     assert.deepEqual(member, { peer: String(b.peerId), instance: distant.instance })

@@ -16,7 +16,7 @@ async function member(node: Node) {
 }
 
 describe('queue groups over TCP', () => {
-  it('work around a stuck member and take over its job when its node stops', async () => {
+  it('work around a stuck member and take over its job when its node stops [fast]', async () => {
     await using mesh = await meshOf({}, {}, {})
     const [a, b, c] = mesh.nodes
     const stuck = (await member(b))[Symbol.asyncIterator]().next()

@@ -54,7 +54,7 @@ async function newSince(before: Record<'tcp' | 'udp', Set<string>>, protocol: 't
 }
 
 describe('nodes that speak QUIC', () => {
-  it('open no TCP socket when TCP is disabled', async () => {
+  it('open no TCP socket when TCP is disabled [fast]', async () => {
     const { tcp, udp, transport } = await talk({ transports: { tcp: false, quic: true } })
     assert.deepEqual([tcp, transport], [0, 'quic'])
     assert.ok(udp > 0)

@@ -4,7 +4,7 @@ import { collect } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
 
 describe('two nodes that cannot be dialled', () => {
-  it('exchange messages, requests and streams through the peer they share', async () => {
+  it('exchange messages, requests and streams through the peer they share [fast]', async () => {
     await using mesh = await meshOf({ name: 'relay' }, { name: 'left', listen: [] }, { name: 'right', listen: [] })
     const [, left, right] = mesh.nodes
     const received: unknown[] = []

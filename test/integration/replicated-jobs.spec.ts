@@ -39,7 +39,7 @@ describe('replicated jobs on real sockets and disks', () => {
     }
   }
 
-  it('keeps jobs through a restart of all voters', () => restartVotersWithJobOf(100_000))
+  it('keeps jobs through a restart of all voters [fast]', () => restartVotersWithJobOf(100_000))
 
   it('keeps jobs of the largest size through a restart of all voters [slow]', () =>
     restartVotersWithJobOf(16 * 2 ** 20))

@@ -15,7 +15,7 @@ const who = { type: 'who' }
 const KEYS = 64
 
 describe('routing between nodes', () => {
-  it('prefers the same node, then zone, then region, then any instance', async () => {
+  it('prefers the same node, then zone, then region, then any instance [fast]', async () => {
     const here = { region: 'eu', zone: 'eu-a' }
     await using mesh = await meshOf(
       { name: 'own', ...here },

@@ -21,7 +21,7 @@ import { needs } from '../kit/programs.ts'
 import { Spans } from '../kit/spans.ts'
 
 describe('tracing', () => {
-  it('keeps a message and its successors in one trace across two nodes', async () => {
+  it('keeps a message and its successors in one trace across two nodes [fast]', async () => {
     const exporter = new Spans()
     const observability = { tracing: { sample: 1, exporter } }
     const mesh = await meshOf({ observability }, { observability })

@@ -318,7 +318,7 @@ function checkBudgets({ usage, family }: JobTable, row: number, uses: Amounts): 
 }
 
 describe('JobTable', () => {
-  it('keeps its invariants, and continues from a snapshot exactly like the original', () => {
+  it('keeps its invariants, and continues from a snapshot exactly like the original [slow]', () => {
     const id = fc.constantFrom(...IDS)
     const key = fc.constantFrom(undefined, 'x', 'y')
     const step = fc.oneof(
@@ -378,7 +378,7 @@ describe('JobTable', () => {
     assert.deepEqual([...restoredWith].sort(), ['inboxes', 'parked', 'undoable', 'undoing'])
   })
 
-  it('keeps its rates, budgets and onKey, and a replica that restores snapshots agrees with it', () => {
+  it('keeps its rates, budgets and onKey, and a replica that restores snapshots agrees with it [slow]', () => {
     const change = fc.oneof(
       { arbitrary: sendChange, weight: 4 },
       { arbitrary: usageChange, weight: 8 },
@@ -476,7 +476,7 @@ describe('JobTable', () => {
     checkInvariants(table)
   })
 
-  it('finds every job while others are added and evicted', () => {
+  it('finds every job while others are added and evicted [slow]', () => {
     const table = new JobTable()
     const roomy = { ...limits, backlog: 10 ** 6, backlogBytes: 2 ** 40, finishedBytes: 0 }
     const ids = Array.from({ length: 20_000 }, (_, i) => `order-${i}`)

@@ -17,7 +17,7 @@ function replayed(error: unknown): Payload {
 const errorWith = (fields: object, message = 'failed'): Error => Object.assign(new Error(message), fields)
 
 describe('the error of a step', () => {
-  it('keeps any plain data, thrown alone or as a field', () => {
+  it('keeps any plain data, thrown alone or as a field [slow]', () => {
     const key = fc.oneof(fc.string(), fc.constantFrom('__proto__', '$set', 'name', 'cause'))
     const kinds = { withMap: true, withSet: true, withBigInt: true, withTypedArray: true }
     fc.assert(
@@ -86,7 +86,7 @@ describe('the error of a step', () => {
     assert.equal(replayed(errorWith({ cause: Response.error() })).cause.status, 0)
   })
 
-  it('cuts long texts and large fields before the fields to branch on', () => {
+  it('cuts long texts and large fields before the fields to branch on [slow]', () => {
     const huge = '😀'.repeat(500_000)
     const many = Object.fromEntries(Array.from({ length: 5_000 }, (_, i) => [`field${i}`, huge]))
     const wanted = {

@@ -72,7 +72,7 @@ describe('the value of a step', () => {
     assert.equal(String(decodeStepValue(value, byteTypes)), 'abc')
   })
 
-  it('keeps the byte types small, and every Buffer a Buffer', () => {
+  it('keeps the byte types small, and every Buffer a Buffer [slow]', () => {
     const mixed = Array.from({ length: 40_000 }, (_, i) => (i % 2 === 0 ? Buffer.of(1) : Uint8Array.of(1)))
     const { value, byteTypes } = encode(mixed)
     assert.ok(byteTypes!.length <= 32_000)
@@ -141,7 +141,7 @@ describe('the value of a step', () => {
     assertRefused({ _parsers: [Number] }, '._parsers[0]')
   })
 
-  it('leaves out getters that make instances without end, but follows those that end', () => {
+  it('leaves out getters that make instances without end, but follows those that end [slow]', () => {
     class Vector {
       x = 1
       get negated() {
@@ -212,7 +212,7 @@ describe('the value of a step', () => {
     assertRefused([{ toJSON: () => assert.fail() }], '[0]', /throws when it is read/)
   })
 
-  it('is refused beyond the size limit', () => {
+  it('is refused beyond the size limit [slow]', () => {
     for (const value of [Buffer.alloc(LIMIT + 1), new Box({ holes: new Array(2 ** 31) })]) {
       assert.throws(() => encode(value), { code: 'ERR_MESSAGE_TOO_LARGE', message: /step "x"/ })
     }

@@ -4,11 +4,11 @@ import fc from 'fast-check'
 fc.configureGlobal({ seed: Number(process.env['SEED'] ?? 1) })
 
 /**
- * The runs of an expensive property test in each tier, with a label for its title. The fast tier does the first fifth.
+ * The runs of an expensive property test in each tier, with a label for its title. The fast tier does the first 5 %.
  * The slow tier repeats those, because fast-check has to generate the values that it skips.
  */
 export function runTiers(numRuns: number): { numRuns: number; label: string }[] {
-  const fast = Math.ceil(numRuns / 5)
+  const fast = Math.ceil(numRuns / 20)
   return [
     { numRuns: fast, label: `(${fast} runs)` },
     { numRuns, label: `(${numRuns} runs) [slow]` }

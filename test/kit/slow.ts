@@ -1,2 +1,2 @@
-/** Matches the full title of a test in the slow tier. See docs/development.md. */
+/** Matches the full title of a test that is marked as slow. See docs/development.md. */
 export const SLOW = /\[slow\]/

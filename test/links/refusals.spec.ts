@@ -166,7 +166,7 @@ describe('link protocol violations', () => {
     assert.equal(b.received.length, 80)
   })
 
-  it('arbitrary input at most resets the stream', async () => {
+  it('arbitrary input at most resets the stream [slow]', async () => {
     const piece = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.constant(framed(hello())),

@@ -66,7 +66,7 @@ describe('links and the transports under them', () => {
     assert.equal(a.table.usedAt(b.peer), Number.POSITIVE_INFINITY)
   })
 
-  it('preserve order across any number of replacements', async () => {
+  it('preserve order across any number of replacements [slow]', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed)
       const transports = ['relay', 'tcp', 'quic'] as const

@@ -59,7 +59,7 @@ function alive(node: Resident): string[] {
 }
 
 describe('membership over links', () => {
-  it('forms a mesh of twelve nodes with real signatures and framing', async () => {
+  it('forms a mesh of twelve nodes with real signatures and framing [slow]', async () => {
     const { world, nodes } = await mesh(12, { seed: 1, latency: [1, 20] })
     await world.time.run(Promise.all(nodes.map(({ membership }) => membership.joined(11))), 20_000)
     for (const node of nodes) {
@@ -68,7 +68,7 @@ describe('membership over links', () => {
     }
   })
 
-  it('replicates 10,000 entries to every member', async () => {
+  it('replicates 10,000 entries to every member [slow]', async () => {
     const { world, nodes } = await mesh(3, { seed: 2, latency: [1, 5] })
     await world.time.advance(3_000)
     const [a, b] = nodes
@@ -97,7 +97,7 @@ describe('membership over links', () => {
     for (const node of nodes.slice(0, 3)) assert.ok(alive(node).includes('m4'), node.label)
   })
 
-  it('heals a partition', async () => {
+  it('heals a partition [slow]', async () => {
     const { world, nodes } = await mesh(6, { seed: 4, latency: [1, 5] })
     await world.time.advance(5_000)
     const cross = [0, 1, 2].flatMap((a) => [3, 4, 5].map((b) => [`m${a}`, `m${b}`] as const))

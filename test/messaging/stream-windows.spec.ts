@@ -34,7 +34,7 @@ function streams(count: number, budget: WindowBudget) {
 }
 
 describe('the windows of streams', () => {
-  it('keep 1,000 streams within the budget when all their readers stall', async () => {
+  it('keep 1,000 streams within the budget when all their readers stall [slow]', async () => {
     const budget = new WindowBudget(2 ** 22)
     const { readers, round } = streams(1_000, budget)
     for (let i = 0; i < 3; i++) round(true)

@@ -77,7 +77,7 @@ describe('a message template', () => {
     assert.equal(all.for('worker', { type: 'a' }), first)
   })
 
-  it('is kept in a bounded cache', () => {
+  it('is kept in a bounded cache [slow]', () => {
     const all = templates()
     const first = all.for('worker', { subject: '0' })
     for (let i = 1; i <= 32; i++) all.for('worker', { subject: `${i}` })

@@ -7,7 +7,7 @@ import { generateKeyPair, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import { IDENTITY_FILE, loadIdentity } from '../../src/network/crypto/identity.ts'
 import { needs } from '../kit/programs.ts'
 
-describe('the identity', () => {
+describe('the identity [fast]', () => {
   let dir: string
   const file = () => join(dir, IDENTITY_FILE)
   const refused = (pattern: RegExp) => (error: Error & { code?: string }) => {
@@ -95,7 +95,7 @@ describe('the identity', () => {
       assert.deepEqual(new Uint8Array(key.subarray(-32)), privateKey.publicKey.raw)
     })
 
-    it('encrypts an existing plain key', async () => {
+    it('encrypts an existing plain key [slow]', async () => {
       const { peer, privateKey } = await loadIdentity(dir)
       assert.equal((await loadIdentity(dir, passphrase)).peer, peer)
       const kept = await readFile(file())

@@ -68,7 +68,7 @@ class ScriptedConnection extends AbstractMessageStream {
   }
 }
 
-describe('Yamux', () => {
+describe('Yamux [fast]', () => {
   let peer: ScriptedConnection
   beforeEach(() => {
     peer = new ScriptedConnection()

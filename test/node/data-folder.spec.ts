@@ -33,7 +33,7 @@ describe('the data folder of a node', () => {
     assert.equal(String(node.peerId), host.peerId)
   })
 
-  it('is locked by one node, and is released when that node stops or fails to start', async () => {
+  it('is locked by one node, and is released when that node stops or fails to start [fast]', async () => {
     await using folder = await temporaryFolder()
     const first = await createNode({ dataDir: folder.path })
     await assert.rejects(createNode({ dataDir: folder.path }), refusesWith(taken))

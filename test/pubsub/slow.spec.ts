@@ -46,7 +46,7 @@ describe('a slow subscriber', () => {
     await mesh.stop()
   })
 
-  it('that rejects blocks its publisher until the stall timeout, then sheds', async () => {
+  it('that rejects blocks its publisher until the stall timeout, then sheds [slow]', async () => {
     const mesh = await createTestMesh(2, { window, limits: { stall: 2_000 } })
     const [a, b] = mesh.nodes
     const slow = b!.pubsub.subscribe('n', { ...small, overflow: 'reject' }, 'slow')
@@ -145,7 +145,7 @@ describe('a slow subscriber', () => {
     })
   }
 
-  it('that hangs does not block a publisher indefinitely', async () => {
+  it('that hangs does not block a publisher indefinitely [slow]', async () => {
     const mesh = await createTestMesh(3, { window, limits: { stall: 2_000 }, timeout: 1e9 })
     const [a, b, c] = mesh.nodes
     const dead = b!.pubsub.subscribe('n')

@@ -20,6 +20,7 @@ function run(program: string, args: string[], cwd: string): Promise<string> {
 }
 
 const tool = (...args: string[]) => run(packagePython(), ['-m', ...args], PACKAGE)
+const pytest = (...tests: string[]) => tool('pytest', '-q', '-rs', '--tb=short', '-p', 'no:cacheprovider', ...tests)
 
 /** Installs with the environment's own hatchling and httpx, so it needs no registry. */
 async function assertInstalls(requirement: string, folder: string): Promise<void> {
@@ -41,7 +42,7 @@ function copyPackage(folder: string): Promise<void> {
 needs('package-python').describe('the Python package', function () {
   this.timeout(1_200_000)
 
-  it('passes ruff', async () => {
+  it('passes ruff [fast]', async () => {
     assert.match(await tool('ruff', 'check', '--no-cache'), /^All checks passed/)
     assert.match(await tool('ruff', 'format', '--check', '--no-cache'), /^\d+ files already formatted/)
   })
@@ -50,8 +51,12 @@ needs('package-python').describe('the Python package', function () {
     assert.match(await tool('mypy'), /^Success/)
   })
 
+  it('runs the steps of a job through a gateway [fast]', async () => {
+    assert.match(await pytest('tests/test_worker.py::test_every_attempt_gets_the_decoded_copy'), /^1 passed/m)
+  })
+
   it('passes pytest [slow]', async () => {
-    const output = await tool('pytest', '-q', '-rs', '--tb=short', '-p', 'no:cacheprovider')
+    const output = await pytest()
     // CI has every optional library, so a skipped test is a fault there.
     assert.match(output, process.env['CI'] ? /^\d+ passed(?!.*skipped)/m : /^\d+ passed/m)
   })

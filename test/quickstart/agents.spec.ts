@@ -25,7 +25,7 @@ function desk() {
 }
 
 describe('the quickstart’s agents', () => {
-  it('match the independent computation and count each record once', async () => {
+  it('match the independent computation and count each record once [slow]', async () => {
     const { node, published, ask } = desk()
     for (const agent of [parser, enricher, aggregator]) await agent(node, 'here')
     const expected = expectations()

@@ -106,7 +106,7 @@ describe('PathMonitor', () => {
     assert.equal(paths.transport(b.peer, 'normal'), undefined)
   })
 
-  it('backs off from a broken transport and uses it once it recovers', async () => {
+  it('backs off from a broken transport and uses it once it recovers [slow]', async () => {
     const { world, a, b, paths, talk } = await fixture([20, 25])
     const { host } = a.place.network
     const open = host.open.bind(host)
@@ -124,7 +124,7 @@ describe('PathMonitor', () => {
     assert.equal(paths.transport(b.peer, 'normal'), 'quic')
   })
 
-  it('selects the highest throughput under bulk load', async () => {
+  it('selects the highest throughput under bulk load [slow]', async () => {
     const { world, time, a, b, paths, changes } = await fixture([100, 120])
     world.detour('quic', 0.3)
     const part = new Uint8Array(65_536)

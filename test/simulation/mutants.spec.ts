@@ -13,7 +13,7 @@ const OFTEN = { detections: 4, seeds: 100 }
 
 const guarantees = [...new Set(mutants.map(({ guarantee }) => guarantee))]
 
-describe('mutants of production code', () => {
+describe('mutants of production code [fast]', () => {
   it('number at least five per invariant, and each matches its source once', () => {
     for (const guarantee of guarantees) {
       const against = mutants.filter((mutant) => mutant.guarantee === guarantee)

@@ -16,7 +16,7 @@ function electWithoutEntry(term: number): void {
   checker.stands({ id: 'b', role: 'leader', term, commit: 0, last: 0, configuration } as Status, 1)
 }
 
-describe("the check of Raft's leader completeness", () => {
+describe("the check of Raft's leader completeness [fast]", () => {
   it('rejects a leader of a later term that lacks a committed entry', () => {
     assert.throws(() => electWithoutEntry(3), /leader completeness/)
   })

@@ -4,9 +4,6 @@ import { failureText } from '../../scripts/simulate/report.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
-/** The fast tier runs the first seed of each scenario, except for these. */
-const COSTLY =
-  /^(consensus|control-plane|rolling-update|job-(outcomes|steps)|outages|total-order|topic-views|protected-(topics|backlogs)|at-least-once-in)/
 /** The two seeds together must exceed this many messages, and this many faults. */
 const LITTLE = 2
 
@@ -19,7 +16,7 @@ async function holds(scenario: Scenario, seed: number): Promise<Outcome> {
 // `npm run simulate` runs many more seeds.
 describe('the simulation', () => {
   for (const scenario of scenarios) {
-    it(`${scenario.name} holds with seed 1${COSTLY.test(scenario.name) ? ' [slow]' : ''}`, async () => {
+    it(`${scenario.name} holds with seed 1 [fast]`, async () => {
       const { messages, faults } = await holds(scenario, 1)
       assert.ok(messages > 0 && faults > 0, `hardly anything happened: ${messages} messages, ${faults} faults`)
     })

@@ -50,7 +50,7 @@ describe('the manifest of a data folder', () => {
     await assert.rejects(fixture.open(), { code: 'ERR_STORAGE', message: /newer version/ })
   })
 
-  it('stays true through crashes, I/O errors and a full disk during rotation and compaction', async () => {
+  it('stays true through crashes, I/O errors and a full disk during rotation and compaction [slow]', async () => {
     for (let seed = 0; seed < 12; seed++) {
       const fixture = new FolderFixture(`crashes ${seed}`)
       const { random } = seededRng(`times ${seed}`)
@@ -181,7 +181,7 @@ describe('a copy that is put back over a data folder', () => {
 })
 
 describe('the newest log file of a consensus member', () => {
-  it('counts as a copy, once, if it is truncated at any byte after a crash', async () => {
+  it('counts as a copy, once, if it is truncated at any byte after a crash [slow]', async () => {
     for (let lost = 1; ; lost++) {
       const fixture = await member()
       await fixture.time.advance(1_100)

@@ -30,7 +30,7 @@ function names(path: string, text = '') {
 
 for (const closed of [true, false]) {
   describe(`each file of a data folder after ${closed ? 'a clean stop' : 'a crash'}`, () => {
-    it('is named if it is deleted, and a repair reports it and marks the folder as restored', async () => {
+    it('is named if it is deleted, and a repair reports it and marks the folder as restored [slow]', async () => {
       const { fixture, files, expected } = await filled(closed)
       assert.partialDeepStrictEqual(expected, { keys: [...'abcde'], logs: ['vwxyz', 'vwxyz'], epoch: 17 })
       assert.ok(files.size >= 15)

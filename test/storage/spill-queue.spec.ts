@@ -138,7 +138,7 @@ describe('SpillQueue', () => {
     )
   })
 
-  it('hands out each stored item once, in order, through faults of any length and a restart', async () => {
+  it('hands out each stored item once, in order, through faults of any length and a restart [slow]', async () => {
     for (let seed = 0; seed < 40; seed++) {
       const random = seeded(seed)
       const time = new VirtualTime()

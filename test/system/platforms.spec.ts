@@ -30,7 +30,7 @@ async function startAndStop(dataDir: string): Promise<string> {
   return String(node.peerId)
 }
 
-describe('platforms', () => {
+describe('platforms [fast]', () => {
   for (const platform of ['linux', 'darwin', 'win32']) {
     it(`${platform}: serves one control socket in a folder with a long path`, async () => {
       await using folder = await temporaryFolder()

@@ -17,7 +17,7 @@ function kindsOf(bytes: Uint8Array): number[] {
   return [...new Set(framesOf(bytes).map(({ kind }) => kind))].filter((kind) => kind >= 0x10).sort()
 }
 
-describe('conversations recorded between two nodes of the release', () => {
+describe('conversations recorded between two nodes of the release [fast]', () => {
   const fixture = readFixture<WireFixture>('wire')
   const loopback = new Loopback()
   afterEach(() => loopback.stop())

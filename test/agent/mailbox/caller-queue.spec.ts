@@ -27,7 +27,7 @@ describe('CallerQueue', () => {
     })
   }
 
-  it('loses nothing, stays bounded, and keeps the order of each caller and of ordered messages', () => {
+  it('loses nothing, stays bounded, and keeps the order of each caller and of ordered messages [slow]', () => {
     const name = fc.constantFrom('a', 'b', 'c')
     const push = fc.tuple(name, name, fc.boolean(), fc.nat(400))
     const step = fc.oneof(push, push, fc.constantFrom('shift', 'shift', 'shift', 'evict', 'extract'))

@@ -36,7 +36,7 @@ function transfer(roundTrip: number, linkRate: number, readRate: (now: number) =
 }
 
 describe('AdaptiveWindow', () => {
-  it('fills any path, and queues less than a round trip', () => {
+  it('fills any path, and queues less than a round trip [slow]', () => {
     fc.assert(
       fc.property(fc.integer({ min: 20, max: 300 }), fc.integer({ min: 4, max: 60 }), (roundTrip, rate) => {
         const { utilisation, queueMs } = transfer(roundTrip, rate, () => Infinity)

@@ -61,7 +61,7 @@ const limits = fc
 
 describe('bounded queue', () => {
   for (const overflow of ['drop-oldest', 'drop-newest', 'reject'] as const) {
-    it(`matches a reference model: ${overflow}`, () => {
+    it(`matches a reference model: ${overflow} [slow]`, () => {
       const step = fc.oneof(
         { weight: 3, arbitrary: fc.integer({ min: 0, max: 150 }) },
         { weight: 2, arbitrary: fc.constant(-1) }

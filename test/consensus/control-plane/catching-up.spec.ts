@@ -86,7 +86,7 @@ describe('the rule for voters', () => {
 })
 
 describe('a voter', () => {
-  it('says what it waits for, and no other voter may stop meanwhile', async () => {
+  it('says what it waits for, and no other voter may stop meanwhile [slow]', async () => {
     await using cluster = await formed()
     assert.deepEqual(await safeToStop(cluster, 'b'), { safe: true, reasons: [] })
     cluster.wipe('a')
@@ -104,7 +104,7 @@ describe('a voter', () => {
     assert.match((await safeToStop(cluster, 'b')).reasons[0]!, /is stopping/)
   })
 
-  it('stays ready if the majority is lost before its first probe', async () => {
+  it('stays ready if the majority is lost before its first probe [slow]', async () => {
     await using cluster = new Cluster()
     for (const label of 'abc') await cluster.start(label, THREE)
     await cluster.note('first')

@@ -15,7 +15,7 @@ function votersOf(node: ClusterNode | undefined): string[] {
 }
 
 describe('a companion group', () => {
-  it('lives on the voters, and nodes with or without the setting find it and open nothing', async () => {
+  it('lives on the voters, and nodes with or without the setting find it and open nothing [slow]', async () => {
     await using cluster = new Cluster()
     const options = await configured(cluster, ['a', 'b', 'c'])
     const clients = [await cluster.start('listed', options), await cluster.start('plain', { disk: false })]
@@ -52,7 +52,7 @@ describe('a companion group', () => {
     assert.equal(recovery(), 'restored')
   })
 
-  it('transfers its leadership when the leader stops', async () => {
+  it('transfers its leadership when the leader stops [slow]', async () => {
     await using cluster = new Cluster()
     await configured(cluster, ['a', 'b', 'c'])
     await cluster.note('first')
@@ -62,7 +62,7 @@ describe('a companion group', () => {
     assert.deepEqual(cluster.leader!.notes.list, ['first', 'second'])
   })
 
-  it('is not held by voters without a disk, and says so', async () => {
+  it('is not held by voters without a disk, and says so [slow]', async () => {
     await using cluster = new Cluster()
     const controlPlane = { voters: await Promise.all([...'abc'].map((label) => cluster.peerOf(label))) }
     for (const label of 'abc') await cluster.start(label, { controlPlane, disk: label === 'a' })

@@ -74,7 +74,7 @@ describe('the appends of sequential commits', () => {
     for (const { replica } of group.cluster.hosts) assert.equal(replica.applied, index)
   })
 
-  it('survive the crash of a leader that has held some back', async () => {
+  it('survive the crash of a leader that has held some back [slow]', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       await using group = await idleGroup(3, { seed })
       await group.commit(2 + seed)

@@ -136,7 +136,7 @@ describe('a replica and its disk', () => {
     })
   }
 
-  it('retries the snapshot of a leader on a full disk', async () => {
+  it('retries the snapshot of a leader on a full disk [slow]', async () => {
     await using cluster = await Cluster.of(3, { disks: {}, options: { trailingEntries: 0 } })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -330,7 +330,7 @@ describe('a replica and its disk', () => {
   })
 
   for (let seed = 1; seed <= 6; seed++) {
-    it(`has either the old or the new snapshot after a crash during the write (seed ${seed})${seed > 2 ? ' [slow]' : ''}`, async () => {
+    it(`has either the old or the new snapshot after a crash during the write (seed ${seed})${seed > 2 ? ' [slow]' : ''} [slow]`, async () => {
       await using cluster = await Cluster.of(1, { seed, disks: { syncLatency: [5, 5] } })
       await cluster.propose(...'abcd'.split('').map((letter) => letter.repeat(700_000)))
       await cluster.run(cluster.hosts[0]!.replica.snapshot())
@@ -373,7 +373,7 @@ describe('a replica and its disk', () => {
     assert.ok(told.some((one) => 'snapshot' in one))
   })
 
-  it('sends a snapshot only once over a slow link', async () => {
+  it('sends a snapshot only once over a slow link [slow]', async () => {
     await using cluster = await Cluster.of(3, { disks: {}, bandwidth: 1e6, options: { trailingEntries: 0 } })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -399,7 +399,7 @@ describe('a replica and its disk', () => {
     assert.equal(cluster.hosts[3]!.ledger.lines.length, 20)
   })
 
-  it("continues when only the leader's disk stalls", async () => {
+  it("continues when only the leader's disk stalls [slow]", async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose('before')
     const leader = await cluster.leader()

@@ -70,7 +70,7 @@ describe('LossDetection', () => {
     assert.deepEqual(lost, [], 'acknowledging unsent packets does not mark others as lost')
   })
 
-  it('reports exactly one outcome per packet', () => {
+  it('reports exactly one outcome per packet [slow]', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = seeded(seed)
       const { loss, arrived, lost } = detection()

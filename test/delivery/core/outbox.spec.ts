@@ -104,7 +104,7 @@ describe('Outbox', () => {
   })
 
   const only = process.env['SEED']
-  it('settles every entry exactly once, over many seeds', () => {
+  it('settles every entry exactly once, over many seeds [slow]', () => {
     const seeds = only === undefined ? Array.from({ length: 300 }, (_, i) => `${i}`) : [only]
     for (const seed of seeds) {
       try {

@@ -128,7 +128,7 @@ describe('SendScheduler', () => {
   })
 
   const only = process.env['SEED']
-  it('keeps its bounds and key order without loss over many seeds', () => {
+  it('keeps its bounds and key order without loss over many seeds [slow]', () => {
     const seeds = only === undefined ? Array.from({ length: 300 }, (_, i) => `${i}`) : [only]
     for (const seed of seeds) {
       try {
@@ -208,7 +208,7 @@ function simulate(seed: string): void {
 }
 
 describe('SendScheduler on a long path', () => {
-  it('admits extra messages, but fewer than a receiver can deduplicate, and returns the budget', () => {
+  it('admits extra messages, but fewer than a receiver can deduplicate, and returns the budget [slow]', () => {
     const budget = new WindowBudget()
     const scheduler = new SendScheduler<Item>({ messages: 1_024, bytes: 2 ** 26 }, budget)
     for (let i = 0; i < 80_000; i++) scheduler.add(new Item(i, `${i % 2}`))

@@ -59,7 +59,7 @@ describe('DeliveryRecord', () => {
     )
   })
 
-  it('has a bounded write size, however many gaps there are', () => {
+  it('has a bounded write size, however many gaps there are [slow]', () => {
     const record = new DeliveryRecord('a', createMemoryStore())
     const deliveries = new DedupWindow<DedupEntry>(ENTROPY)
     let most = 0

@@ -17,7 +17,7 @@ function canonical(value: unknown, format: (typeof FORMATS)[number]): string {
   return `${code} ${Buffer.from(data).toString('hex')}`
 }
 
-describe('the canonical encoding', () => {
+describe('the canonical encoding [fast]', () => {
   it('is the same for equal data in any format', () => {
     const rich = (reverse: boolean): unknown => {
       const ordered = <T>(entries: T[]): T[] => (reverse ? entries.toReversed() : entries)

@@ -39,7 +39,7 @@ const record = (n: number) => ({
 })
 
 describe('caller-supplied ids', () => {
-  it('are found on the current page and on full pages, before and after a restart', async () => {
+  it('are found on the current page and on full pages, before and after a restart [slow]', async () => {
     const { life, add, keys, time } = fixture()
     let ids = await life()
     for (let n = 1; n <= 2_500; n++) await add(ids, n)
@@ -71,7 +71,7 @@ describe('caller-supplied ids', () => {
     assert.deepEqual(events, [])
   })
 
-  it('are bounded, and early evictions are reported', async () => {
+  it('are bounded, and early evictions are reported [slow]', async () => {
     const { life, add, events } = fixture({ sentIds: 2_048 })
     const ids = await life()
     for (let n = 1; n <= 5_000; n++) {
@@ -83,7 +83,7 @@ describe('caller-supplied ids', () => {
     assert.deepEqual(events, Array(3).fill({ kind: 'ids-forgotten', count: 1_024 }))
   })
 
-  it('of a light owner outlast those of a heavy one, also across restarts', async () => {
+  it('of a light owner outlast those of a heavy one, also across restarts [slow]', async () => {
     const { life, add, time } = fixture({ sentIds: 2_048 })
     let ids = await life()
     for (let n = 1; n <= 10_000; n++) {

@@ -201,7 +201,7 @@ describe('the classification of an error', () => {
       assert.ok(reads <= 10_000, `${reads} reads`)
     })
 
-    it('is transient for a large AggregateError only if all of it was read', () => {
+    it('is transient for a large AggregateError only if all of it was read [slow]', () => {
       assert.ok(transientOf(new AggregateError(Array(1_000).fill(busy)), NOW))
       assert.equal(transientOf(new AggregateError(Array(100_000).fill(busy)), NOW), undefined)
     })

@@ -54,7 +54,7 @@ describe('the schedule of announcements', () => {
     assert.equal(schedule.nextDue(), 1_012)
   })
 
-  it('spreads 10,000 announcements evenly and renews each in time', () => {
+  it('spreads 10,000 announcements evenly and renews each in time [slow]', () => {
     const schedule = new AnnouncementSchedule({ renewAfter: 1_800_000, retryAfter: 5_000, gap: 50, concurrency: 4 })
     for (let i = 0; i < 10_000; i++) schedule.add(`agent-${i}`, 0)
     const last = new Map<string, number>()

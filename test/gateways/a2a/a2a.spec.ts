@@ -135,7 +135,7 @@ describe('the A2A bridge', () => {
         client = await connect(gateway, 'alice', rest)
       })
 
-      it('carries values, errors and traces', async () => {
+      it('carries values, errors and traces [fast]', async () => {
         const data = { at: { $date: '2026-01-01T00:00:00.000Z' }, text: 'x'.repeat(200_000) }
         assert.deepEqual(valuesOf(await send(client, 'echo', { data })), [data])
         assert.equal(outcomeOf(await send(client, 'fail', { text: '' })), 'FAILED E_STOCK')

@@ -62,7 +62,7 @@ describe('a connection to an Erlang node', () => {
     assert.deepEqual(ends, [undefined])
   })
 
-  it('at worst closes on arbitrary input', async () => {
+  it('at worst closes on arbitrary input [slow]', async () => {
     const valid = Buffer.concat([HEADER, control, encodeTerm(new Tuple([new Atom('a'), 1.5, ['b']])).subarray(1)])
     const damaged = fc.tuple(fc.nat(valid.length - 1), fc.nat(255)).map(([at, byte]) => {
       const bytes = Buffer.from(valid)

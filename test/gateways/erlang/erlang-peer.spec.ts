@@ -90,7 +90,7 @@ describe('ErlangPeer', () => {
     assert.deepEqual(answers, [['error', ['E'.repeat(255), 'half a \ufffd']]])
   })
 
-  it('fails only the message whose data exceeds the decoded size limit', async () => {
+  it('fails only the message whose data exceeds the decoded size limit [slow]', async () => {
     const { far, answers, onCast, ends } = met(({ data }) => (data instanceof Error ? Promise.reject(data) : data))
     const wide: Term = new Array(400_000).fill([])
     send(far, encodeTerm(wide).subarray(1))

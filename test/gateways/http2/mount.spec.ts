@@ -11,7 +11,7 @@ import { until } from '../../kit/until.ts'
 const TOKEN = 'sixteen-letters-or-more'
 const headers = { authorization: `Bearer ${TOKEN}` }
 
-describe('a handler mounted on the HTTP listener', () => {
+describe('a handler mounted on the HTTP listener [fast]', () => {
   let gateway: Http2Gateway
   afterEach(() => gateway.stop())
 

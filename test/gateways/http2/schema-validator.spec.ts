@@ -128,7 +128,7 @@ describe('the validator of an advertised schema', () => {
 })
 
 describe('the schema of a reply', () => {
-  it('lets an MCP client accept what the validator does', () => {
+  it('lets an MCP client accept what the validator does [slow]', () => {
     for (const [name, [original, valid]] of Object.entries(CASES)) {
       // These values have no faithful form in plain JSON.
       if (/infinite|like a tag|undefined|for an object/.test(name)) continue

@@ -300,7 +300,7 @@ describe('a hosted MCP server of revision 2026', () => {
   })
 })
 
-describe('the public URI of a hosted resource', () => {
+describe('the public URI of a hosted resource [fast]', () => {
   const server = (name: string, uris: string[], templates: string[] = []) => ({
     name,
     program: name,

@@ -130,7 +130,7 @@ describe('the mesh as an MCP server', () => {
     assert.match(JSON.stringify(await client.callTool({ ...greet, arguments: { name: 1 } })), /ERR_VALIDATION.*name/)
   })
 
-  it('carries values, error codes, trace context and messages', async () => {
+  it('carries values, error codes, trace context and messages [fast]', async () => {
     const client = await shared.client(gateway)
     const values = await client.callTool({
       name: 'plain_values',

@@ -39,7 +39,7 @@ describe('PageServer', () => {
     await server.stop()
   })
 
-  it('disconnects clients that are silent, send a partial request or do not read', async () => {
+  it('disconnects clients that are silent, send a partial request or do not read [slow]', async () => {
     // The page exceeds the socket buffers of both ends.
     const dial = await serve('x'.repeat(32 * 2 ** 20), 300)
     const requests = ['', ASK.slice(0, 20), ASK]
@@ -49,7 +49,7 @@ describe('PageServer', () => {
     await until('all were given up', () => accepted.every(({ closed }) => closed))
   })
 
-  it('serves one request per connection', async () => {
+  it('serves one request per connection [slow]', async () => {
     const dial = await serve('page', 10_000)
     const socket = dial()
     socket.write(ASK.repeat(100))

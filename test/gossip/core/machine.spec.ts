@@ -86,7 +86,7 @@ class Network {
 const everybody = (size: number): number[] => Array.from({ length: size - 1 }, (_, i) => i + 1)
 
 describe('gossip', () => {
-  it('reaches 200 nodes in logarithmic time without a broadcast', () => {
+  it('reaches 200 nodes in logarithmic time without a broadcast [slow]', () => {
     const network = new Network(200)
     network.spread(network.packet())
     network.advance(1_500)

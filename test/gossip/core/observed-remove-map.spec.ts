@@ -58,7 +58,7 @@ function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : n
 }
 
 describe('an observed-remove map', () => {
-  it('has a commutative, associative and idempotent merge', () => {
+  it('has a commutative, associative and idempotent merge [slow]', () => {
     fc.assert(
       fc.property(history, (steps) => {
         const [a, b, c] = play(steps).maps
@@ -72,7 +72,7 @@ describe('an observed-remove map', () => {
     )
   })
 
-  it('converges from reordered and duplicated deltas', () => {
+  it('converges from reordered and duplicated deltas [slow]', () => {
     fc.assert(
       fc.property(history, fc.infiniteStream(fc.nat()), (steps, order) => {
         const { maps, changes } = play(steps)

@@ -32,7 +32,7 @@ describe('the seen writes of one writer', () => {
     )
   })
 
-  it('close the oldest gaps at the limit', () => {
+  it('close the oldest gaps at the limit [slow]', () => {
     const seen = new SeenWrites()
     seen.cover(scattered(MAX_GAPS, 1))
     for (let i = 0; i < MAX_GAPS; i++) seen.add(3 + 4 * i)

@@ -21,7 +21,7 @@ function viewOf(own: SignedRecord, others: readonly SignedRecord[]): MembershipV
 }
 
 describe('the hash of a view', () => {
-  it('is equal for equal views, regardless of owner and update order', () => {
+  it('is equal for equal views, regardless of owner and update order [slow]', () => {
     for (const size of [2, 5, 20, 50, 200]) {
       const records = Array.from({ length: size }, (_, i) => record(`peer-${i}`, 1_700_000_000_000 + i))
       const hashes = records.map((own, i) => hashOf(viewOf(own, [...records.slice(i + 1), ...records.slice(0, i)])))

@@ -38,7 +38,7 @@ describe('membership, at scale', () => {
     assert.ok(node.machine.announced.version >= 20)
   })
 
-  it('sends 10,000 entries once, and then only deltas', () => {
+  it('sends 10,000 entries once, and then only deltas [slow]', () => {
     const { network } = start(3, { seed: 2, delay: [5, 5] })
     network.run(5_000)
     const node = network.nodes.get('n01')!
@@ -77,7 +77,7 @@ describe('membership, at scale', () => {
     }
   })
 
-  it('prefers members of its own zone when the view is full', () => {
+  it('prefers members of its own zone when the view is full [slow]', () => {
     const { network } = start(30, { seed: 4, membership: { maxMembers: 6, fullMeshLimit: 4 } }, 3)
     network.run(30_000)
     let near = 0
@@ -95,7 +95,7 @@ describe('membership, at scale', () => {
     assert.ok(near / all > 0.4, `${near} of ${all} in the same zone, where chance gives a third`)
   })
 
-  it('spreads changes, deaths and joins in a partial mesh', () => {
+  it('spreads changes, deaths and joins in a partial mesh [slow]', () => {
     const { network, peers } = start(40, { seed: 5, membership: { fullMeshLimit: 6 } })
     assert.ok(network.runUntil(() => network.converged(), 60_000) !== undefined, 'views differ')
     network.set('n11', 'agent/a/1', 1)

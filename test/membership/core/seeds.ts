@@ -5,8 +5,7 @@ import { Network, type NetworkOptions } from './network.ts'
 
 /** Seeds per scenario. Set SEED to run only one. */
 const SEEDS = 20
-/** Scenarios vary by the seed's remainder after division by at most this number. */
-const FAST_SEEDS = 4
+const FAST_SEEDS = 1
 
 /** A scenario over many seeds. A failure names its seed. */
 export function eachSeed(title: string, scenario: (seed: number, random: () => number) => void): void {

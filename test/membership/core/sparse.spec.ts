@@ -7,7 +7,7 @@ import { detectionTimes, eventsOf, FAILURE_TIMEOUT, PEERS, ring } from './ring.t
 import { assertConverges, eachSeed, someOf } from './seeds.ts'
 
 describe('membership in a sparse overlay', () => {
-  it('sends about two frames a second while idle', () => {
+  it('sends about two frames a second while idle [slow]', () => {
     const network = ring({ seed: 1 })
     const frames = () => network.live().reduce((sum, { framesSent }) => sum + framesSent, 0)
     const before = frames()
@@ -71,7 +71,7 @@ describe('membership in a sparse overlay', () => {
     assert.equal(node.machine.member('victim')!.state, 'dead')
   })
 
-  it('leaves it to the accusers to report a death, but not forever', () => {
+  it('leaves it to the accusers to report a death, but not forever [slow]', () => {
     const network = ring({ seed: 3 })
     const node = network.nodes.get('n00')!
     // Deltas are dropped, so neither a refutation nor a report of the death arrives.
@@ -160,7 +160,7 @@ describe('membership in a sparse overlay', () => {
     )
   })
 
-  it('suspects no member while a full mesh forms slowly', () => {
+  it('suspects no member while a full mesh forms slowly [slow]', () => {
     const network = ring({ seed: 7, membership: { dialBackoff: 8_000 } })
     network.run(30_000)
     for (const node of network.live()) network.feed(node, { kind: 'sparse', sparse: false })
@@ -168,7 +168,7 @@ describe('membership in a sparse overlay', () => {
     assert.deepEqual(eventsOf(network, 'member-suspect'), [])
   })
 
-  it('spreads the probes that follow a death over their interval', () => {
+  it('spreads the probes that follow a death over their interval [slow]', () => {
     const network = ring({ seed: 4 })
     network.run(40_000)
     network.crash('n03')

@@ -14,7 +14,7 @@ function surge(count: number): Network {
 }
 
 describe('membership work', () => {
-  it('postpones the full mesh during a surge of joins, and completes it afterwards', () => {
+  it('postpones the full mesh during a surge of joins, and completes it afterwards [slow]', () => {
     const network = surge(40)
     assert.ok(network.dials.length < 6 * 40, `${network.dials.length} dials`)
     const isFull = () => network.live().every(({ peer }) => network.neighbours(peer).length === 39)
@@ -22,7 +22,7 @@ describe('membership work', () => {
     assert.ok(network.converged())
   })
 
-  it('dials during a surge if a caller is waiting', () => {
+  it('dials during a surge if a caller is waiting [slow]', () => {
     const network = surge(30)
     for (let i = 0; i < 10; i++) {
       network.run(50)
@@ -54,7 +54,7 @@ describe('membership work', () => {
     assert.equal(digestsIn(4, false), 4)
   })
 
-  it('forwards frequent changes in shared rounds', () => {
+  it('forwards frequent changes in shared rounds [slow]', () => {
     const network = new Network({ seed: 2, membership: { fullMeshLimit: 4 } })
     for (let i = 0; i < 30; i++) network.start(nameOf(i), { bootstrap: ['n00'] })
     network.run(20_000)

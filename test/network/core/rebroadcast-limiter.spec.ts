@@ -6,7 +6,7 @@ import { RebroadcastLimiter } from '../../../src/network/core/rebroadcast-limite
 const { own, shared, perMessage, behind } = GOSSIP_LIMITS
 
 describe('RebroadcastLimiter', () => {
-  it('applies a burst and a base rate while there are no broadcasts', () => {
+  it('applies a burst and a base rate while there are no broadcasts [slow]', () => {
     const allows = new RebroadcastLimiter(GOSSIP_LIMITS, 0).listen('stranger', undefined)
     let allowed = 0
     for (let now = 0; now <= 10_000; now++) for (let i = 0; i < 100; i++) if (allows(1, now)) allowed++

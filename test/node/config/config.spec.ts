@@ -168,7 +168,7 @@ describe('configuration of a node', () => {
     assert.equal(refusal({ name: 1, zone: 2, region: 3 }).message.split('\n').length, 3)
   })
 
-  it('returns a configuration or throws ERR_CONFIG with a key, for any input', () => {
+  it('returns a configuration or throws ERR_CONFIG with a key, for any input [slow]', () => {
     const keys = fc.constantFrom(
       'name',
       'dataDir',

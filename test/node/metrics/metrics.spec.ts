@@ -21,7 +21,7 @@ async function scrape(url: string, headers: Record<string, string> = {}): Promis
 }
 
 describe('node metrics', () => {
-  it('expose counts, failures, durations and transports to Prometheus', async () => {
+  it('expose counts, failures, durations and transports to Prometheus [fast]', async () => {
     await using mesh = await meshOf({ observability: { listen } }, { observability: { listen } })
     const [client, server] = mesh.nodes
     const fail = () => {

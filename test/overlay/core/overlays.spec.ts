@@ -32,7 +32,7 @@ describe('the tree', () => {
     for (const { peer } of all) assert.ok([...tree.values()].filter((parent) => parent === peer).length <= 4, peer)
   })
 
-  it('is unchanged by a join, and changes one branch after a death', () => {
+  it('is unchanged by a join, and changes one branch after a death [slow]', () => {
     const before = parents(all.slice(0, -1))
     const after = parents(all)
     for (const [peer, parent] of before) assert.equal(after.get(peer), parent)

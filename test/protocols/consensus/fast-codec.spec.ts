@@ -66,7 +66,7 @@ describe('the fast consensus codec', () => {
     )
   })
 
-  it('matches the general decoder or falls back to it', () => {
+  it('matches the general decoder or falls back to it [slow]', () => {
     const frames = fc.tuple(text, calls).map(([group, some]) => encodeCalls({ group, calls: some }))
     fc.assert(
       fc.property(damaged(frames), (frame) => {

@@ -54,7 +54,7 @@ describe('envelope: whole messages', () => {
       assert.deepEqual(back.data, new Uint8Array([1, 2, 3]))
     })
 
-    it(`${format} turns mutated input into a message, ERR_MALFORMED or ERR_INVALID_MESSAGE`, () => {
+    it(`${format} turns mutated input into a message, ERR_MALFORMED or ERR_INVALID_MESSAGE [slow]`, () => {
       const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 })
       const whole = encode(createMessage({ a: [1, 'two', { three: null }] }, { routing: { target: 'x' } }), format)
       fc.assert(

@@ -89,7 +89,7 @@ describe('envelope: compressed data', () => {
     }
   })
 
-  it('is rejected if corrupt or of an unknown algorithm', () => {
+  it('is rejected if corrupt or of an unknown algorithm [slow]', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.integer({ min: 0, max: 255 }), (body, code) => {
         try {

@@ -73,7 +73,7 @@ describe('envelope: data formats', () => {
       )
     })
 
-    it(`${format} refuses every proper prefix, and anything after the end`, () => {
+    it(`${format} refuses every proper prefix, and anything after the end [slow]`, () => {
       fc.assert(
         fc.property(data, (value) => {
           const bytes = encoded(value, format)
@@ -88,7 +88,7 @@ describe('envelope: data formats', () => {
       )
     })
 
-    it(`${format} turns mutated input into a value or ERR_MALFORMED, nothing else`, () => {
+    it(`${format} turns mutated input into a value or ERR_MALFORMED, nothing else [slow]`, () => {
       const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 })
       fc.assert(
         fc.property(data, edits, (value, changes) => {

@@ -75,7 +75,7 @@ describe('the decoded size', () => {
     assert.ok(estimate(Buffer.from('{"\\u00399\\u0039":0}'), 'json') > 12_000)
   })
 
-  it('bounds the frames of the protocols themselves', () => {
+  it('bounds the frames of the protocols themselves [slow]', () => {
     const frame = pack(new Array(2_000_000).fill({}))
     assert.throws(() => decodeGossip(FRAME.digest, frame), { code: 'ERR_MALFORMED', message: /too many values/ })
   })

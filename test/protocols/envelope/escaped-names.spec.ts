@@ -21,7 +21,7 @@ describe('envelope: names with escapes in JSON', () => {
     }
   })
 
-  it('round-trip regardless of earlier input', () => {
+  it('round-trip regardless of earlier input [slow]', () => {
     fc.assert(
       fc.property(fc.array(value, { minLength: 1, maxLength: 5 }), (values) => {
         for (const each of values) assert.deepStrictEqual(parseText(JSON.stringify(each)), each)

@@ -298,7 +298,7 @@ describe('envelope: the binary header', () => {
       assert.throws(() => read(extra), { code: 'ERR_MALFORMED' })
   })
 
-  it('refuses garbage with ERR_MALFORMED and nothing else', () => {
+  it('refuses garbage with ERR_MALFORMED and nothing else [slow]', () => {
     const sets = new Map<number, AttributeSet>()
     fc.assert(
       fc.property(

@@ -70,7 +70,7 @@ describe('envelope: plain MessagePack', () => {
     ['plain data', plain],
     ['any data', data]
   ] as const) {
-    it(`matches the general codec: ${name}`, () => {
+    it(`matches the general codec: ${name} [slow]`, () => {
       fc.assert(
         fc.property(values, (value) => {
           const bytes = outcome(() => pack(value))
@@ -92,7 +92,7 @@ describe('envelope: plain MessagePack', () => {
     })
   }
 
-  it('accepts and rejects the same bytes as the general decoder', () => {
+  it('accepts and rejects the same bytes as the general decoder [slow]', () => {
     const damaged = fc.tuple(plain, fc.nat(), fc.nat({ max: 255 })).map(([value, at, byte]) => {
       const bytes = new Uint8Array(outcome(() => pack(value)) instanceof Object ? pack(value) : [0xc0])
       bytes[at % bytes.length] = byte
@@ -110,7 +110,7 @@ describe('envelope: plain MessagePack', () => {
     )
   })
 
-  it('matches the general codec at each size of header, across slabs', () => {
+  it('matches the general codec at each size of header, across slabs [slow]', () => {
     for (const length of [15, 16, 31, 32, 255, 256, 2_731, 8_192, 21_846, 65_535, 65_536]) {
       const numbers = Array.from({ length }, (_, i) => (i % 700 === 699 ? i : i + 0.5))
       const members = Object.fromEntries(numbers.map((number, i) => [`k${i}`, number]))

@@ -95,7 +95,7 @@ describe('envelope: hostile JSON', () => {
       code: 'ERR_MALFORMED'
     })
 
-  it('rejects invalid JSON, invalid UTF-8 and excessive nesting', () => {
+  it('rejects invalid JSON, invalid UTF-8 and excessive nesting [slow]', () => {
     for (const text of ['', '{', 'undefined', 'NaN', '{"a":1}x', "{'a':1}", '\ufeff1']) refusesJson(text)
     refusesJson(new Uint8Array([0x22, 0xff, 0x22]))
     refusesJson('['.repeat(500) + ']'.repeat(500))

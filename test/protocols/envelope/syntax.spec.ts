@@ -50,7 +50,7 @@ describe('envelope: CloudEvents string syntax', () => {
     assert.ok(isUri('urn:a') && isUri('http://a') && !isUri('/a') && !isUri('a') && !isUri('urn:') && !isUri('urn:#a'))
   })
 
-  it('accepts nothing that the SDK rejects', () => {
+  it('accepts nothing that the SDK rejects [slow]', () => {
     const piece = fc.constantFrom(
       '/',
       '//',

@@ -42,7 +42,7 @@ const frame = fc.record(
 )
 
 describe('framing: frames', () => {
-  it('round-trip regardless of batching and chunking', () => {
+  it('round-trip regardless of batching and chunking [slow]', () => {
     fc.assert(
       fc.property(
         fc.array(frame, { maxLength: 20 }),

@@ -12,7 +12,7 @@ function frame(body: Uint8Array): Uint8Array {
 }
 
 describe('a frame received in tiny chunks', () => {
-  it('is reassembled with a bounded number of buffers', () => {
+  it('is reassembled with a bounded number of buffers [slow]', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 0, max: 100_000 }), (size, length) => {
         const body = Uint8Array.from({ length }, (_, i) => i * 31)

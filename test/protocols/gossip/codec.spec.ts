@@ -70,7 +70,7 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
 )
 
 describe('the gossip codec', () => {
-  it('round-trips every frame', () => {
+  it('round-trips every frame [slow]', () => {
     fc.assert(
       fc.property(message, (sent) => {
         const { kind, body } = encodeGossip(sent)
@@ -95,7 +95,7 @@ describe('the gossip codec', () => {
     assert.deepEqual(rumoursOf(openPacket(packetOf(few))), few)
   })
 
-  it('rejects invalid frames only with ERR_MALFORMED or ERR_PROTOCOL', () => {
+  it('rejects invalid frames only with ERR_MALFORMED or ERR_PROTOCOL [slow]', () => {
     const refusal = /^ERR_(MALFORMED|PROTOCOL)$/
     const kinds = fc.constantFrom(...Object.values(FRAME), 0x6f)
     const read = (kind: number, body: Uint8Array): void => {

@@ -108,7 +108,7 @@ describe('overlay codec', () => {
     )
   })
 
-  it('decodes a damaged message or throws a MeshError', () => {
+  it('decodes a damaged message or throws a MeshError [slow]', () => {
     fc.assert(
       fc.property(
         message,

@@ -45,7 +45,7 @@ const outgoing: fc.Arbitrary<Outgoing> = fc
   .map((own) => ({ ...own, attributes: sender, trace: undefined, code: DataCode.bytes }))
 
 describe('a message proof', () => {
-  it('has the same statement at both ends of a link', () => {
+  it('has the same statement at both ends of a link [slow]', () => {
     fc.assert(
       fc.property(outgoing, (message) => {
         const encoder = new HeaderEncoder()

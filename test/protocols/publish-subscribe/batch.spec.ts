@@ -56,7 +56,7 @@ describe('compact batches', () => {
     assert.equal(expansionOf(writer.finish()), 100 * 284)
   })
 
-  it('stay readable with more heads than slots, and beyond the limit on expansion', () => {
+  it('stay readable with more heads than slots, and beyond the limit on expansion [slow]', () => {
     for (const [names, size] of [
       [2 * HEAD_SLOTS, 20],
       [1, 2_000]

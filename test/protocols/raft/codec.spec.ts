@@ -118,7 +118,7 @@ describe('protocols/raft', () => {
     )
   })
 
-  it('rejects invalid bytes with an error code', () => {
+  it('rejects invalid bytes with an error code [slow]', () => {
     const spoilt = fc
       .tuple(
         fc.oneof(messages, heartbeats, replies),

@@ -51,7 +51,7 @@ async function wideMesh(count: number, options = {}) {
 }
 
 describe('broadcast channels', () => {
-  it('deliver everything to 20 nodes despite 10% loss', async () => {
+  it('deliver everything to 20 nodes despite 10% loss [slow]', async () => {
     const { mesh, read } = await wideMesh(20, { loss: 0.1, seed: 7 })
     const { pubsub } = mesh.nodes[0]!
     for (let i = 0; i < 300; i++) {

@@ -136,7 +136,7 @@ async function simulate(isDurable: boolean, seed: number): Promise<void> {
 
 for (const isDurable of [false, true]) {
   describe(`a full publication log ${isDurable ? 'on disk' : 'in memory'}`, () => {
-    for (const { seeds, label } of seedTiers(numbers(60), 2)) {
+    for (const { seeds, label } of seedTiers(numbers(60), 1)) {
       it(`keeps a quiet topic and reveals every loss under random floods and faults ${label}`, async () => {
         for (const seed of seeds) {
           await simulate(isDurable, seed).catch((cause) => {

@@ -90,7 +90,7 @@ describe('a departed publisher', () => {
 describe('the search for replicas of departed publishers', () => {
   const gone = Array.from({ length: 50 }, (_, i) => ({ publisher: `gone-${i}`, epoch: 1, sequence: 7 }))
 
-  it('backs off, and retries when a possible replica joins', async () => {
+  it('backs off, and retries when a possible replica joins [slow]', async () => {
     const time = new VirtualTime()
     const { feed, asked } = feedOf(time, { kind: 'time', value: 0, publisher: undefined, after: gone })
     void feed.start()

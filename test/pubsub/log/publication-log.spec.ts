@@ -193,7 +193,7 @@ describe('the publication log', () => {
     assert.equal(log.full, false)
   })
 
-  it('trims the oldest entries from disk', async () => {
+  it('trims the oldest entries from disk [slow]', async () => {
     const bench = new Bench()
     const log = await bench.log({ ...small, retention: { messages: 1e9, bytes: 65_536, age: 1e9 } })
     for (let i = 0; i < 100; i++) await bench.publish(log, 100)
@@ -242,7 +242,7 @@ describe('shared heads in the publication log', () => {
       assert.deepEqual(await bench.readBurst(next, after), range(after + 1, 1_501))
   })
 
-  it('keep the disk within its limit, and every retained entry whole', async () => {
+  it('keep the disk within its limit, and every retained entry whole [slow]', async () => {
     const bench = new Bench()
     const limits = { ...small, retention: { messages: 1e9, bytes: 65_536, age: 1e9 } }
     const log = await bench.log(limits)

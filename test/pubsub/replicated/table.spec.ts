@@ -112,7 +112,7 @@ function forEachStep(begin: (model: Model) => { sections?(): Section[]; check():
   }
 }
 
-describe('the index of replicated publications', () => {
+describe('the index of replicated publications [fast]', () => {
   it('stores each call once, evicts the oldest batches, and releases each page after its last batch', () => {
     forEachStep((model) => ({
       check() {
@@ -260,7 +260,7 @@ describe('the consumers of replicated publications', () => {
   })
 })
 
-describe('the count of unread publications', () => {
+describe('the count of unread publications [fast]', () => {
   it('is exact after any batch, through evictions and as patterns come and go', () => {
     forEachStep((model) => {
       const { chance, all, table } = model
@@ -296,7 +296,7 @@ describe('the count of unread publications', () => {
   })
 })
 
-describe("the leader's memory budget", () => {
+describe("the leader's memory budget [fast]", () => {
   it('limits each share and their total, and leaves a little for groups that hold nothing', () => {
     const limit = 8 * SCARCE_BYTES
     const budget = new MemoryBudget(limit)

@@ -63,7 +63,7 @@ function anyGroups(world: LeaseWorld): Map<string, number> {
 }
 
 describe('core/flow/lease-bucket', () => {
-  for (const { seeds, label } of seedTiers(SEEDS, 20)) {
+  for (const { seeds, label } of seedTiers(SEEDS, 4)) {
     it(`never grants more than the bound through loss, delay and partitions ${label}`, () => {
       let granted = 0
       for (const seed of seeds) {
@@ -142,7 +142,7 @@ describe('core/flow/lease-bucket', () => {
       assert.deepEqual(grants.sort(), [0, 1])
     })
 
-    it('starts with full capacity when the nodes join together', () => {
+    it('starts with full capacity when the nodes join together [slow]', () => {
       for (const seed of SEEDS) {
         const world = new LeaseWorld(seeded(seed), { ...definition, refillRate: 1e-6 }, 3)
         world.late = 0

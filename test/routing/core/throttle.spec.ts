@@ -68,7 +68,7 @@ function saturate(throttle: Throttle, server: Server, from: number, ms: number):
 
 describe('throttle', () => {
   for (const workers of [50, 200]) {
-    it(`finds the knee of a server with ${workers} workers, and keeps them busy`, () => {
+    it(`finds the knee of a server with ${workers} workers, and keeps them busy [slow]`, () => {
       for (const seed of [1, 2, 3]) {
         const server = new Server(workers, 100, seeded(seed))
         const { limit, rate } = saturate(new Throttle(), server, 0, 160_000)
@@ -78,7 +78,7 @@ describe('throttle', () => {
     })
   }
 
-  it('adapts to a server that slows down, shrinks and recovers', () => {
+  it('adapts to a server that slows down, shrinks and recovers [slow]', () => {
     const server = new Server(100, 60, seeded(7))
     const throttle = new Throttle()
     assert.ok(saturate(throttle, server, 0, 20_000).limit < 140)
@@ -94,7 +94,7 @@ describe('throttle', () => {
     assert.ok(again.limit > 80, `${again.limit} as before`)
   })
 
-  it('does not limit a fast target', () => {
+  it('does not limit a fast target [slow]', () => {
     const throttle = new Throttle()
     const { limit } = saturate(throttle, new Server(2_000, 20, seeded(3)), 0, 10_000)
     assert.ok(limit >= THROTTLE_DEFAULTS.initial)

@@ -9,7 +9,7 @@ import { BETWEEN_NODES, NONE, ROWS, WAYS } from './rows.ts'
 /** A refusal, or the answer for an object that the user may not know of. Any other error fails the test. */
 const REFUSAL = /ERR_FORBIDDEN|ERR_NO_SUCH_LETTER|-32001|-32602|you may not call it/
 
-describe('the access table', () => {
+describe('the access table [fast]', () => {
   it('has a row for every action of the rules, the jobs and the topics', () => {
     const operations = [
       ...ACTIONS.map((action) => `rule ${action}`),

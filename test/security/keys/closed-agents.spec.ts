@@ -6,7 +6,7 @@ const SECURITY = { rotateAfter: 600_000, overlap: 60_000, clockSkew: 1_000 }
 const TEXT = Buffer.from('text')
 
 describe('keys of an agent that is no longer hosted', () => {
-  it('are released from memory, derived again on use and deleted when they expire', async () => {
+  it('are released from memory, derived again on use and deleted when they expire [slow]', async () => {
     const fixture = new KeysFixture()
     const { services } = await fixture.start('a', SECURITY)
     const { keys } = services

@@ -9,7 +9,7 @@ import type { Store } from '../../../src/storage/types.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
 describe('revocations from peers', () => {
-  it('are rate-limited, so that one peer cannot keep the mesh verifying', async () => {
+  it('are rate-limited, so that one peer cannot keep the mesh verifying [slow]', async () => {
     const key = await generateKeyPair('Ed25519')
     const [host, peer] = [new HostKey(key.raw.subarray(0, 32)), peerIdFromPrivateKey(key).toString()]
     const time = new VirtualTime()

@@ -47,7 +47,7 @@ describe('group keys', () => {
     assert.deepEqual(await take(honest.self), key)
   })
 
-  it('rotate when a reader leaves, however many keys it has fetched', async () => {
+  it('rotate when a reader leaves, however many keys it has fetched [slow]', async () => {
     const open = hosts()
     const left = new Set<string>()
     const [publisher, reader] = [await open(), await open((_, topic) => !left.has(topic))]

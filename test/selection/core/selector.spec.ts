@@ -181,7 +181,7 @@ describe('the transport selector', () => {
     assert.equal(at.lossy, false)
   })
 
-  it('does not flap between equal transports with noisy round trips', () => {
+  it('does not flap between equal transports with noisy round trips [slow]', () => {
     for (let seed = 1; seed <= 50; seed++) {
       const random = seeded(seed)
       const at = selector('tcp', 'quic')

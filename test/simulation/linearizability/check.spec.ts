@@ -104,7 +104,7 @@ function flipped(history: readonly Operation[], random: () => number): Operation
 }
 
 describe('random histories', () => {
-  it('are linearizable when produced by a real register', () => {
+  it('are linearizable when produced by a real register [slow]', () => {
     fc.assert(
       fc.property(few, (making) => {
         const history = generateHistory({ ...making, operations: 50 * making.operations }, seeded(making.seed))
@@ -113,7 +113,7 @@ describe('random histories', () => {
     )
   })
 
-  it('get the same verdict as brute force, as do their counterexamples', () => {
+  it('get the same verdict as brute force, as do their counterexamples [slow]', () => {
     const answers = { linearizable: 0, 'not linearizable': 0, undecided: 0 }
     const judge = (making: Parameters<typeof generateHistory>[0] & { seed: number }): void => {
       const random = seeded(making.seed)
@@ -127,7 +127,7 @@ describe('random histories', () => {
     assert.ok(answers['not linearizable'] > 200 && answers.linearizable > 200, JSON.stringify(answers))
   })
 
-  it('are usually not linearizable with one stale read', () => {
+  it('are usually not linearizable with one stale read [slow]', () => {
     let caught = 0
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed)
@@ -142,7 +142,7 @@ describe('random histories', () => {
     assert.ok(caught >= 15, `${caught} of 20`)
   })
 
-  it('of 10,000 operations, ten at a time, are decided within 100,000 configurations', () => {
+  it('of 10,000 operations, ten at a time, are decided within 100,000 configurations [slow]', () => {
     for (const making of [
       { values: 1e9, unknown: 0.02, cas: 0.2 },
       { values: 5, unknown: 0.02, cas: 0.2 }

@@ -44,7 +44,7 @@ describe('npm run linearizable', () => {
   })
 })
 
-describe('a line of a history', () => {
+describe('a line of a history [fast]', () => {
   const line = { client: 1, op: 'cas', key: 'x', value: [1, 2], start: 1, end: 2, result: true }
 
   it('may omit the end if the outcome is unknown', () => {

@@ -33,7 +33,7 @@ class RecordedRun {
 
 const notLinearizable = { name: 'Violation', message: /^linearizability/ }
 
-describe('the client history of a simulated Raft group', () => {
+describe('the client history of a simulated Raft group [fast]', () => {
   it('is linearizable with correct responses', () => {
     const recorded = new RecordedRun()
     recorded.read()

@@ -45,7 +45,7 @@ describe('the data folder lock', () => {
     assert.equal(accepted, 1)
   })
 
-  it('has one winner when many race for a stale socket', async () => {
+  it('has one winner when many race for a stale socket [slow]', async () => {
     await using folder = await temporaryFolder()
     for (let round = 0; round < 20; round++) {
       const path = join(folder.path, `${round}.sock`)

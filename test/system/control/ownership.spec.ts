@@ -35,7 +35,7 @@ describe('the owner of a control socket', () => {
     server.close()
   })
 
-  it('has exclusive access even if a worker thread created the socket', async () => {
+  it('has exclusive access even if a worker thread created the socket [slow]', async () => {
     await using folder = await temporaryFolder()
     const path = join(folder.path, 'control.sock')
     const claiming = new URL('../../../src/system/control/claim.ts', import.meta.url).href

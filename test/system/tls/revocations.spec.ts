@@ -7,7 +7,7 @@ import { RevocationLists } from '../../../src/system/tls/revocations.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 
 describe('lists of revoked certificates', () => {
-  it("match their own authority's revocations and unparseable certificates", async () => {
+  it("match their own authority's revocations and unparseable certificates [slow]", async () => {
     await using folder = await temporaryFolder()
     const read = (file: string): Promise<string> => readFile(file, 'utf8')
     const lists: string[] = []

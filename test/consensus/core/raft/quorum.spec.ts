@@ -23,7 +23,7 @@ function dumbVote(sets: readonly string[][], votes: ReadonlyMap<string, boolean>
 }
 
 describe('a quorum (thesis 4.3)', () => {
-  it('computes the same index as a naive model', () => {
+  it('computes the same index as a naive model [slow]', () => {
     fc.assert(
       fc.property(joint, fc.dictionary(fc.constantFrom(...ids), fc.nat(9)), (configuration, numbers) => {
         const reached = new Map(Object.entries(numbers))

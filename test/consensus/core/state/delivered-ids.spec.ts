@@ -32,7 +32,7 @@ describe('the set of delivered IDs', () => {
     )
   })
 
-  it('evicts the least recently used source at the source limit', () => {
+  it('evicts the least recently used source at the source limit [slow]', () => {
     let delivered = new DeliveredIds()
     let index = 0
     const add = (what: string) => delivered.add(what, ++index)
@@ -44,7 +44,7 @@ describe('the set of delivered IDs', () => {
     assert.deepEqual(known, [true, true, false, true, true])
   })
 
-  it('evicts the least recently used source at the size limit', () => {
+  it('evicts the least recently used source at the size limit [slow]', () => {
     let delivered = new DeliveredIds()
     let index = 0
     const fill = (source: string) => {

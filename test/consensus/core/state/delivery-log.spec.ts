@@ -152,7 +152,7 @@ describe('a step', () => {
 })
 
 describe('the delivery log', () => {
-  it('stores consecutive IDs as one range', () => {
+  it('stores consecutive IDs as one range [slow]', () => {
     const { replica, deliver, delivered } = fixture()
     told(deliver(idOf(7)))
     const before = replica.state.snapshot().length
@@ -185,7 +185,7 @@ describe('the delivery log', () => {
     for (const counter of [2 ** 32 - 3, 2]) assert.equal(delivered(idOf(counter)), false)
   })
 
-  it('refuses IDs in evicted ranges to prevent duplicates', () => {
+  it('refuses IDs in evicted ranges to prevent duplicates [slow]', () => {
     const { replica, deliver, delivered, acquire, step } = fixture()
     const total = MAX_RANGES + 1
     for (let i = 0; i < total; i++) told(deliver(idOf(2 * i)))
@@ -205,7 +205,7 @@ describe('the delivery log', () => {
     assert.equal(delivered(idOf(0), 'phoenix://other/agent'), true)
   }).timeout(60_000)
 
-  it('evicts by age if every ID has a different origin', () => {
+  it('evicts by age if every ID has a different origin [slow]', () => {
     const { replica, deliver, delivered } = fixture()
     const id = (i: number) => idOf(i, NOW + i, `8${i.toString(16).padStart(10, '0')}`)
     for (let i = 0; i <= MAX_RANGES; i++) told(deliver(id(i)))
@@ -225,7 +225,7 @@ describe('the delivery log', () => {
     assert.throws(() => delivered(id(1)), { code: 'ERR_GAP' })
   }).timeout(60_000)
 
-  it('remembers the latest custom IDs', () => {
+  it('remembers the latest custom IDs [slow]', () => {
     const { deliver, delivered, replica } = fixture()
     for (let i = 0; i < 3 * MAX_TEXTS; i++) told(deliver(`order ${i}`))
     for (const one of [replica, replica.copy()]) {

@@ -123,7 +123,7 @@ const entry = fc.record({
 })
 
 describe('replicas that apply the same log', () => {
-  it('have identical snapshots and outcomes, regardless of restores', () =>
+  it('have identical snapshots and outcomes, regardless of restores [slow]', () =>
     fc.assert(
       fc.property(fc.array(entry, { maxLength: 60 }), fc.nat(60), (entries, cut) => {
         const whole = new LoneReplica(parts)

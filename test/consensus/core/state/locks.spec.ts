@@ -226,7 +226,7 @@ describe('a lock', () => {
     assert.equal(codeOf(replica.tell('locks', one)), undefined)
   })
 
-  it('counts towards the limit of 65,536 leases, also after a restart', () => {
+  it('counts towards the limit of 65,536 leases, also after a restart [slow]', () => {
     const { replica, tell } = fixture()
     for (let i = 0; i < 65_535; i++) tell({ acquire: `${i}`, waiter: 'a', ttl: TTL })
     for (const one of [replica.copy(), replica]) {

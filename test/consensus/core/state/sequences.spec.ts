@@ -35,7 +35,7 @@ describe('a sequence', () => {
     assert.deepEqual([next('1 a', 'b'), next('1', ' ab'), next('', '1 ab')], [1, 2, 2])
   })
 
-  it('remembers the documented number of IDs', () => {
+  it('remembers the documented number of IDs [slow]', () => {
     const { replica, next } = fixture()
     for (let i = 0; i < 2 * REMEMBERED_IDS; i++) next('a', `${i}`)
     next('a', 'one more')
@@ -46,7 +46,7 @@ describe('a sequence', () => {
     assert.equal(next('a', '0'), 2 * REMEMBERED_IDS + 2)
   }).timeout(60_000)
 
-  it('evicts idle keys without reusing their numbers', () => {
+  it('evicts idle keys without reusing their numbers [slow]', () => {
     const most = 8
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 40 }), { minLength: 50, maxLength: 300 }), fc.nat(), (keys, at) => {

@@ -132,7 +132,7 @@ describe('a session', () => {
     assert.equal(sumOf(replica), 1)
   })
 
-  it('is evicted in LRU order at the limit', () => {
+  it('is evicted in LRU order at the limit [slow]', () => {
     const replica = fixture()
     const [first, second] = [replica.open(), replica.open()]
     for (let i = 2; i < MAX_SESSIONS; i++) replica.open()

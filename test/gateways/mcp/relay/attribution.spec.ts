@@ -17,7 +17,7 @@ const step = fc.tuple(
 )
 
 describe('the attribution of questions', () => {
-  it("never gives a question to another client's call, and decides all of them in the end", () => {
+  it("never gives a question to another client's call, and decides all of them in the end [slow]", () => {
     let given = 0
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {

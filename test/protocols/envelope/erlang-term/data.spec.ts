@@ -25,7 +25,7 @@ function refuses(hex: string, why: string): void {
 }
 
 describe('envelope: Erlang terms', () => {
-  it('round-trip any message', () => {
+  it('round-trip any message [slow]', () => {
     fc.assert(
       fc.property(message, (value) => {
         if (!isWellFormed(value)) return
@@ -35,7 +35,7 @@ describe('envelope: Erlang terms', () => {
     )
   })
 
-  it('are valid for any data', () => {
+  it('are valid for any data [slow]', () => {
     fc.assert(
       fc.property(data, (value) => {
         if (isWellFormed(value)) decodeTerm(encodeData(value, 'erlang-term'))
@@ -127,7 +127,7 @@ describe('envelope: Erlang terms', () => {
     refuses('83' + '6801'.repeat(1_000_000) + '6a', 'a million levels')
   })
 
-  it('are rejected if they decompress beyond the limit or the declared size', () => {
+  it('are rejected if they decompress beyond the limit or the declared size [slow]', () => {
     const bomb = (says: number, holds: number) => {
       const folded = deflateSync(
         Buffer.concat([bytes('6d'), bytes((holds - 5).toString(16).padStart(8, '0')), Buffer.alloc(holds - 5)])

@@ -19,7 +19,7 @@ const read = (data: unknown, attributes: MessageAttributes = {}) =>
   }
 
 describe('envelope: CloudEvents in Protobuf', () => {
-  it('match the output of a Protobuf library', () => {
+  it('match the output of a Protobuf library [slow]', () => {
     fc.assert(
       fc.property(message, (original) => {
         let bytes: Uint8Array
@@ -109,7 +109,7 @@ describe('envelope: CloudEvents in Protobuf', () => {
     assert.deepEqual(Object.keys(attributes.raw), ['ce_bytes'])
   })
 
-  it('reject malformed input', () => {
+  it('reject malformed input [slow]', () => {
     const whole = encode(createMessage({ a: [1, 'two'] }, { datacontenttype: 'application/json' }), 'protobuf')
     const cut = fc.nat(whole.length - 1).map((length) => whole.subarray(0, length))
     fc.assert(

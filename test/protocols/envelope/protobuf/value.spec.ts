@@ -12,7 +12,7 @@ const Value = schema('phoenix.envelope.v1.Value')
 const carried = data.filter((value) => (survey(value) & 1024) === 0)
 
 describe('envelope: protobuf values', () => {
-  it('round-trip and match the output of a Protobuf library', () => {
+  it('round-trip and match the output of a Protobuf library [slow]', () => {
     fc.assert(
       fc.property(carried, (value) => {
         const bytes = encodeValue(value)
@@ -23,7 +23,7 @@ describe('envelope: protobuf values', () => {
     )
   })
 
-  it('round-trip when they exceed the initial buffer', () => {
+  it('round-trip when they exceed the initial buffer [slow]', () => {
     const records = Array.from({ length: 5_000 }, (_, i) => ({ i, name: `record ${i}`, text: 'é'.repeat(i % 300) }))
     assert.deepStrictEqual(decodeValue(encodeValue(records)), records)
     const large = {
@@ -88,7 +88,7 @@ describe('envelope: protobuf values', () => {
     assert.deepStrictEqual(decodeValue(encodeValue(nested)), { ...nested })
   })
 
-  it('fail with ERR_MALFORMED for invalid bytes, unknown kinds and excessive nesting', () => {
+  it('fail with ERR_MALFORMED for invalid bytes, unknown kinds and excessive nesting [slow]', () => {
     const values = fc.tuple(carried, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 }))
     const garbage = fc.oneof(
       fc.uint8Array({ maxLength: 60 }),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { LogTimeline } from '../../../../src/pubsub/log/core/log-timeline.ts'
 
 describe("a log's timeline", () => {
-  it('is never late, and is early by a small part of the age', () => {
+  it('is never late, and is early by a small part of the age [slow]', () => {
     const timeline = new LogTimeline()
     const now = 100_000
     for (let sequence = 1; sequence <= now; sequence++) timeline.add(sequence, sequence)

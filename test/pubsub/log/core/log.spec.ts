@@ -118,7 +118,7 @@ describe('a cursor', () => {
     )
   })
 
-  it('passes a million entries that settle behind an unsettled one', () => {
+  it('passes a million entries that settle behind an unsettled one [slow]', () => {
     const cursor = new LogCursor(0)
     cursor.delivered(1)
     for (let entry = 2; entry <= 1_000_000; entry++) {

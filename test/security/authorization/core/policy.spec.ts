@@ -98,7 +98,7 @@ describe('Policy', () => {
     assert.equal(error.details?.['rule'], rule)
   })
 
-  it('agrees with a linear scan of the rules', () => {
+  it('agrees with a linear scan of the rules [slow]', () => {
     fc.assert(
       fc.property(
         fc.array(rules, { maxLength: 12 }),
