@@ -26,9 +26,9 @@ export function titlesInTier(file: string, tier: Tier): string | undefined {
   const notSlow = `(?!${containing(SLOW)})`
   if (tier === 'medium') return notSlow
 
-  const path = resolve(ROOT, file)
-  const isUnit = !isIntegration(path)
-  if (!isUnit && !scan(path).hasFastMark) return tier === 'slow' ? '' : undefined
+  const sources = scanWithHelpers(resolve(ROOT, file))
+  const isUnit = !sources.some(({ startsNodeOrProcess }) => startsNodeOrProcess)
+  if (!isUnit && !sources.some(({ hasFastMark }) => hasFastMark)) return tier === 'slow' ? '' : undefined
   const fast = isUnit ? notSlow : notSlow + containing(FAST)
   return tier === 'fast' ? fast : `(?!${fast})`
 }
@@ -37,15 +37,11 @@ export function containing({ source }: RegExp): string {
   return `(?=[^]*${source})`
 }
 
-/** Whether the file, or a helper that it imports at any depth, starts a node or a process. */
-function isIntegration(file: string): boolean {
+/** Scans the file and the helpers that it imports at any depth. */
+function scanWithHelpers(file: string): Scan[] {
   const reached = new Set([file])
-  for (const path of reached) {
-    const { startsNodeOrProcess, helpers } = scan(path)
-    if (startsNodeOrProcess) return true
-    for (const helper of helpers) reached.add(helper)
-  }
-  return false
+  for (const path of reached) for (const helper of scan(path).helpers) reached.add(helper)
+  return Array.from(reached, scan)
 }
 
 interface Scan {

@@ -43,6 +43,8 @@ describe('the selection of tests [fast]', () => {
       process: "import { fork } from 'node:child_process'",
       helper: "import './indirect.ts'\nexport * from './node.ts'",
       indirect: "import {\n  a,\n  type B\n} from './helper.ts'",
+      mark: "export const mark = ' [fast]'",
+      marked: "import './node.ts'\nimport { mark } from './mark.ts'",
       types: "import type { B } from './helper.ts'",
       broken: "import './missing.ts'"
     }
