@@ -31,6 +31,7 @@ const interrupted = new Promise<void>((resolve) => {
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => resolve())
 }).then(() => {
   isInterrupted = true
+  console.log('\nStopping…')
 })
 
 async function startAll(): Promise<string[]> {
@@ -131,7 +132,6 @@ async function run(): Promise<number> {
     gateway.tell({ kind: 'idle' })
     console.log(exampleCommands(mesh, dashboard.url))
     await interrupted
-    console.log('\nStopping…')
   }
   return 0
 }

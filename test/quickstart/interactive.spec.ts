@@ -50,9 +50,12 @@ describe('npm start [slow]', () => {
     const closed = once(child, 'close')
     let errors = ''
     child.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text))
+    let output = ''
+    child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text))
     await once(child.stdout, 'data')
     process.kill(-child.pid!, 'SIGINT')
     const [code] = await closed
     assert.deepEqual({ code, errors }, { code: 130, errors: '' })
+    assert.match(output, /Stopping…/)
   })
 })
