@@ -61,6 +61,7 @@ describe('consensus over libp2p', () => {
   })
 
   it("survives a leader's stop without watch gaps, and lets it rejoin with its data", async () => {
+    await groups[3]!.propose('earlier', 1, LONG_WAIT)
     const watched: unknown[] = []
     const controller = new AbortController()
     const watching = (async () => {
@@ -88,7 +89,7 @@ describe('consensus over libp2p', () => {
     assert.equal(String(nodes[leader]!.peerId), String(first.peerId))
     groups[leader] = await open(nodes[leader]!)
     await groups[leader]!.propose('x', 4, LONG_WAIT)
-    assert.equal(await groups[leader]!.read('n', LONG_WAIT), 1)
+    assert.equal(await groups[leader]!.read('earlier', LONG_WAIT), 1)
     await until('the watch to have all', () => watched.at(-1) === 4)
     controller.abort()
     await watching
