@@ -3,19 +3,29 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { Broadcast } from '../base/ports.ts'
 import type { HostEnvironment, SimulatedHost } from './host.ts'
+import type { Stream } from './multiplexer.ts'
 
 /** The latest incarnation of each host's broadcast service, by PeerId and by label. */
 export type Broadcasts = Map<string, SimulatedBroadcast>
 
+interface Message {
+  readonly channel: string
+  readonly bytes: Uint8Array
+  /** The peers to which a copy has been sent. */
+  readonly heard: Set<string>
+}
+
 /**
  * Hosts announce their channels to connected peers. A message spreads from subscriber to subscriber and reaches each at
- * most once, excluding the publisher. A lost message is not retransmitted.
+ * most once, excluding the publisher. A lost message is not retransmitted. Where bandwidth is limited, messages take
+ * turns with the connection's channels.
  */
 export class SimulatedBroadcast implements Broadcast {
   onMessage: Broadcast['onMessage'] = () => 'unproven'
   readonly #host: SimulatedHost
   readonly #environment: HostEnvironment
   readonly #registry: Broadcasts
+  readonly #stream: Stream = {}
   readonly #joined = new Set<string>()
   /** The connected subscribers of each channel. */
   readonly #known = new Map<string, Set<string>>()
@@ -49,31 +59,49 @@ export class SimulatedBroadcast implements Broadcast {
 
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
     if (!this.#host.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
+    this.#spread({ channel, bytes, heard: new Set([this.#host.peer]) }, 0)
+  }
+
+  #spread(message: Message, hopsSoFar: number): void {
     const { medium } = this.#environment
-    const heard = new Set([this.#host.peer])
-    const bearers = [{ bearer: this as SimulatedBroadcast, time: medium.time.now, hops: 0 }]
+    const { channel, bytes, heard } = message
+    const bearers = [{ bearer: this as SimulatedBroadcast, time: medium.time.now, hops: hopsSoFar + 1 }]
     for (const { bearer, time, hops } of bearers) {
+      const from = bearer.#host.label
       for (const peer of bearer.subscribers(channel)) {
         const receiver = bearer.#of(peer)
-        if (receiver === undefined || heard.has(peer) || medium.isCut(bearer.#host.label, receiver.#host.label))
-          continue
+        if (receiver === undefined || heard.has(peer) || bearer.#host.connectionTo(peer)?.forgotten) continue
+        const to = receiver.#host.label
+        if (medium.isCut(from, to)) continue
         heard.add(peer)
-        if (medium.loses()) {
-          medium.trace.add(time, bearer.#host.label, receiver.#host.label, 'lost', channel, bytes)
-          continue
+        if (medium.loses(from, to)) medium.trace.add(time, from, to, 'lost', channel, bytes)
+        else if (medium.rate(from, to) < Number.POSITIVE_INFINITY)
+          medium.time.at(time, () => bearer.#transfer(receiver, message, hops))
+        else {
+          const arrival = time + medium.latency(from, to)
+          receiver.#receiveAt(arrival, from, message, hops)
+          bearers.push({ bearer: receiver, time: arrival, hops: hops + 1 })
         }
-        const arrival = time + medium.latency()
-        const { label } = bearer.#host
-        medium.time.at(arrival, () => receiver.#receive(label, channel, new Uint8Array(bytes), hops + 1))
-        const kept = medium.replay()
-        if (kept !== undefined) {
-          // A host's latest incarnation is never removed from the map.
-          const again = () => this.#registry.get(peer)!.#receive(label, channel, new Uint8Array(bytes), hops + 1)
-          medium.time.at(arrival + kept, again)
-        }
-        bearers.push({ bearer: receiver, time: arrival, hops: hops + 1 })
       }
     }
+  }
+
+  /** The arrival time depends on other traffic, so the next hops are chosen on arrival. */
+  #transfer(receiver: SimulatedBroadcast, message: Message, hops: number): void {
+    this.#host.connectionTo(receiver.#host.peer)?.transfer(this.#host, this.#stream, message.bytes, () => {
+      receiver.#receiveAt(this.#environment.medium.time.now, this.#host.label, message, hops)
+      receiver.#spread(message, hops)
+    })
+  }
+
+  #receiveAt(arrival: number, from: string, { channel, bytes }: Message, hops: number): void {
+    const { medium } = this.#environment
+    medium.time.at(arrival, () => this.#receive(from, channel, new Uint8Array(bytes), hops))
+    const kept = medium.replay()
+    if (kept === undefined) return
+    // A host's latest incarnation is never removed from the map.
+    const again = () => this.#registry.get(this.#host.peer)!.#receive(from, channel, new Uint8Array(bytes), hops)
+    medium.time.at(arrival + kept, again)
   }
 
   /** The connected copy of a peer, if it has clones. */

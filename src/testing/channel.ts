@@ -2,20 +2,24 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { Channel } from '../base/ports.ts'
-
-/** `write` signals backpressure above this many unread bytes. Equals the initial Yamux window, and does not grow. */
-const HIGH_WATER = 256 * 1_024
-/** `onDrain` fires when the unread bytes fall to this level. */
-const LOW_WATER = HIGH_WATER / 2
+import type { Arrival, Stream } from './multiplexer.ts'
 
 /** What a channel needs from its connection. */
 export interface Carrier {
-  /** Delivers bytes or a control signal to the remote side, in order. */
-  carry(event: string, protocol: string, bytes: Uint8Array | undefined, arrive: () => void): void
+  /** `write` signals backpressure above this many unread bytes, until half of them are read. */
+  readonly window: number
+  /** Delivers bytes or a signal to the remote side, after the stream's earlier writes. */
+  carry(stream: Stream, event: string, protocol: string, bytes: Uint8Array | undefined, arrive: Arrival): void
+  /** Delivers a signal ahead of all unsent writes. */
+  signal(event: string, protocol: string, arrive: () => void): void
+  /** Whether the stream's writes wait for bandwidth. */
+  isBacklogged(stream: Stream): boolean
+  /** Runs `fn` now or, if the host is paused, when it resumes. Does nothing once the connection has closed. */
+  whenRunning(fn: () => void): void
   /** Returns the offset at which to split a write, or 0 to keep it whole. */
   splitAt(bytes: number): number
-  /** Releases a closed channel. */
-  forget(channel: SimulatedChannel): void
+  /** Releases a closed channel. The unsent writes of a `failed` channel are dropped. */
+  forget(channel: SimulatedChannel, failed: boolean): void
 }
 
 const ignore = (): void => {}
@@ -25,7 +29,7 @@ type State = 'open' | 'closing' | 'closed'
 /**
  * One end of a channel. It holds a reference to the other end, but sends all data and signals through the connection.
  */
-export class SimulatedChannel implements Channel {
+export class SimulatedChannel implements Channel, Stream {
   readonly peer: string
   readonly protocol: string
   readonly direction: 'inbound' | 'outbound'
@@ -43,7 +47,10 @@ export class SimulatedChannel implements Channel {
   #remoteClosed = false
   /** Bytes written here that the remote reader has not received. */
   #outstanding = 0
+  /** The writer waits for the remote reader. */
   #full = false
+  /** The writer waits for bandwidth. */
+  #backlogged = false
   /** The close result, until `onClose` has received it. */
   #pendingClose: { error: Error | undefined } | undefined
   readonly #ended = Promise.withResolvers<void>()
@@ -81,20 +88,31 @@ export class SimulatedChannel implements Channel {
 
   write(bytes: Uint8Array): boolean {
     if (this.#state !== 'open') return true
-    if (bytes.length === 0) return !this.#full
+    if (bytes.length === 0) return !this.#full && !this.#backlogged
     this.#outstanding += bytes.length
     const split = this.#carrier.splitAt(bytes.length)
     if (split > 0) this.#send(bytes.subarray(0, split))
     this.#send(split > 0 ? bytes.subarray(split) : bytes)
-    this.#full = this.#outstanding > HIGH_WATER
-    return !this.#full
+    this.#full = this.#outstanding > this.#carrier.window
+    this.#backlogged ||= this.#carrier.isBacklogged(this)
+    return !this.#full && !this.#backlogged
+  }
+
+  transmitted(): void {
+    if (!this.#backlogged || this.#carrier.isBacklogged(this)) return
+    this.#backlogged = false
+    if (!this.#full) this.#carrier.whenRunning(() => this.#drain())
+  }
+
+  #drain(): void {
+    if (this.#state === 'open' && !this.#backlogged) this.onDrain()
   }
 
   /** Sends a copy, because the caller may reuse its buffer. Small copies come from the pool of `Buffer`. */
   #send(given: Uint8Array): void {
     const copy = Buffer.from(given)
     const bytes = new Uint8Array(copy.buffer, copy.byteOffset, copy.length)
-    this.#carrier.carry('data', this.protocol, bytes, () => this.#remote.#receive(bytes))
+    this.#carrier.carry(this, 'data', this.protocol, bytes, (piece) => this.#remote.#receive(piece!))
   }
 
   pause(): void {
@@ -109,7 +127,7 @@ export class SimulatedChannel implements Channel {
   close(): Promise<void> {
     if (this.#state === 'open') {
       this.#state = 'closing'
-      this.#carrier.carry('close', this.protocol, undefined, () => {
+      this.#carrier.carry(this, 'close', this.protocol, undefined, () => {
         this.#remote.#remoteClosed = true
         this.#remote.#pump()
         this.end()
@@ -120,7 +138,7 @@ export class SimulatedChannel implements Channel {
 
   abort(error: Error): void {
     if (this.#state === 'closed') return
-    this.#carrier.carry('reset', this.protocol, undefined, () => {
+    this.#carrier.signal('reset', this.protocol, () => {
       this.#remote.end(new MeshError('ERR_LINK_CLOSED', `The ${this.protocol} stream was reset by the peer.`))
     })
     this.end(error)
@@ -131,7 +149,7 @@ export class SimulatedChannel implements Channel {
     if (this.#state === 'closed') return
     this.#state = 'closed'
     this.#inbox = []
-    this.#carrier.forget(this)
+    this.#carrier.forget(this, error !== undefined)
     this.#ended.resolve()
     this.#pendingClose = { error }
     this.#notifyClose()
@@ -169,10 +187,8 @@ export class SimulatedChannel implements Channel {
   /** Records that the remote end has read `bytes`. A window update is sent only if the writer is blocked. */
   #consumed(bytes: number): void {
     this.#outstanding -= bytes
-    if (!this.#full || this.#outstanding > LOW_WATER) return
+    if (!this.#full || this.#outstanding > this.#carrier.window / 2) return
     this.#full = false
-    this.#remote.#carrier.carry('window', this.protocol, undefined, () => {
-      if (this.#state === 'open') this.onDrain()
-    })
+    this.#remote.#carrier.signal('window', this.protocol, () => this.#drain())
   }
 }

@@ -4,7 +4,15 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { ConnectionTransport, Timer } from '../base/ports.ts'
 import { type Carrier, SimulatedChannel } from './channel.ts'
 import type { Medium } from './medium.ts'
+import { type Arrival, Multiplexer, type Stream } from './multiplexer.ts'
 import { Pipe } from './pipe.ts'
+
+/** The initial Yamux window. */
+const MIN_WINDOW_BYTES = 256 * 1_024
+/** Added to the round trip when sizing a window, for the turns that a write waits. */
+const QUEUEING_MS = 30
+/** How long a host keeps a connection that gets no answers, as with Linux's default `tcp_retries2`. */
+const HALF_OPEN_MS = 15 * 60_000
 
 /** What a connection needs from the host at each end. */
 export interface Endpoint {
@@ -23,6 +31,7 @@ export interface Endpoint {
 class Side implements Carrier {
   readonly host: Endpoint
   readonly pipe: Pipe
+  readonly multiplexer: Multiplexer
   readonly channels = new Set<SimulatedChannel>()
   readonly attached = Promise.withResolvers<void>()
   up = false
@@ -34,14 +43,37 @@ class Side implements Carrier {
     this.host = host
     this.#to = to
     this.pipe = new Pipe(medium, transport, host.label, to.label)
+    this.multiplexer = new Multiplexer(medium.time, this.pipe)
     this.attached.promise.catch(() => undefined)
   }
 
-  carry(event: string, protocol: string, bytes: Uint8Array | undefined, arrive: () => void): void {
-    this.pipe.send(bytes?.length ?? 0, () => {
-      this.#medium.trace.add(this.#medium.time.now, this.host.label, this.#to.label, event, protocol, bytes)
-      this.#to.whenRunning(arrive)
-    })
+  /** Twice the bandwidth-delay product, so that the pipe stays busy while a window update travels. */
+  get window(): number {
+    const { rate } = this.pipe
+    if (rate === Number.POSITIVE_INFINITY) return MIN_WINDOW_BYTES
+    const delay = this.#medium.longestRoundTrip(this.host.label, this.#to.label) + QUEUEING_MS
+    return Math.max(MIN_WINDOW_BYTES, (2 * rate * delay) / 1_000)
+  }
+
+  carry(stream: Stream, event: string, protocol: string, bytes: Uint8Array | undefined, arrive: Arrival): void {
+    this.multiplexer.send(stream, bytes, (piece) => this.#arrive(event, protocol, piece, arrive))
+  }
+
+  signal(event: string, protocol: string, arrive: () => void): void {
+    this.pipe.send(0, () => this.#arrive(event, protocol, undefined, arrive))
+  }
+
+  #arrive(event: string, protocol: string, piece: Uint8Array | undefined, arrive: Arrival): void {
+    this.#medium.trace.add(this.#medium.time.now, this.host.label, this.#to.label, event, protocol, piece)
+    this.#to.whenRunning(() => arrive(piece))
+  }
+
+  isBacklogged(stream: Stream): boolean {
+    return this.multiplexer.isBacklogged(stream)
+  }
+
+  whenRunning(fn: () => void): void {
+    if (this.up) this.host.whenRunning(fn)
   }
 
   splitAt(bytes: number): number {
@@ -50,8 +82,9 @@ class Side implements Carrier {
     return 1 + Math.floor(random() * (bytes - 1))
   }
 
-  forget(channel: SimulatedChannel): void {
+  forget(channel: SimulatedChannel, failed: boolean): void {
     this.channels.delete(channel)
+    if (failed) this.multiplexer.discard(channel)
   }
 }
 
@@ -62,6 +95,7 @@ export class SimulatedConnection {
   readonly #dialler: Side
   readonly #listener: Side
   #over = false
+  #forgotten = false
   #stalled: Timer | undefined
 
   constructor(medium: Medium, transport: ConnectionTransport, dialler: Endpoint, listener: Endpoint) {
@@ -76,9 +110,14 @@ export class SimulatedConnection {
     return this.#over
   }
 
+  /** True if a router drops the connection's packets. A host that still has the connection cannot tell. */
+  get forgotten(): boolean {
+    return this.#forgotten
+  }
+
   /** The listener sees the connection immediately, and the dialler after one network delay. */
   establish(): void {
-    this.#listener.carry('connect', '-', undefined, () => this.#attach(this.#dialler))
+    this.#listener.signal('connect', '-', () => this.#attach(this.#dialler))
     this.#attach(this.#listener)
   }
 
@@ -99,9 +138,9 @@ export class SimulatedConnection {
     const channel = new SimulatedChannel(near, far.host.peer, protocol, 'outbound')
     channel.onClose = (error) => opened.reject(error ?? gone(`closed while opening ${protocol}`))
     near.channels.add(channel)
-    near.carry('open', protocol, undefined, () => {
+    near.signal('open', protocol, () => {
       const accept = far.host.acceptor(protocol)
-      const answer = (event: string, then: () => void) => far.carry(event, protocol, undefined, then)
+      const answer = (event: string, then: () => void) => far.signal(event, protocol, then)
       if (accept === undefined) {
         answer('refuse', () =>
           channel.end(new MeshError('ERR_UNSUPPORTED', `${far.host.label} does not support ${protocol}.`))
@@ -121,17 +160,28 @@ export class SimulatedConnection {
 
   /** Sends a simulator control message outside any channel. */
   carry(from: Endpoint, event: string, protocol: string, arrive: () => void): void {
-    this.#near(from).carry(event, protocol, undefined, arrive)
+    this.#near(from).signal(event, protocol, arrive)
+  }
+
+  /** Sends a message outside any channel, taking turns with the channels. Calls `arrive` after its last byte. */
+  transfer(from: Endpoint, stream: Stream, bytes: Uint8Array, arrive: () => void): void {
+    let missing = bytes.length
+    this.#near(from).multiplexer.send(stream, bytes, (piece) => {
+      missing -= piece!.length
+      if (missing === 0) this.peerOf(from).whenRunning(arrive)
+    })
   }
 
   /** Closes gracefully. The other side sees the close after all data sent before it. */
   hangUp(host: Endpoint): void {
     this.#over = true
     const [near, far] = [this.#near(host), this.#far(host)]
-    near.carry('hang-up', '-', undefined, () => {
-      this.#detach(far)
-      this.#silence()
-    })
+    near.multiplexer.flush(() =>
+      near.signal('hang-up', '-', () => {
+        this.#detach(far)
+        this.#silence()
+      })
+    )
     this.#detach(near)
   }
 
@@ -139,6 +189,15 @@ export class SimulatedConnection {
   lose(host: Endpoint, reason: string): void {
     this.#over = true
     this.#detach(this.#near(host), gone(reason))
+  }
+
+  /** Resets the connection for this host. The other host keeps it, and hears nothing more on it. */
+  forget(host: Endpoint): void {
+    this.#over = this.#forgotten = true
+    this.#silence()
+    // A dial that is still in progress fails at its own timeout.
+    this.#giveUpLater(this.#far(host).up ? HALF_OPEN_MS : undefined)
+    host.whenRunning(() => this.lose(host, 'reset by a router'))
   }
 
   /**
@@ -153,7 +212,7 @@ export class SimulatedConnection {
     if (silent) {
       near.pipe.shut()
       this.#giveUpLater()
-    } else near.carry('reset', '-', undefined, () => this.#detach(far, gone('the remote process exited')))
+    } else near.signal('reset', '-', () => this.#detach(far, gone('the remote process exited')))
     near.pipe.refuse()
   }
 
@@ -191,9 +250,9 @@ export class SimulatedConnection {
     side.host.detached(this)
   }
 
-  #giveUpLater(): Timer {
-    const { time, conditions } = this.#medium
-    return time.at(time.now + conditions.timeout, () => {
+  #giveUpLater(ms = this.#medium.conditions.timeout): Timer {
+    const { time } = this.#medium
+    return time.at(time.now + ms, () => {
       this.#over = true
       this.#silence()
       for (const side of [this.#dialler, this.#listener])

@@ -1,10 +1,7 @@
 import type { ConnectionTransport } from '../base/ports.ts'
 import type { SimulatedConnection } from './connection.ts'
 
-/**
- * The connection table of a simulated host, with at most one connection per remote host and transport. Clones share a
- * PeerId.
- */
+/** The connection table of a simulated host, oldest first for each peer. Clones share a PeerId. */
 export class SimulatedConnections {
   readonly #of = new Map<string, readonly SimulatedConnection[]>()
 

@@ -98,7 +98,8 @@ export class SimulatedRouting implements ContentRouting {
   async #lookUp(key: string, event: string, options: WaitOptions): Promise<SimulatedRouting[]> {
     const { medium } = this.#environment
     const lookup = new Promise<void>((resolve) => {
-      const trips = medium.latency() + medium.latency() + medium.latency() + medium.latency()
+      const trip = () => medium.latency(this.#host.label)
+      const trips = trip() + trip() + trip() + trip()
       medium.time.at(medium.time.now + trips, resolve)
     })
     await abortable(lookup, options.signal)

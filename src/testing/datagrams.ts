@@ -49,9 +49,10 @@ class SimulatedSocket implements DatagramSocket {
     if (!this.#host.online) return
     const copies = medium.doubles() ? 2 : 1
     for (let i = 0; i < copies; i++) {
-      if (medium.loses() || bytes.length > MAX_BYTES)
+      if (medium.loses(label, to.address) || bytes.length > MAX_BYTES)
         medium.trace.add(medium.time.now, label, to.address, 'lost', 'udp', bytes)
-      else medium.time.at(medium.time.now + medium.latency(), () => this.#arrive(Buffer.from(bytes), to))
+      else
+        medium.time.at(medium.time.now + medium.latency(label, to.address), () => this.#arrive(Buffer.from(bytes), to))
     }
   }
 

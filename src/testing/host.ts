@@ -80,6 +80,10 @@ export class SimulatedHost implements Host, Endpoint {
     for (const connection of this.#connections.all()) connection.vanish(this, silent)
   }
 
+  forgetConnections(): void {
+    if (this.online) for (const connection of this.#connections.all()) connection.forget(this)
+  }
+
   whenRunning(fn: () => void): void {
     this.#clock.whenRunning(fn)
   }
@@ -172,7 +176,9 @@ export class SimulatedHost implements Host, Endpoint {
     const { peer, label } = connection.peerOf(this)
     const former = this.#connections
       .to(peer)
-      .find((other) => other.transport === connection.transport && other.peerOf(this).label === label)
+      .find(
+        (other) => !other.forgotten && other.transport === connection.transport && other.peerOf(this).label === label
+      )
     if (former !== connection) former?.lose(this, 'the peer reconnected')
     const first = !this.isConnected(peer)
     this.#connections.add(peer, connection)
@@ -184,7 +190,12 @@ export class SimulatedHost implements Host, Endpoint {
 
   detached(connection: SimulatedConnection): void {
     const { peer } = connection.peerOf(this)
-    if (!this.#connections.delete(peer, connection) || this.isConnected(peer)) return
+    if (!this.#connections.delete(peer, connection)) return
+    if (this.isConnected(peer)) {
+      // The peer has missed the announcements on the dead connection.
+      if (connection.forgotten) this.onAttached(peer)
+      return
+    }
     this.onDetached(peer)
     this.onDisconnect(peer)
   }
@@ -203,7 +214,7 @@ export class SimulatedHost implements Host, Endpoint {
     if (!this.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
     if (peer === this.peer) throw unreachable(peer, 'a host cannot dial itself')
     const connection = this.#connections.get(peer, wanted)
-    if (connection !== undefined && !connection.over) return connection
+    if (connection !== undefined && (connection.forgotten || !connection.over)) return connection
     const { transports } = this.#environment.medium.conditions
     const transport = wanted ?? transports[0]!
     if (!transports.includes(transport)) throw unreachable(peer, `the peer does not offer ${transport}`)
@@ -220,7 +231,8 @@ export class SimulatedHost implements Host, Endpoint {
   async #dial(peer: string, transport: ConnectionTransport): Promise<SimulatedConnection> {
     const { medium, hosts, machines, connections } = this.#environment
     if (!this.#addressBook.has(peer)) throw unreachable(peer, 'no address known')
-    await this.#elapse(2 * medium.latency() + medium.retransmissions(0))
+    const to = hosts.get(peer)?.label
+    await this.#elapse(2 * medium.latency(this.label, to) + medium.retransmissions(0, this.label, to))
     const addressed = machines.get(this.#addressBook.get(peer)?.[0]?.split('/')[2] ?? '')
     const listener = addressed?.peer === peer ? addressed : hosts.get(peer)
     if (
@@ -233,7 +245,7 @@ export class SimulatedHost implements Host, Endpoint {
       await this.#elapse(medium.conditions.timeout)
       throw unreachable(peer, 'no answer')
     }
-    await this.#elapse(medium.latency())
+    await this.#elapse(medium.latency(this.label, listener.label))
     if (!listener.online) throw unreachable(peer, 'connection refused')
     if (!this.online) throw new MeshError('ERR_STOPPED', 'The host was stopped during the dial.')
     const pair = `${transport} ${pairOf(this.label, listener.label)}`

@@ -3,7 +3,7 @@
 import '../system/assert-node-version.ts'
 
 export type { DiskConditions, DiskSnapshot } from './disk.ts'
-export type { NetworkConditions } from './medium.ts'
+export type { LinkConditions, NetworkConditions } from './medium.ts'
 export { createMesh, type Mesh, type MeshOptions, type RunOptions, type SimulatedNodeOptions } from './mesh.ts'
 export type { Trace } from './trace.ts'
 

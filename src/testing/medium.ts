@@ -2,6 +2,7 @@
 
 import type { Random } from '../base/core/machine.ts'
 import type { ConnectionTransport } from '../base/ports.ts'
+import { Bottleneck } from './bottleneck.ts'
 import type { VirtualTime } from './time.ts'
 import type { Trace } from './trace.ts'
 
@@ -31,6 +32,24 @@ export interface NetworkConditions {
   transports: readonly ConnectionTransport[]
 }
 
+/** One node's own link to the network. Its conditions apply in addition to those of the network. */
+export interface LinkConditions {
+  /**
+   * Bytes per second in each direction, shared by all the node's connections. `up` limits what the node sends, and
+   * `down` what it receives. Default: unlimited.
+   */
+  bandwidth?: number | { up: number; down: number }
+  /** Added one-way delay in ms, drawn uniformly from [min, max]. Default [0, 0]. */
+  latency?: readonly [min: number, max: number]
+  /** Fraction of packets lost in each direction, in [0, 1). Default 0. */
+  loss?: number
+}
+
+interface AccessLink extends Pick<NetworkConditions, 'latency' | 'loss'> {
+  readonly up: Bottleneck
+  readonly down: Bottleneck
+}
+
 export const DEFAULT_CONDITIONS: NetworkConditions = {
   latency: [1, 5],
   loss: 0,
@@ -50,7 +69,7 @@ const MAX_REPLAY_DELAY_MS = 60_000
 /** TCP payload bytes in one Ethernet frame. */
 const PACKET_BYTES = 1_460
 
-/** Draws delays and losses, and tracks partitions between host labels. */
+/** Draws delays and losses, and tracks partitions and the hosts' own links. Hosts are identified by label. */
 export class Medium {
   readonly time: VirtualTime
   readonly trace: Trace
@@ -59,6 +78,7 @@ export class Medium {
   /** Latency multiplier per transport. Infinity drops everything sent. */
   readonly detours = new Map<ConnectionTransport, number>()
   readonly #cuts = new Set<string>()
+  readonly #links = new Map<string, AccessLink>()
 
   constructor(time: VirtualTime, trace: Trace, random: Random, conditions: NetworkConditions) {
     this.time = time
@@ -67,13 +87,49 @@ export class Medium {
     this.conditions = conditions
   }
 
-  latency(): number {
-    const [min, max] = this.conditions.latency
-    return min + this.random() * (max - min)
+  setLink(host: string, { bandwidth = Number.POSITIVE_INFINITY, latency = [0, 0], loss = 0 }: LinkConditions): void {
+    const { up, down } = typeof bandwidth === 'number' ? { up: bandwidth, down: bandwidth } : bandwidth
+    this.#links.set(host, { up: new Bottleneck(up), down: new Bottleneck(down), latency: [...latency], loss })
+    this.trace.add(this.time.now, host, host, 'link')
   }
 
-  loses(): boolean {
-    return this.random() < this.conditions.loss
+  /** The bytes per second of a connection that has both hosts' links to itself. */
+  rate(from: string, to: string): number {
+    const { bandwidth } = this.conditions
+    return Math.min(bandwidth, this.#links.get(from)?.up.rate ?? bandwidth, this.#links.get(to)?.down.rate ?? bandwidth)
+  }
+
+  /** Queues a segment on both hosts' links, and returns the time at which both have transmitted it. */
+  reserve(bytes: number, from: string, to: string): number {
+    const { now } = this.time
+    const up = this.#links.get(from)?.up.reserve(bytes, now) ?? now
+    return Math.max(up, this.#links.get(to)?.down.reserve(bytes, now) ?? now)
+  }
+
+  /** Draws a one-way delay. Without `to`, the path ends at a host that has no link of its own. */
+  latency(from: string, to?: string): number {
+    return this.#latencyAt(this.random(), from, to)
+  }
+
+  longestRoundTrip(a: string, b: string): number {
+    return 2 * this.#latencyAt(1, a, b)
+  }
+
+  #latencyAt(quantile: number, from: string, to?: string): number {
+    return this.#legs(from, to).reduce((sum, { latency: [min, max] }) => sum + min + quantile * (max - min), 0)
+  }
+
+  loses(from: string, to: string): boolean {
+    return this.random() < this.#loss(from, to)
+  }
+
+  #loss(from: string, to?: string): number {
+    return this.#legs(from, to).reduce((lost, { loss }) => lost + (1 - lost) * loss, 0)
+  }
+
+  /** The parts of a path that delay and lose packets. */
+  #legs(from: string, to = ''): Pick<NetworkConditions, 'latency' | 'loss'>[] {
+    return [this.conditions, this.#links.get(from), this.#links.get(to)].filter((leg) => leg !== undefined)
   }
 
   doubles(): boolean {
@@ -88,8 +144,9 @@ export class Medium {
   }
 
   /** The delay in ms that retransmissions add to a segment of this size. */
-  retransmissions(bytes: number): number {
-    const { loss, retransmission } = this.conditions
+  retransmissions(bytes: number, from: string, to?: string): number {
+    const { retransmission } = this.conditions
+    const loss = this.#loss(from, to)
     if (loss === 0) return 0
     const hit = 1 - (1 - loss) ** Math.max(1, Math.ceil(bytes / PACKET_BYTES))
     let delay = 0

@@ -11,9 +11,9 @@ import { FolderFiles } from '../storage/folder/folder-files.ts'
 import type { Damage } from '../storage/folder/integrity.ts'
 import { repairFolder } from '../storage/folder/open-folder.ts'
 import type { DiskConditions, DiskSnapshot, SimulatedDisk } from './disk.ts'
-import type { NetworkConditions } from './medium.ts'
+import type { LinkConditions, NetworkConditions } from './medium.ts'
 import { resolveSimulatedConfig } from './node-config.ts'
-import { checkDuration, checkMeshOptions } from './options.ts'
+import { checkDuration, checkLink, checkMeshOptions } from './options.ts'
 import { seededRng } from './random.ts'
 import type { Trace } from './trace.ts'
 import { Waits } from './waits.ts'
@@ -171,6 +171,25 @@ export class Mesh implements AsyncDisposable {
     this.#known(from)
     this.#known(to)
     this.#world.block(label(from), label(to))
+  }
+
+  /**
+   * Puts a node behind a link of its own, which all its connections share. The link applies from now on and outlasts
+   * restarts. Each call replaces all its conditions, so `{}` removes it. Throws `ERR_CONFIG` naming an invalid option.
+   */
+  setLink(i: number, conditions: LinkConditions): void {
+    this.#known(i)
+    checkLink(conditions)
+    this.#world.setLink(label(i), conditions)
+  }
+
+  /**
+   * Makes a node's router forget its connections, as a restart of the router does. The node gets a reset and can dial
+   * again. Its peers hear nothing, and keep their dead connections beside the new ones.
+   */
+  forgetConnections(i: number): void {
+    this.#known(i)
+    this.#world.forgetConnections(label(i))
   }
 
   /** Moves a node's wall clock by `ms`, backwards if negative. The change outlasts restarts. */

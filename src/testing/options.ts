@@ -12,6 +12,14 @@ const latency = v.pipe(
 )
 
 const chance = v.pipe(v.number(), v.minValue(0), v.maxValue(1))
+const loss = v.pipe(v.number(), v.minValue(0), v.ltValue(1))
+const rate = v.pipe(v.number(), v.gtValue(0))
+
+const link = v.strictObject({
+  bandwidth: v.optional(v.union([rate, v.strictObject({ up: rate, down: rate })])),
+  latency: v.optional(latency),
+  loss: v.optional(loss)
+})
 
 const disk = v.strictObject({
   syncLatency: v.optional(latency),
@@ -28,12 +36,12 @@ const options = v.strictObject({
   seed: v.optional(v.pipe(v.number(), v.finite())),
   ready: v.optional(v.boolean()),
   latency: v.optional(latency),
-  loss: v.optional(v.pipe(v.number(), v.minValue(0), v.ltValue(1))),
+  loss: v.optional(loss),
   retransmission: v.optional(duration),
   duplication: v.optional(chance),
   replay: v.optional(chance),
   clockSkew: v.optional(duration),
-  bandwidth: v.optional(v.pipe(v.number(), v.gtValue(0))),
+  bandwidth: v.optional(rate),
   fragmentation: v.optional(chance),
   timeout: v.optional(duration),
   transports: v.optional(v.pipe(v.array(v.picklist(['memory', 'tcp', 'quic', 'relay'])), v.minLength(1))),
@@ -41,7 +49,7 @@ const options = v.strictObject({
   disks: v.optional(v.union([v.boolean(), disk]))
 })
 
-const RULES: Readonly<Record<string, string>> = {
+const RULES = {
   nodes: 'must be an integer from 1 to 10,000, or an array of node options',
   controlPlane: 'must be { voters } with an array of node indexes',
   seed: 'must be a number',
@@ -61,12 +69,27 @@ const RULES: Readonly<Record<string, string>> = {
     'must be true, false, or an object with any of syncLatency, readLatency, syncFailure, writeFailure, capacity and readOnly'
 }
 
+const LINK_RULES = {
+  bandwidth: `${RULES.bandwidth}, or { up, down } with two such numbers`,
+  latency: RULES.latency,
+  loss: RULES.loss
+}
+
 /** Throws `ERR_CONFIG` naming the key. */
 export function checkMeshOptions(given: unknown): void {
-  const result = v.safeParse(options, given, { abortEarly: true })
+  check('createMesh', options, RULES, given)
+}
+
+/** Throws `ERR_CONFIG` naming the key. */
+export function checkLink(given: unknown): void {
+  check('setLink', link, LINK_RULES, given)
+}
+
+function check(call: string, schema: v.GenericSchema, rules: Readonly<Record<string, string>>, given: unknown): void {
+  const result = v.safeParse(schema, given, { abortEarly: true })
   if (result.success) return
   const key = String(result.issues[0].path?.[0]?.key ?? 'options')
-  const rule = RULES[key] ?? (key === 'options' ? 'must be an object' : 'is not an option of createMesh')
+  const rule = rules[key] ?? (key === 'options' ? 'must be an object' : `is not an option of ${call}`)
   throw new MeshError('ERR_CONFIG', `${key} ${rule}`, { details: { key } })
 }
 

@@ -1,4 +1,5 @@
 import type { ConnectionTransport } from '../base/ports.ts'
+import { Bottleneck } from './bottleneck.ts'
 import type { Medium } from './medium.ts'
 
 interface Segment {
@@ -11,10 +12,12 @@ interface Segment {
  * arrives during a partition.
  */
 export class Pipe {
+  onRecovered: () => void = () => {}
   readonly #medium: Medium
   readonly #transport: ConnectionTransport
   readonly #from: string
   readonly #to: string
+  readonly #bottleneck: Bottleneck
   /** Segments in flight, oldest first. Only the first is scheduled, and none while the pipe is stalled. */
   #flight: Segment[] = []
   #lastArrival = 0
@@ -27,6 +30,22 @@ export class Pipe {
     this.#transport = transport
     this.#from = from
     this.#to = to
+    this.#bottleneck = new Bottleneck(medium.conditions.bandwidth)
+  }
+
+  /** Bytes per second, if no other connection competes. */
+  get rate(): number {
+    return this.#medium.rate(this.#from, this.#to)
+  }
+
+  /** When the last segment has been transmitted. */
+  get busyUntil(): number {
+    return this.#busyUntil
+  }
+
+  /** False during a partition, and once the pipe drops new segments. */
+  get flowing(): boolean {
+    return !this.#stalled && !this.#refusing
   }
 
   send(bytes: number, arrive: () => void): void {
@@ -34,10 +53,10 @@ export class Pipe {
     const medium = this.#medium
     const detour = medium.detours.get(this.#transport) ?? 1
     if (detour === Number.POSITIVE_INFINITY) return
-    const leaves = Math.max(medium.time.now, this.#busyUntil) + (bytes / medium.conditions.bandwidth) * 1_000
-    this.#busyUntil = leaves
-    const way = detour * medium.latency() + medium.retransmissions(bytes)
-    this.#lastArrival = Math.max(this.#lastArrival, leaves + way)
+    const transmitted = this.#bottleneck.reserve(bytes, medium.time.now)
+    this.#busyUntil = Math.max(transmitted, medium.reserve(bytes, this.#from, this.#to))
+    const way = detour * medium.latency(this.#from, this.#to) + medium.retransmissions(bytes, this.#from, this.#to)
+    this.#lastArrival = Math.max(this.#lastArrival, this.#busyUntil + way)
     this.#flight.push({ arrivesAt: this.#lastArrival, arrive })
     if (this.#flight.length === 1 && !this.#stalled) this.#schedule(this.#lastArrival)
   }
@@ -47,7 +66,9 @@ export class Pipe {
     if (!this.#stalled) return
     this.#stalled = false
     const { time, conditions } = this.#medium
-    if (this.#flight.length > 0) this.#schedule(time.now + conditions.retransmission + this.#medium.latency())
+    if (this.#flight.length > 0)
+      this.#schedule(time.now + conditions.retransmission + this.#medium.latency(this.#from, this.#to))
+    this.onRecovered()
   }
 
   /** Drops new segments. Those in flight still arrive. */

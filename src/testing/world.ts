@@ -11,7 +11,7 @@ import { SimulatedDatagrams, type Sockets } from './datagrams.ts'
 import { type DiskConditions, SimulatedDisk } from './disk.ts'
 import { type HostEnvironment, SimulatedHost } from './host.ts'
 import { addressOf, createIdentity, type Identity } from './identity.ts'
-import { DEFAULT_CONDITIONS, Medium, type NetworkConditions, pairOf } from './medium.ts'
+import { DEFAULT_CONDITIONS, type LinkConditions, Medium, type NetworkConditions, pairOf } from './medium.ts'
 import { seededRng } from './random.ts'
 import { type StoppableClock, VirtualTime } from './time.ts'
 import { Trace } from './trace.ts'
@@ -125,6 +125,17 @@ export class World {
   block(from: string, to: string): void {
     this.#environment.medium.block(from, to)
     for (const connection of this.#connectionsOf(from, to)) connection.stall()
+  }
+
+  /** Replaces the conditions of a host's own link. */
+  setLink(label: string, conditions: LinkConditions): void {
+    this.#environment.medium.setLink(label, conditions)
+  }
+
+  /** Resets a host's connections without telling its peers. */
+  forgetConnections(label: string): void {
+    this.trace.add(this.time.now, label, label, 'forget')
+    this.#hostsByLabel.get(label)?.host?.forgetConnections()
   }
 
   sleep(ms: number): Promise<void> {

@@ -56,9 +56,9 @@ describe('a simulated channel', () => {
     const { world, near, far } = await pair({ latency: [0, 0], bandwidth: 1_000_000, fragmentation: 0 })
     near.channel.write(new Uint8Array(100_000))
     await world.time.advance(99)
-    assert.equal(far.chunks.length, 0)
+    assert.equal(Buffer.concat(far.chunks).length, 90_000)
     await world.time.advance(2)
-    assert.equal(far.chunks.length, 1)
+    assert.equal(Buffer.concat(far.chunks).length, 100_000)
   })
 
   it('asks the writer to wait above the high-water mark, and calls it back once', async () => {
