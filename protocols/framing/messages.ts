@@ -1,4 +1,4 @@
-/** Encodes and decodes a link's hello and credit frames. */
+/** Encodes and decodes a link's hello, credit and progress frames. */
 
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/bytes/varint.ts'
 import { codecOf } from '../envelope/control/field-codecs.ts'
@@ -46,4 +46,21 @@ export function encodeCredit(credit: Credit): Uint8Array {
 export function decodeCredit(body: Uint8Array): Credit {
   const cursor = new Cursor().open(body)
   return { frames: cursor.varint(), bytes: cursor.varint() }
+}
+
+export interface ProgressReport {
+  /** The bytes read since the start of the stream, including framing and any incomplete frame. */
+  received: number
+  /** Whether the reporter's own frames wait for the network. */
+  backlogged: boolean
+}
+
+export function encodeProgress({ received, backlogged }: ProgressReport): Uint8Array {
+  const out = new Uint8Array(MAX_VARINT + 1)
+  return out.subarray(0, writeVarint(out, writeVarint(out, 0, received), backlogged ? 1 : 0))
+}
+
+export function decodeProgress(body: Uint8Array): ProgressReport {
+  const cursor = new Cursor().open(body)
+  return { received: cursor.varint(), backlogged: (cursor.byte() & 1) === 1 }
 }

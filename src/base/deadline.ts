@@ -9,26 +9,43 @@ export interface WaitBounds {
   signal?: Cancellable | undefined
 }
 
+export interface ProgressBounds extends WaitBounds {
+  /** The monotonic time of the last progress, from which the timeout starts again. */
+  movedAt?: (() => number) | undefined
+}
+
+type DeadlineClock = Pick<Clock, 'after' | 'monotonic'>
+
+/** Calls `fn` once `timeout` ms have passed since both this call and `movedAt()`, which is in monotonic ms. */
+export function afterStall(clock: DeadlineClock, timeout: number, movedAt: () => number, fn: () => void): Timer {
+  const check = (): void => {
+    const left = movedAt() + timeout - clock.monotonic()
+    if (left >= 1) timer = clock.after(Math.ceil(left), check)
+    else fn()
+  }
+  let timer = clock.after(timeout, check)
+  return { cancel: () => timer.cancel() }
+}
+
 /**
  * Waits for a promise, but rejects with `ERR_TIMEOUT` after `timeout` ms or with `ERR_ABORTED` when `signal` aborts.
  * The underlying work is not cancelled.
  */
 export function withDeadline<T>(
   promise: Promise<T>,
-  clock: Pick<Clock, 'after'>,
-  bounds: WaitBounds | undefined,
+  clock: DeadlineClock,
+  bounds: ProgressBounds | undefined,
   late?: () => MeshError | undefined
 ): Promise<T> {
   const timeout = bounds?.timeout
   const signal = bounds?.signal
   if (timeout === undefined && signal === undefined) return promise
   const outcome = Promise.withResolvers<T>()
-  const timer =
-    timeout === undefined
-      ? undefined
-      : clock.after(timeout, () =>
-          outcome.reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The operation timed out after ${timeout} ms.`))
-        )
+  if (timeout === undefined) return race(promise, outcome, signal, aborted, undefined)
+  const expire = (): void =>
+    outcome.reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The operation timed out after ${timeout} ms.`))
+  const movedAt = bounds?.movedAt
+  const timer = movedAt === undefined ? clock.after(timeout, expire) : afterStall(clock, timeout, movedAt, expire)
   return race(promise, outcome, signal, aborted, timer)
 }
 

@@ -6,7 +6,7 @@ import type { StreamLink } from './link.ts'
 export interface LinkDeadlines {
   /** Time in ms for a stream to open, and for its first frame to arrive. */
   handshakeTimeout: number
-  /** Time in ms that a frame may stay incomplete. */
+  /** Time in ms by which an incomplete frame may fall behind the least rate. */
   readTimeout: number
   /** Idle time in ms after which an outbound link is closed. */
   idleTimeout: number
@@ -26,9 +26,8 @@ export function deadlineError(
       `An agent key of the secure link with ${link.peer} has expired or was revoked`
     )
   }
-  for (const since of [link.unfinishedSince, security?.unfinishedSince ?? -1]) {
-    if (since < 0 || now - since <= readTimeout) continue
-    return new MeshError('ERR_LIMIT', `a frame stayed unfinished for ${readTimeout} ms`)
+  if (link.held > 0 && now - link.progress.steadyUntil > readTimeout) {
+    return new MeshError('ERR_LIMIT', `a frame stayed unfinished for ${readTimeout} ms without progress`)
   }
   if (link.greeted || now - link.attachedAt <= handshakeTimeout) return undefined
   return new MeshError('ERR_LIMIT', `no hello within ${handshakeTimeout} ms`)

@@ -5,7 +5,14 @@ import type { Compression, Format } from '../../protocols/envelope/message/messa
 import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/values/typed-arrays.ts'
 import { ERROR_DETAILS_FEATURE } from '../../protocols/error-details.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
+import {
+  FRAMING_VERSION,
+  FREE_FRAMES,
+  LANES,
+  type Lane,
+  PROGRESS_FEATURE,
+  RUNTIME
+} from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
@@ -32,6 +39,7 @@ import { InboundLinks } from './inbound.ts'
 import { type LinkLimits, type LinkOwner, StreamLink } from './link.ts'
 import { OutboundLinkTable } from './outbound.ts'
 import { OversizedLinks } from './oversized-links.ts'
+import { slowSenders } from './slow-sender-guard.ts'
 import { StreamOpener } from './stream-opener.ts'
 import { type LaneTraffic, TrafficCounters } from './traffic.ts'
 import type { ChannelSecuritySpec, LinkHandler, LinkSecurity, LinkSecurityFactory, Links } from './types.ts'
@@ -124,7 +132,8 @@ export class LinkTable implements Links, LinkOwner {
         LARGE_WINDOWS_FEATURE,
         SENDER_PAUSES_FEATURE,
         WAIT_PROBES_FEATURE,
-        HEARTBEATS_FEATURE
+        HEARTBEATS_FEATURE,
+        PROGRESS_FEATURE
       ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
@@ -194,9 +203,7 @@ export class LinkTable implements Links, LinkOwner {
 
   /** Whether part of a message or request for an agent has arrived. */
   get receiving(): boolean {
-    return [...this.all()].some(
-      (link) => link.direction === 'inbound' && link.carriesAgentTraffic && link.unfinishedSince >= 0
-    )
+    return [...this.all()].some((link) => link.direction === 'inbound' && link.carriesAgentTraffic && link.held > 0)
   }
 
   /** Flushes and closes every link. The caller applies the timeout. */
@@ -312,6 +319,14 @@ export class LinkTable implements Links, LinkOwner {
     return at
   }
 
+  movedAt(peer: string, protocol?: string): number {
+    let at = Number.NEGATIVE_INFINITY
+    for (const link of this.#linksOf(peer)) {
+      if ((protocol ?? link.protocol) === link.protocol) at = Math.max(at, link.progress.movedAt)
+    }
+    return at
+  }
+
   *#linksOf(peer: string): Iterable<StreamLink> {
     yield* this.#outbound.to(peer)
     for (const link of this.#draining) if (link.peer === peer) yield link
@@ -344,6 +359,7 @@ export class LinkTable implements Links, LinkOwner {
 
   #sweep(now: number): void {
     this.#inbound.sweep(now)
+    for (const [link, error] of slowSenders([...this.all()], now, this.limits)) link.abort(error)
     for (const link of [...this.all()]) {
       const leaves = this.#draining.has(link)
       const wrong = deadlineError(link, now, this.limits)

@@ -5,16 +5,24 @@ import { HeaderDecoder } from '../../protocols/envelope/header/header-decoder.ts
 import { HeaderEncoder } from '../../protocols/envelope/header/header-encoder.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ECHO_COST, FRAMING_VERSION, Kind, type Lane } from '../../protocols/framing/constants.ts'
-import { decodeCredit, decodeHello, encodeCredit, encodeHello, type Hello } from '../../protocols/framing/messages.ts'
+import {
+  decodeCredit,
+  decodeHello,
+  decodeProgress,
+  encodeCredit,
+  encodeHello,
+  type Hello
+} from '../../protocols/framing/messages.ts'
 import { MinRoundTrip, type WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
 import { LinkReceiver, type LinkReceiverOwner } from './flow/receiver.ts'
 import { LinkSender } from './flow/sender.ts'
 import type { SenderOwner } from './flow/sender-port.ts'
 import { PendingPings } from './pending-pings.ts'
+import { LinkProgress, type ProgressOwner } from './progress.ts'
 import type { Link, LinkHandler, LinkSecurity, WindowSizing } from './types.ts'
 
-export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits']
+export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits'] & ProgressOwner['limits']
 
 /** The link table, as seen by a link. */
 export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing {
@@ -40,6 +48,7 @@ export class StreamLink implements Link {
   /** Header compression state for each direction. */
   readonly encoder: HeaderEncoder
   readonly decoder: HeaderDecoder
+  readonly progress: LinkProgress
   /** Owned by the protocol handler. */
   state: unknown
   /** Owned by causal ordering. Undefined until the link carries an ordered message. */
@@ -80,6 +89,7 @@ export class StreamLink implements Link {
     this.lane = lane
     this.direction = direction
     this.transport = transport
+    this.progress = new LinkProgress(owner, this)
     this.#sender = new LinkSender(owner, this)
     this.#receiver = new LinkReceiver(owner, this, handler, (kind, body) => this.#control(kind, body))
     this.#sender.sendUrgent(Kind.hello, encodeHello(owner.hello))
@@ -164,9 +174,19 @@ export class StreamLink implements Link {
     return this.#receiver.heardAt
   }
 
-  /** Monotonic arrival time of an incomplete frame, or -1. */
-  get unfinishedSince(): number {
-    return this.#receiver.unfinishedSince
+  /** All bytes given to the channel. */
+  get written(): number {
+    return this.#sender.written
+  }
+
+  /** All bytes received, including those that are `held`. */
+  get read(): number {
+    return this.#receiver.bytes + (this.security?.held ?? 0)
+  }
+
+  /** The received bytes of an incomplete frame. */
+  get held(): number {
+    return this.#receiver.held + (this.security?.held ?? 0)
   }
 
   /** Monotonic ms of the last frame in either direction. */
@@ -185,7 +205,17 @@ export class StreamLink implements Link {
     this.#channel = channel
     this.carrier = given.transport
     this.attachedAt = this.#owner.clock.monotonic()
+    this.progress.opened()
     channel.onBytes = (chunk) => this.#receiver.push(chunk)
+    // Progress is measured below a secure channel, whose records take seconds on a slow link.
+    const parse = given.onBytes
+    given.onBytes = (chunk) => {
+      if (this.closed) return
+      const { length } = chunk
+      this.#receiver.heard()
+      parse(chunk)
+      this.progress.received(length, this.heardAt)
+    }
     channel.onDrain = () => this.#sender.unblocked()
     channel.onClose = (error) => {
       this.#receiver.finish()
@@ -286,6 +316,9 @@ export class StreamLink implements Link {
     if (kind === Kind.credit) {
       this.#receiver.chargeUncounted(1)
       this.#sender.granted(decodeCredit(body))
+    } else if (kind === Kind.progress) {
+      this.#receiver.chargeUncounted(1)
+      this.progress.reported(decodeProgress(body))
     } else if (kind === Kind.hello && !this.greeted) {
       this.#greet(decodeHello(body))
     } else if (kind === Kind.echo && body.length <= MAX_VARINT) {
@@ -305,6 +338,7 @@ export class StreamLink implements Link {
     this.remote = hello
     this.#owner.greeted(this, hello)
     this.#sender.greeted(hello)
+    this.progress.opened()
     this.handler.opened?.(this)
     this.flush()
   }
@@ -329,6 +363,7 @@ export class StreamLink implements Link {
   #close(error: Error | undefined): void {
     if (this.closed) return
     this.unsent = this.#sender.close(error)
+    this.progress.stop()
     this.#receiver.credit.release()
     if (this.#pings.awaited) this.#pings.close(new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} closed`))
     this.#owner.linkClosed(this, error)

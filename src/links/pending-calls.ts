@@ -1,7 +1,10 @@
 /** Numbers the calls that a protocol sends to peers, matches their answers and times them out. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { microtask } from '../base/microtask.ts'
 import type { Clock, Timer } from '../base/ports.ts'
+import type { Transfer } from './progress.ts'
+import type { Link } from './types.ts'
 
 export interface PendingCall<Reply, State> extends PromiseWithResolvers<Reply> {
   readonly id: number
@@ -11,6 +14,8 @@ export interface PendingCall<Reply, State> extends PromiseWithResolvers<Reply> {
 export interface CallBounds {
   /** In ms. Without it, the owner must settle the call. */
   readonly timeout?: number | undefined
+  /** The link that carries the call and its answer, whose progress the timeout follows. Send the call in the same tick. */
+  readonly link?: Pick<Link, 'progress'> | undefined
   /** Is asked when the timeout is due. Returns the ms by which it is extended, if at least 1. */
   extension?(): number
   /** Replaces the general timeout error. */
@@ -33,7 +38,7 @@ export class PendingCalls<Target, Reply, State = undefined> {
 
   /** `id` is given by an owner whose links outlive it. */
   add(target: Target, state: State, bounds: CallBounds, id = ++this.#lastId): PendingCall<Reply, State> {
-    const { timeout, extension, late } = bounds
+    const { timeout, link, extension, late } = bounds
     const { promise, resolve, reject } = Promise.withResolvers<Reply>()
     const calls = this.#byTarget.get(target) ?? new Map()
     let timer: Timer | undefined
@@ -45,8 +50,13 @@ export class PendingCalls<Target, Reply, State = undefined> {
         settle(value)
       }
     const call = { id, state, promise, resolve: settling(resolve), reject: settling(reject) }
+    const since = this.#clock.monotonic()
+    let transfer: Transfer | undefined
+    // The owner needs the id before it can send the call.
+    if (link !== undefined) microtask(() => void (transfer = link.progress.mark()))
     const expire = (): void => {
-      const more = extension?.() ?? 0
+      const left = transfer === undefined ? 0 : link!.progress.timeLeft(transfer, since, timeout!)
+      const more = Math.max(left, extension?.() ?? 0)
       if (more >= 1) timer = this.#clock.after(Math.ceil(more), expire)
       else call.reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The call timed out after ${timeout} ms.`))
     }

@@ -46,7 +46,7 @@ export class SlowReaderGuard {
     const seen = this.#seen.get(link)
     if (seen !== undefined && carried === seen.carried && queued >= seen.queued) {
       seen.queued = queued
-      return now - seen.at > this.#limits.readTimeout
+      return now - Math.max(seen.at, link.progress.movedAt) > this.#limits.readTimeout
     }
     this.#seen.set(link, { queued, carried, at: now })
     return false

@@ -6,6 +6,7 @@ import type { Lane } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import type { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
+import type { LinkProgress } from './progress.ts'
 
 export type { Lane }
 
@@ -27,6 +28,7 @@ export interface Link {
   readonly attached: boolean
   /** True while there is credit and queue capacity for another counted frame. */
   readonly writable: boolean
+  readonly progress: LinkProgress
   /**
    * Queues a frame. `counted` frames (messages, requests, replies, parts) use credit. Others (acknowledgements,
    * cancellations) never wait for it. Returns false if the caller should await `drained()`; the frame is still
@@ -89,8 +91,8 @@ export interface LinkSecurity {
   evidence(): Uint8Array | undefined
   /** `'ending'`: a key was rotated and the link should be replaced. `'over'`: a key has expired or was revoked. */
   readonly state: 'good' | 'ending' | 'over'
-  /** Monotonic arrival time of an incomplete record, or -1. */
-  readonly unfinishedSince: number
+  /** The received bytes of an incomplete record. */
+  readonly held: number
 }
 
 /** A protocol that runs on links. */
@@ -134,6 +136,8 @@ export interface WindowSizing {
 
 export interface Links {
   register(handler: LinkHandler): void
+  /** The latest `LinkProgress.movedAt` of the open links with a peer, optionally for one protocol. */
+  movedAt(peer: string, protocol?: string): number
   /** A connected node whose version cannot read typed arrays, if there is one. */
   outdatedPeer?(): string | undefined
   /**

@@ -41,8 +41,8 @@ export class LinkReceiver {
   readonly credit: ReceiveCredit
   /** Monotonic time of the last read. */
   heardAt: number
-  /** Monotonic arrival time of an incomplete frame, or -1. */
-  unfinishedSince = -1
+  /** All bytes received. */
+  bytes = 0
   #reportedAt = Number.NEGATIVE_INFINITY
   readonly #owner: LinkReceiverOwner
   readonly #link: ReceiverLink
@@ -64,14 +64,23 @@ export class LinkReceiver {
     this.#reader = new FrameReader(maxFrame, (kind, body) => this.#frame(kind, body), releaseBuffer)
   }
 
-  push(chunk: Uint8Array): void {
-    const link = this.#link
-    if (link.closed) return
+  /** The bytes of the incomplete frame. */
+  get held(): number {
+    return this.#reader.held
+  }
+
+  /** Call when bytes have arrived, which a secure channel may not pass on yet. */
+  heard(): void {
     this.heardAt = this.#owner.clock.monotonic()
     if (this.heardAt - this.#reportedAt >= HEARD_INTERVAL_MS) {
       this.#reportedAt = this.heardAt
-      this.#owner.heard(link.peer)
+      this.#owner.heard(this.#link.peer)
     }
+  }
+
+  push(chunk: Uint8Array): void {
+    if (this.#link.closed) return
+    this.bytes += chunk.length
     this.#read(chunk)
   }
 
@@ -82,10 +91,7 @@ export class LinkReceiver {
       else this.#reader.push(chunk)
     } catch (error) {
       this.#link.abort(error as Error)
-      return
     }
-    if (this.#reader.held === 0) this.unfinishedSince = -1
-    else if (this.unfinishedSince < 0) this.unfinishedSince = this.heardAt
   }
 
   /**
@@ -114,13 +120,11 @@ export class LinkReceiver {
   #frame(kind: number, body: Uint8Array): boolean {
     const link = this.#link
     if (link.closed) return false
-    // Reset per frame, because chunks on a busy stream rarely end at a frame boundary.
-    this.unfinishedSince = -1
     if (!link.greeted && kind !== Kind.hello)
       throw new MeshError('ERR_PROTOCOL', 'The first frame on a link must be a hello')
     if (kind < FIRST_PROTOCOL_KIND) {
       this.#control(kind, body)
-      return kind === Kind.credit
+      return kind === Kind.credit || kind === Kind.progress
     }
     if (kind >= COUNTED) {
       if (!this.credit.receive(body.length))

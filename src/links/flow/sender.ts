@@ -79,6 +79,11 @@ export class LinkSender implements Flushable {
     return this.#transmitter.queue.bytes + this.#writer.size
   }
 
+  /** All bytes given to the channel. */
+  get written(): number {
+    return this.#transmitter.written
+  }
+
   /** Whether a caller is waiting in `drained`. */
   get awaited(): boolean {
     return this.#drained !== undefined

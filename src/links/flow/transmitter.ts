@@ -14,6 +14,8 @@ export class Transmitter {
   readonly credit = new SendCredit()
   /** Monotonic time of the last attempt to transmit. */
   activeAt: number
+  /** All bytes given to the channel. */
+  written = 0
   closed = false
   readonly #owner: SenderOwner
   readonly #link: SenderLink
@@ -67,6 +69,7 @@ export class Transmitter {
     while (!this.closed && (last || !this.#blocked)) {
       // Checked between batches, so that an ack queued during a large frame does not wait for the next send.
       if (this.urgent.size > 0 && !queue.midway) {
+        this.written += this.urgent.size
         this.#blocked = !channel.write(this.urgent.seal())
         continue
       }
@@ -80,6 +83,7 @@ export class Transmitter {
         this.credit.spend(batch.frames, batch.counted, batch.expansion)
       }
       const slice = queue.slice()
+      this.written += slice.length
       // Message hashes go with the last slice, which completes the messages.
       this.#blocked = !channel.write(slice, queue.midway ? undefined : batch.evidence)
       this.#pace?.sent(slice.length, this.#owner.controlUsedAt(this.#link.peer))

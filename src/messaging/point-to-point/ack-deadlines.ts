@@ -66,7 +66,7 @@ export class AckDeadlines {
     state.heldAt = this.#clock.monotonic()
   }
 
-  /** Fails the attempts that have had no heartbeat within their timeout. */
+  /** Fails the attempts that have had neither progress nor a heartbeat within their timeout. */
   #sweep(): void {
     this.#sweeper = undefined
     const now = this.#clock.monotonic()
@@ -75,10 +75,11 @@ export class AckDeadlines {
       const state = link.state as LinkState
       if (state.sent.size === 0) continue
       this.awaited()
-      for (const [sequence, { entry, at }] of [...state.sent]) {
+      for (const [sequence, { entry, at, transfer }] of [...state.sent]) {
         // A heartbeat also vouches for later messages, which wait for credit or are still on their way.
         const heard = sequence <= state.heldUpTo ? state.heldAt : Math.max(at, state.heldAt)
         if (now - heard <= entry.timeout || (entry.exclusive && !link.attached)) continue
+        if (link.progress.timeLeft(transfer, heard, entry.timeout) > 0) continue
         state.lose(sequence, new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`), true, false)
       }
     }

@@ -6,6 +6,7 @@ import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { Kind } from '../../../protocols/point-to-point/constants.ts'
 import type { FlushScheduler } from '../../links/flow/flush-scheduler.ts'
 import type { StreamLink } from '../../links/link.ts'
+import type { Transfer } from '../../links/progress.ts'
 import { AckBatch } from './ack-batch.ts'
 import { SentWindow } from './sent-window.ts'
 
@@ -36,8 +37,9 @@ export interface Tracked {
 
 export interface Sent {
   entry: Tracked
-  /** When it should have reached the receiver, in monotonic ms. */
+  /** When it was queued, in monotonic ms. */
   at: number
+  transfer: Transfer
 }
 
 export class LinkState {

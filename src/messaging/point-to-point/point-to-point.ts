@@ -5,7 +5,7 @@ import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check
 import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
-import { BATCH_BYTES, COUNTED, LANES } from '../../../protocols/framing/constants.ts'
+import { COUNTED, LANES } from '../../../protocols/framing/constants.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import {
   decodeAck,
@@ -34,8 +34,6 @@ import { type Forwarding, RemoteInbound } from './remote-inbound.ts'
 
 /** Covers a full link window and several mailboxes. */
 const MAX_CANCELLED = MAX_WINDOW_MESSAGES + 16_384
-/** The receiver cannot confirm a large message before all of it has arrived. Its timeout allows for 4 Mbit/s. */
-const SLOW_BYTES_PER_MS = 500
 
 export interface PointToPointOptions {
   clock: Clock
@@ -99,7 +97,7 @@ export class PointToPoint implements LinkHandler {
     at = writeVarint(link.buffer, at, attempt)
     if (position !== undefined) at = writeProducerSequence(link.buffer, at, position)
     const writable = link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, state, entry, bound)
+    this.#follow(link, state, entry)
     return writable
   }
 
@@ -124,12 +122,11 @@ export class PointToPoint implements LinkHandler {
     if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
-  #follow(link: StreamLink, state: LinkState, entry: Tracked, bytes: number): void {
+  #follow(link: StreamLink, state: LinkState, entry: Tracked): void {
     if (state.sent.size === EARLY_FLUSH_MESSAGES - 1) link.flush()
     // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
-    const transfer = bytes > BATCH_BYTES ? Math.max(bytes, link.queued) / SLOW_BYTES_PER_MS : 0
-    state.sent.push({ entry, at: this.#options.iteration.monotonic + transfer })
+    state.sent.push({ entry, at: this.#options.iteration.monotonic, transfer: link.progress.mark() })
     this.#deadlines.awaited()
   }
 

@@ -39,8 +39,6 @@ export class SecureChannel implements Channel {
   /** The record whose content is being delivered. */
   record: VerifiedRecord | undefined
   session: Session | undefined
-  /** Monotonic arrival time of an incomplete record, or -1. */
-  unfinishedSince = -1
   readonly #inner: Channel
   readonly #components: SecureChannelComponents
   readonly #reader = new FrameReader(MAX_RECORD + 1, (kind, body) => this.#frame({ kind, body }))
@@ -84,6 +82,11 @@ export class SecureChannel implements Channel {
   }
   get direction(): 'inbound' | 'outbound' {
     return this.#inner.direction
+  }
+
+  /** The received bytes of an incomplete record. */
+  get held(): number {
+    return this.#reader.held
   }
 
   write(bytes: Uint8Array, leaves?: Uint8Array): boolean {
@@ -132,8 +135,6 @@ export class SecureChannel implements Channel {
     if (this.#closed) return
     try {
       this.#reader.push(chunk)
-      if (this.#reader.held === 0) this.unfinishedSince = -1
-      else if (this.unfinishedSince < 0) this.unfinishedSince = this.#components.clock.monotonic()
       if (this.session === undefined && this.#reader.held > MAX_HANDSHAKE) throw tooLong()
     } catch (error) {
       this.abort(error as Error)
@@ -142,7 +143,6 @@ export class SecureChannel implements Channel {
 
   #frame(frame: Frame): void {
     if (this.#closed) return
-    this.unfinishedSince = -1
     if (this.#handshaking || this.#paused || this.#unread.length > 0) this.#unread.push(frame)
     else this.#take(frame)
   }

@@ -60,8 +60,8 @@ export class SecuredLink implements LinkSecurity {
     return session && JSON.stringify([session.protection, session.own.certificate.agent, session.peer.agent])
   }
 
-  get unfinishedSince(): number {
-    return this.#channel?.unfinishedSince ?? -1
+  get held(): number {
+    return this.#channel?.held ?? 0
   }
 
   secure(channel: Channel): Channel {

@@ -52,7 +52,7 @@ describe('a secure channel', () => {
           const words = ['one.', 'two.', 'three.']
           for (const word of words) mine.channel.write(Buffer.from(word))
           // An increased length stalls the read. The link table's deadline handles that case.
-          await until('the written text', () => yours.closed || mine.closed || yours.channel.unfinishedSince >= 0)
+          await until('the written text', () => yours.closed || mine.closed || yours.channel.held > 0)
           assert.equal(yours.text, words.slice(0, Math.max(0, victim - 1)).join(''))
           near.abort(new Error('over'))
         }),

@@ -54,7 +54,7 @@ export class Catalog {
   /** Returns the agent that acts for the caller. */
   readonly agent: () => Agent
   readonly #expose: readonly string[]
-  readonly #clock: Pick<Clock, 'after'>
+  readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #listeners = new Set<(list: ListName) => void>()
   readonly #unsubscribe: () => void
   /** The whole definitions of the summarized tools that the caller has called. */
@@ -66,7 +66,7 @@ export class Catalog {
   #started = 0
   #applied = 0
 
-  constructor(agent: () => Agent, expose: readonly string[], clock: Pick<Clock, 'after'>) {
+  constructor(agent: () => Agent, expose: readonly string[], clock: Pick<Clock, 'after' | 'monotonic'>) {
     this.#clock = clock
     this.agent = agent
     this.#expose = expose

@@ -1,0 +1,217 @@
+/** The measure of a link's progress, on which the timeouts of all protocols are based. */
+
+import { Kind, PROGRESS_BYTES, PROGRESS_FEATURE, PROGRESS_INTERVAL_MS } from '../../protocols/framing/constants.ts'
+import { encodeProgress, type Hello, type ProgressReport } from '../../protocols/framing/messages.ts'
+import { creditedUntil } from '../base/core/flow/least-rate.ts'
+import type { Clock, Timer } from '../base/ports.ts'
+import { type SendPosition, SendProgress, type Transfer } from './core/send-progress.ts'
+
+export type { Transfer }
+
+/** An overdue answer may wait behind this many frames of the largest size, so that other traffic cannot prolong a wait forever. */
+const MAX_FRAMES_AHEAD = 16
+/** An incomplete frame with fewer bytes is no sign of a slow link, because any write may be split. */
+const MIN_HELD_BYTES = 1_024
+/** The time constant of the receive rate. A fast start is forgotten within the default `readTimeout`. */
+const RATE_PERIOD_MS = 3_000
+
+export interface ProgressOwner {
+  readonly clock: Clock
+  readonly limits: { readonly maxFrame: number; readonly readTimeout: number }
+  roundTripTo(peer: string): number | undefined
+}
+
+export interface ProgressLink extends SendPosition {
+  readonly peer: string
+  readonly closed: boolean
+  readonly remote: Hello | undefined
+  /** All bytes received, and those of them that belong to an incomplete frame. */
+  readonly read: number
+  readonly held: number
+  send(kind: number, body: Uint8Array, counted: boolean): boolean
+  echo(): Promise<number>
+}
+
+/**
+ * Exchanges `progress` frames with the peer, and tells how long a wait for an answer may last. All times are monotonic
+ * ms. A peer without that frame is followed with echoes. An idle link has no timer and sends nothing.
+ */
+export class LinkProgress {
+  /** The time until which the incomplete frame has arrived at the least rate, and the time of its first byte. */
+  steadyUntil = 0
+  frameBeganAt = 0
+  /** When the peer last confirmed more bytes, and how many. */
+  confirmedAt = Number.NEGATIVE_INFINITY
+  confirmedBytes = 0
+  readonly #owner: ProgressOwner
+  readonly #link: ProgressLink
+  readonly #sent = new SendProgress()
+  #timer: Timer | undefined
+  #openedAt = Number.NEGATIVE_INFINITY
+  #latest: Transfer | undefined
+  /** The traffic in both directions when `#latest` was made. */
+  #latestTraffic = 0
+  /** The received position of the last report. */
+  #reported = 0
+  /** When a backlog from the peer last advanced. */
+  #receivedAt = Number.NEGATIVE_INFINITY
+  /** The received position at the peer's last report, and whether that announced a backlog. */
+  #announcedAt = 0
+  #isAnnounced = false
+  /** The received bytes as of the last report, with an exponential decay, and the time of that report. */
+  #recentBytes = 0
+  #reportedAt = 0
+  /** When the unanswered echo was sent. */
+  #echoAt: number | undefined
+
+  constructor(owner: ProgressOwner, link: ProgressLink) {
+    this.#owner = owner
+    this.#link = link
+  }
+
+  // ---- for protocols -----------------------------------------------------------------------------------------------
+
+  /** When a backlog last advanced in either direction. Traffic that the link carries promptly does not count. */
+  get movedAt(): number {
+    return Math.max(this.#sent.movedAt, this.#receivedAt)
+  }
+
+  /** Whether the peer sends `progress` frames. */
+  get isReported(): boolean {
+    return this.#link.remote?.features?.includes(PROGRESS_FEATURE) === true
+  }
+
+  /** Stands for everything queued so far. Consecutive small frames share one object. */
+  mark(): Transfer {
+    const { written, queued, read } = this.#link
+    const traffic = written + queued + read
+    if (this.#latest !== undefined && traffic - this.#latestTraffic < PROGRESS_BYTES) return this.#latest
+    this.#latestTraffic = traffic
+    this.#latest = this.#sent.follow(written + queued)
+    if (this.#timer === undefined && this.#needsEcho) this.#schedule()
+    return this.#latest
+  }
+
+  /** The bytes of the transfer that the peer has not confirmed. */
+  undelivered({ end, arrivedAt }: Transfer): number {
+    return arrivedAt === undefined ? end - this.#sent.delivered : 0
+  }
+
+  /**
+   * The time that is left of a wait for the answer to `transfer`. Ask again after it. The `timeout` counts from `since`,
+   * or from the arrival of the last byte. The wait also lasts while a backlog arrives, which may hold the answer.
+   */
+  timeLeft(transfer: Transfer, since: number, timeout: number): number {
+    const left = this.timeLeftToSend(transfer, since, timeout)
+    if (left >= 1) return left
+    const { read } = this.#link
+    transfer.answerBy ??= read + MAX_FRAMES_AHEAD * this.#owner.limits.maxFrame
+    return read <= transfer.answerBy && this.isReceiving ? PROGRESS_INTERVAL_MS : 0
+  }
+
+  /** Like `timeLeft`, without regard to what arrives. */
+  timeLeftToSend({ arrivedAt }: Transfer, since: number, timeout: number): number {
+    const { movedAt, backlogged } = this.#sent
+    const left = Math.max(since, this.#openedAt, arrivedAt ?? movedAt) + timeout - this.#owner.clock.monotonic()
+    if (left >= 1) return left
+    return arrivedAt === undefined && backlogged && this.#isRecent(movedAt) ? PROGRESS_INTERVAL_MS : 0
+  }
+
+  /** Whether a backlog from the peer is arriving. */
+  get isReceiving(): boolean {
+    if (this.#link.held >= MIN_HELD_BYTES) return this.#isRecent(this.steadyUntil)
+    if (this.#isAnnounced) return this.#isRecent(this.#receivedAt)
+    return this.#owner.clock.monotonic() - this.#receivedAt < this.#roundTrip + 2 * PROGRESS_INTERVAL_MS
+  }
+
+  /** Packet loss can halt a transfer for longer than a protocol's timeout. A dead peer is detected by membership. */
+  #isRecent(movedAt: number): boolean {
+    return !this.#link.closed && this.#owner.clock.monotonic() - movedAt < this.#owner.limits.readTimeout
+  }
+
+  get #roundTrip(): number {
+    return this.#owner.roundTripTo(this.#link.peer) ?? 0
+  }
+
+  // ---- for the link ------------------------------------------------------------------------------------------------
+
+  /** Call when the stream has opened, and again at the peer's hello. */
+  opened(): void {
+    this.#openedAt = this.#owner.clock.monotonic()
+    if (this.#needsEcho) this.#schedule()
+  }
+
+  /** Call after a chunk of `bytes` has been parsed. */
+  received(bytes: number, now: number): void {
+    const { held, read } = this.#link
+    if (held <= bytes) this.steadyUntil = this.frameBeganAt = now
+    else this.steadyUntil = creditedUntil(this.steadyUntil, bytes, now)
+    if (held >= MIN_HELD_BYTES || read - this.#reported >= PROGRESS_BYTES) this.#schedule()
+  }
+
+  reported({ received, backlogged }: ProgressReport): void {
+    const now = this.#owner.clock.monotonic()
+    const { read } = this.#link
+    if (this.#isAnnounced) this.#receivedAt = creditedUntil(this.#receivedAt, read - this.#announcedAt, now)
+    else if (backlogged && read - this.#announcedAt >= MIN_HELD_BYTES) this.#receivedAt = now
+    this.#announcedAt = read
+    this.#isAnnounced = backlogged
+    const wasBacklogged = this.#sent.backlogged
+    const advance = this.#sent.reported(received, this.#link, now, this.#roundTrip)
+    if (advance === 0) return
+    this.confirmedAt = now
+    this.confirmedBytes = advance
+    if (wasBacklogged || this.#sent.backlogged) this.#schedule()
+  }
+
+  /** The recent rate from the peer, in bytes per ms. */
+  receiveRate(now: number): number {
+    return (this.#recentBytes * Math.exp((this.#reportedAt - now) / RATE_PERIOD_MS)) / RATE_PERIOD_MS
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  #schedule(): void {
+    if (this.#timer !== undefined || this.#link.closed) return
+    this.#timer = this.#owner.clock.after(PROGRESS_INTERVAL_MS, () => {
+      this.#timer = undefined
+      this.#report()
+    })
+  }
+
+  #report(): void {
+    const link = this.#link
+    if (link.held >= MIN_HELD_BYTES) this.#receivedAt = Math.max(this.#receivedAt, this.steadyUntil)
+    const now = this.#owner.clock.monotonic()
+    this.#recentBytes = this.receiveRate(now) * RATE_PERIOD_MS + link.read - this.#reported
+    this.#reported = link.read
+    this.#reportedAt = now
+    if (this.#needsEcho) this.#echo()
+    else if (this.isReported)
+      link.send(Kind.progress, encodeProgress({ received: link.read, backlogged: this.#sent.backlogged }), false)
+  }
+
+  get #needsEcho(): boolean {
+    const isOpen = this.#latest !== undefined && this.#latest.arrivedAt === undefined
+    return isOpen && this.#link.remote !== undefined && !this.isReported
+  }
+
+  /** An echo confirms what was written before it. While it is late, those bytes are taken to be travelling. */
+  #echo(): void {
+    const now = this.#owner.clock.monotonic()
+    const { written } = this.#link
+    this.#schedule()
+    if (this.#echoAt !== undefined) {
+      if (now - this.#echoAt > this.#roundTrip && this.#isRecent(this.#echoAt)) this.#sent.movedAt = now
+    } else if (!this.#sent.has(written)) {
+      this.#echoAt = now
+      const answered = (): void => {
+        this.#echoAt = undefined
+        this.reported({ received: written, backlogged: false })
+      }
+      this.#link.echo().then(answered, () => {})
+    }
+  }
+}
