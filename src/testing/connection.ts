@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { ConnectionTransport, Timer } from '../base/ports.ts'
+import type { ProbeAnswer } from '../network/core/connection-check.ts'
 import { type Carrier, SimulatedChannel } from './channel.ts'
 import type { Medium } from './medium.ts'
 import { type Arrival, Multiplexer, type Stream } from './multiplexer.ts'
@@ -21,6 +22,7 @@ export interface Endpoint {
   /** Runs `fn` now or, if the host is paused, when it resumes. */
   whenRunning(fn: () => void): void
   acceptor(protocol: string): ((channel: SimulatedChannel) => void) | undefined
+  connections(peer: string): readonly unknown[]
   /** Called when this host sees the connection open. */
   attached(connection: SimulatedConnection): void
   /** Called when this host sees the connection close. */
@@ -35,6 +37,8 @@ class Side implements Carrier {
   readonly channels = new Set<SimulatedChannel>()
   readonly attached = Promise.withResolvers<void>()
   up = false
+  /** The segments from this side that have arrived. */
+  delivered = 0
   readonly #medium: Medium
   readonly #to: Endpoint
 
@@ -65,6 +69,7 @@ class Side implements Carrier {
 
   #arrive(event: string, protocol: string, piece: Uint8Array | undefined, arrive: Arrival): void {
     this.#medium.trace.add(this.#medium.time.now, this.host.label, this.#to.label, event, protocol, piece)
+    this.delivered++
     this.#to.whenRunning(() => arrive(piece))
   }
 
@@ -131,6 +136,24 @@ export class SimulatedConnection {
     return this.#far(host).host
   }
 
+  directionAt(host: Endpoint): 'inbound' | 'outbound' {
+    return host === this.#dialler.host ? 'outbound' : 'inbound'
+  }
+
+  /** The number of segments that have reached this host. */
+  receivedBy(host: Endpoint): number {
+    return this.#far(host).delivered
+  }
+
+  /** Asks the other host how many connections it has with this one. */
+  probe(host: Endpoint, done: (answer: ProbeAnswer) => void): void {
+    const [near, far] = [this.#near(host), this.#far(host)]
+    near.signal('ping', '-', () => {
+      const connections = far.host.connections(host.peer).length
+      if (far.up) far.signal('pong', '-', () => done({ connections }))
+    })
+  }
+
   /** Opens a channel. Resolves with the local end once the remote host has accepted. */
   open(host: Endpoint, protocol: string): Promise<SimulatedChannel> {
     const [near, far] = [this.#near(host), this.#far(host)]
@@ -189,6 +212,14 @@ export class SimulatedConnection {
   lose(host: Endpoint, reason: string): void {
     this.#over = true
     this.#detach(this.#near(host), gone(reason))
+  }
+
+  /** Breaks the connection, and sends the other host a reset. */
+  abort(host: Endpoint, reason: string): void {
+    const far = this.#far(host)
+    this.lose(host, reason)
+    far.pipe.shut()
+    this.#near(host).signal('reset', '-', () => this.#detach(far, gone('reset by the peer')))
   }
 
   /** Resets the connection for this host. The other host keeps it, and hears nothing more on it. */

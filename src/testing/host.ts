@@ -4,6 +4,7 @@ import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../protocols/errors.ts'
 import { abortable } from '../base/deadline.ts'
 import type { Channel, ConnectionTransport, Host, OpenConnection, OpenOptions, WaitOptions } from '../base/ports.ts'
+import { ConnectionCheck } from '../network/core/connection-check.ts'
 import type { SimulatedChannel } from './channel.ts'
 import { type Endpoint, SimulatedConnection } from './connection.ts'
 import { SimulatedConnections } from './connections.ts'
@@ -22,12 +23,16 @@ export interface HostEnvironment {
   readonly connections: Map<string, SimulatedConnection>
 }
 
+/** The default of `limits.failureTimeout`. */
+const FAILURE_TIMEOUT_MS = 5_000
+
 type HostState = 'stopped' | 'online' | 'crashed' | 'silent'
 
 /** One incarnation of a host. After a crash, a new instance with the same identity replaces it. */
 export class SimulatedHost implements Host, Endpoint {
   onConnect: (peer: string) => void = () => {}
   onDisconnect: (peer: string) => void = () => {}
+  roundTrip?: (peer: string) => number | undefined
   /** Hook for the simulated broadcast. Called before `onConnect`. */
   onAttached: (peer: string) => void = () => {}
   onDetached: (peer: string) => void = () => {}
@@ -39,12 +44,21 @@ export class SimulatedHost implements Host, Endpoint {
   readonly #addressBook = new Map<string, readonly string[]>()
   readonly #connections = new SimulatedConnections()
   readonly #dialling = new Map<string, Promise<SimulatedConnection>>()
+  readonly #check: ConnectionCheck<SimulatedConnection>
   #state: HostState = 'stopped'
 
   constructor(environment: HostEnvironment, identity: Identity, clock: StoppableClock) {
     this.#environment = environment
     this.#identity = identity
     this.#clock = clock
+    this.#check = new ConnectionCheck({
+      clock,
+      failureTimeout: FAILURE_TIMEOUT_MS,
+      probe: (connection, done) => connection.probe(this, done),
+      received: (connection) => connection.receivedBy(this),
+      roundTrip: (peer) => this.roundTrip?.(peer),
+      abort: (connection) => connection.abort(this, 'the peer answers only on another connection')
+    })
   }
 
   get peer(): string {
@@ -174,6 +188,7 @@ export class SimulatedHost implements Host, Endpoint {
       return
     }
     const { peer, label } = connection.peerOf(this)
+    // A peer's kernel resets a connection that it no longer has, unless a router drops the packets.
     const former = this.#connections
       .to(peer)
       .find(
@@ -182,6 +197,7 @@ export class SimulatedHost implements Host, Endpoint {
     if (former !== connection) former?.lose(this, 'the peer reconnected')
     const first = !this.isConnected(peer)
     this.#connections.add(peer, connection)
+    this.#check.opened(peer, connection, connection.directionAt(this))
     this.learn(peer, this.#environment.machines.get(label)?.addresses() ?? [])
     if (!first) return
     this.onAttached(peer)
@@ -191,6 +207,7 @@ export class SimulatedHost implements Host, Endpoint {
   detached(connection: SimulatedConnection): void {
     const { peer } = connection.peerOf(this)
     if (!this.#connections.delete(peer, connection)) return
+    this.#check.closed(peer, connection)
     if (this.isConnected(peer)) {
       // The peer has missed the announcements on the dead connection.
       if (connection.forgotten) this.onAttached(peer)
