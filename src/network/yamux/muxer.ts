@@ -15,6 +15,8 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { WindowBudget } from '../../base/core/flow/adaptive-window.ts'
 import { chunksOf, readDirectly } from '../chunks.ts'
+import { pingIdAt, ReturnDelay } from '../core/return-delay.ts'
+import { SendWindow } from '../core/send-window.ts'
 import { NoiseStream } from '../noise/stream.ts'
 import { AckBacklog, MAX_ACK_BACKLOG } from './ack-backlog.ts'
 import { closeConnection } from './close-connection.ts'
@@ -32,6 +34,7 @@ const MAX_QUEUED_CONTROL_FRAMES = 16_384
 const MAX_STREAM_ID = 2 ** 32 - 1
 const NO_BODY = new Uint8Array(0)
 const header = new Uint8Array(new ArrayBuffer(HEADER_BYTES))
+const twoHeaders = new Uint8Array(new ArrayBuffer(2 * HEADER_BYTES))
 
 export interface YamuxLimits {
   /** Open streams per direction. */
@@ -54,6 +57,10 @@ export function yamuxMuxer(limits: YamuxLimits): StreamMuxerFactory & { [service
 class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSession, FrameListener {
   declare readonly log: Logger
   pingTime: number | undefined
+  readonly window = new SendWindow()
+  readonly #returnDelay = new ReturnDelay()
+  /** The streams that wait for the window, in the order of their turns. */
+  readonly #waiting = new Set<YamuxStream>()
   readonly #limits: YamuxLimits
   readonly #reader = new YamuxReader(this)
   readonly #byId = new Map<number, YamuxStream>()
@@ -67,8 +74,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   #current: YamuxStream | undefined
   /** Whether data was sent since the last keep-alive check. */
   #hasSent = false
-  #pingId = 0
-  #pingSentAt = 0
+  #pings = 0
   #queuedControlFrames = 0
 
   constructor(connection: MessageStream, limits: YamuxLimits) {
@@ -78,6 +84,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     this.#keepAlive = setInterval(() => this.#pingIfIdle(), PING_INTERVAL_MS).unref()
     connection.addEventListener('drain', () => {
       this.#queuedControlFrames = 0
+      this.#giveTurns()
     })
     connection.addEventListener('remoteCloseWrite', () => this.onTransportClosed())
     readDirectly(connection, (chunk) => this.#receive(chunk))
@@ -122,6 +129,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     stream.addEventListener('close', () => {
       if (this.#byId.delete(id)) this.#open[direction]--
       this.#backlog.delete(id)
+      this.#waiting.delete(stream)
     })
     return stream
   }
@@ -135,8 +143,25 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   sendData(flags: number, stream: number, body: Uint8Array, isOpening: boolean): boolean {
     writeHeader(header, FrameType.data, flags, stream, body.length)
     this.#hasSent = true
+    this.window.sent += body.length
+    // The peer decrypts a Noise message whole, so a ping at its start confirms the body too.
+    if (this.window.pingDue) return this.#write(this.#batch.before(this.#withPing(header)), body)
     if (isOpening && !this.saturated && this.#batch.hold(header, body)) return true
     return this.#write(this.#batch.before(header), body)
+  }
+
+  awaitTurn(stream: YamuxStream): void {
+    this.#waiting.add(stream)
+    if (this.window.pingDue) this.#ping()
+  }
+
+  /** A stream that fills the window again goes to the end of the line. */
+  #giveTurns(): void {
+    for (const stream of this.#waiting) {
+      if (this.window.isFull || this.saturated) break
+      this.#waiting.delete(stream)
+      stream.onMuxerDrain()
+    }
   }
 
   sendControl(type: number, flags: number, stream: number, length: number): void {
@@ -165,13 +190,27 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   }
 
   #pingIfIdle(): void {
-    if (!this.#hasSent || this.#pingId < ROUND_TRIP_SAMPLES) this.#ping()
+    this.window.expire(performance.now())
+    if (!this.#hasSent || this.#pings < ROUND_TRIP_SAMPLES) this.#ping()
     this.#hasSent = false
   }
 
   #ping(): void {
-    this.#pingSentAt = performance.now()
-    this.sendControl(FrameType.ping, Flag.syn, 0, ++this.#pingId)
+    this.sendControl(FrameType.ping, Flag.syn, 0, this.#nextPing())
+  }
+
+  #withPing(frameHeader: Uint8Array): Uint8Array {
+    writeHeader(twoHeaders, FrameType.ping, Flag.syn, 0, this.#nextPing())
+    twoHeaders.set(frameHeader, HEADER_BYTES)
+    return twoHeaders
+  }
+
+  #nextPing(): number {
+    const now = performance.now()
+    const id = pingIdAt(now)
+    this.#pings++
+    this.window.pinged(id, now)
+    return id
   }
 
   // ---- receiving ---------------------------------------------------------------------------------------------------
@@ -214,9 +253,18 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   }
 
   #pinged(flags: number, id: number): void {
-    if ((flags & Flag.syn) !== 0) this.sendControl(FrameType.ping, Flag.ack, 0, id)
-    else if ((flags & Flag.ack) !== 0 && id === this.#pingId)
-      this.pingTime = Math.min(this.pingTime ?? Number.POSITIVE_INFINITY, performance.now() - this.#pingSentAt)
+    const now = performance.now()
+    if ((flags & Flag.syn) !== 0) {
+      this.#returnDelay.pinged(id, now)
+      this.sendControl(FrameType.ping, Flag.ack, 0, id)
+    } else if ((flags & Flag.ack) !== 0) {
+      const roundTrip = this.window.answered(id, now, this.#returnDelay.at(now))
+      if (roundTrip === undefined) return
+      this.pingTime = Math.min(this.pingTime ?? roundTrip, roundTrip)
+      this.#giveTurns()
+      // The window may have shrunk below the bytes that no ping follows yet.
+      if (this.window.pingDue) this.#ping()
+    }
   }
 
   // ---- ending ------------------------------------------------------------------------------------------------------

@@ -4,10 +4,13 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import type { WindowBudget } from '../../base/core/flow/adaptive-window.ts'
 import { type DirectSource, isFlowing, type OnChunk } from '../chunks.ts'
 import { INITIAL_WINDOW_BYTES, ReceiveWindow } from '../core/receive-window.ts'
+import type { SendWindow } from '../core/send-window.ts'
 import { Flag, FrameType, HEADER_BYTES } from './frames.ts'
 
 /** Two Noise messages. Larger writes are split, so that backpressure applies between their frames. */
 const MAX_BODY_BYTES = 2 * 65_519 - HEADER_BYTES
+/** A stream may send small writes of this many bytes per round trip while the connection's window is full. */
+const ALLOWANCE_BYTES = 2_048
 
 /** The muxer, as seen by a stream. */
 export interface YamuxSession {
@@ -16,6 +19,10 @@ export interface YamuxSession {
   readonly saturated: boolean
   /** In ms. Undefined until the peer has answered a ping. */
   readonly pingTime: number | undefined
+  /** Shared by all streams of the connection. */
+  readonly window: Readonly<Pick<SendWindow, 'isFull' | 'step' | 'sent' | 'confirmed'>>
+  /** Calls the stream's `onMuxerDrain` when the window has room for it. */
+  awaitTurn(stream: YamuxStream): void
   /** Copies `body`. Returns false if the connection is saturated, and throws if it is closed. */
   sendData(flags: number, stream: number, body: Uint8Array, isOpening: boolean): boolean
   /** Sends a frame without a body. Does nothing if the connection is closed. */
@@ -31,6 +38,9 @@ export class YamuxStream extends AbstractStream implements DirectSource {
   readonly #session: YamuxSession
   readonly #number: number
   #sendWindow = INITIAL_WINDOW_BYTES
+  /** What is left of the allowance, and the position in the connection whose confirmation renews it. */
+  #allowance = 0
+  #allowanceFrom = -1
   /** An inbound stream is acknowledged by the first frame that it sends. */
   #pendingFlags: number
 
@@ -56,7 +66,7 @@ export class YamuxStream extends AbstractStream implements DirectSource {
   override send(data: Uint8Array | Uint8ArrayList): boolean {
     const fits = data instanceof Uint8Array && data.length > 0 && data.length <= this.#sendable
     const waits = this.writableNeedsDrain || this.sendingData || this.writeBuffer.byteLength > 0
-    if (!fits || waits || this.writeStatus !== 'writable') return super.send(data)
+    if (!fits || waits || this.writeStatus !== 'writable' || this.#session.window.isFull) return super.send(data)
     if (this.#sendFrame(data)) return true
     this.writableNeedsDrain = true
     return false
@@ -66,11 +76,27 @@ export class YamuxStream extends AbstractStream implements DirectSource {
     let sentBytes = 0
     while (sentBytes < data.byteLength) {
       const end = Math.min(data.byteLength, sentBytes + this.#sendable)
-      if (end === sentBytes) return { sentBytes, canSendMore: false }
+      if (end === sentBytes || !this.#hasTurn(data.byteLength - sentBytes)) return { sentBytes, canSendMore: false }
       if (!this.#sendFrame(data.subarray(sentBytes, end))) return { sentBytes: end, canSendMore: false }
       sentBytes = end
     }
     return { sentBytes, canSendMore: true }
+  }
+
+  /** Whether the stream may send now, with `bytes` left to write. If not, it gets in line. */
+  #hasTurn(bytes: number): boolean {
+    const { isFull, sent, confirmed } = this.#session.window
+    if (!isFull) return true
+    if (confirmed > this.#allowanceFrom) {
+      this.#allowance = ALLOWANCE_BYTES
+      this.#allowanceFrom = sent
+    }
+    if (bytes > this.#allowance) {
+      this.#session.awaitTurn(this)
+      return false
+    }
+    this.#allowance -= bytes
+    return true
   }
 
   /** See `bufferedBytes`. Data that did not have to wait has been copied. */
@@ -80,7 +106,7 @@ export class YamuxStream extends AbstractStream implements DirectSource {
 
   /** The largest body that may be sent now. */
   get #sendable(): number {
-    return Math.min(this.#sendWindow, MAX_BODY_BYTES)
+    return Math.min(this.#sendWindow, this.#session.window.step, MAX_BODY_BYTES)
   }
 
   #sendFrame(body: Uint8Array): boolean {
@@ -100,9 +126,15 @@ export class YamuxStream extends AbstractStream implements DirectSource {
     if (!this.#session.saturated) this.onMuxerDrain()
   }
 
+  /** Emits 'drain' only once the buffer is empty. Otherwise a writer such as a relay would add more than each turn takes. */
   override onMuxerDrain(): void {
-    const windowAllows = this.#sendWindow > 0 || this.writeBuffer.byteLength === 0
-    if (this.writableNeedsDrain && windowAllows) super.onMuxerDrain()
+    if (!this.writableNeedsDrain) return
+    this.writableNeedsDrain = false
+    try {
+      if (this.processSendQueue()) super.onMuxerDrain()
+    } catch {
+      // The connection has closed, and the stream was aborted with that error.
+    }
   }
 
   async sendCloseWrite(): Promise<void> {

@@ -1,0 +1,125 @@
+/** Bounds the bytes that a connection has in the kernel and the network, behind which all its streams wait. */
+
+const MIN_BYTES = 8_192
+/** Twice TCP's initial congestion window. */
+const INITIAL_BYTES = 32_768
+/** A ping follows each step. The smallest takes 128 ms at 256 kbit/s. */
+const STEPS_PER_WINDOW = 8
+const MIN_STEP_BYTES = 4_096
+const MAX_STEP_BYTES = 2 ** 20
+/** Added to the round trip, so that a nearby peer stays busy through scheduling delays. */
+const SLACK_MS = 20
+/** The window shrinks only after this many round trips at a lower rate. */
+const PERIOD_ROUNDS = 4
+/** Measurements expire after this time, because the path may have changed. */
+const EXPIRY_MS = 10_000
+
+/** A position in the connection's data, and a time. */
+interface Point {
+  readonly position: number
+  readonly at: number
+}
+
+/**
+ * A send window of twice the bytes that the peer confirms in one round trip. TCP needs that much to double its own
+ * window and to recover from a loss, and anything more only waits in the kernel. Node.js cannot set
+ * `TCP_NOTSENT_LOWAT`, so the answers to pings serve as confirmations. All times are in ms.
+ *
+ * The round trip is the minimum seen, because later samples include the window's own queue. Other traffic can fill a
+ * router's queue too, which shrinks the window. At its smallest size it has no queue to speak of, and measures afresh.
+ */
+export class SendWindow {
+  /** Unlimited until the peer has answered a ping. */
+  size = Number.POSITIVE_INFINITY
+  /** The largest frame, and the bytes between two pings. */
+  step = Number.POSITIVE_INFINITY
+  sent = 0
+  confirmed = 0
+  readonly #pings: (Point & { readonly id: number })[] = []
+  #pinged = 0
+  /** The confirmations of the last round trip, and the one before them. */
+  readonly #history: Point[] = []
+  #roundTrip = Number.POSITIVE_INFINITY
+  #periodStart: Point = { position: 0, at: Number.NEGATIVE_INFINITY }
+  #periodRoundTrip = Number.POSITIVE_INFINITY
+  /** The most bytes confirmed in one round trip, in this period and the previous one. */
+  #peak = 0
+  #formerPeak = INITIAL_BYTES / 2
+  /** Whether the window was full in this period. Otherwise the rate is the application's and not the link's. */
+  #wasFull = false
+
+  get isFull(): boolean {
+    return this.sent - this.confirmed >= this.size
+  }
+
+  get pingDue(): boolean {
+    return this.sent - this.#pinged >= this.step
+  }
+
+  /** Records a ping whose answer confirms everything sent so far. */
+  pinged(id: number, now: number): void {
+    this.expire(now)
+    this.#pinged = this.sent
+    this.#pings.push({ id, position: this.sent, at: now })
+  }
+
+  /** Starts again from the initial size if nothing has been measured for a while. */
+  expire(now: number): void {
+    if (this.#pings.length > 0 || now - (this.#history.at(-1)?.at ?? now) < EXPIRY_MS) return
+    this.#roundTrip = Number.POSITIVE_INFINITY
+    this.#beginPeriod(now, INITIAL_BYTES / 2)
+    this.#resize()
+  }
+
+  /**
+   * Returns the ping's round trip, or undefined if it is unknown. `returnDelay` is the time for which answers wait
+   * behind the peer's own data.
+   */
+  answered(id: number, now: number, returnDelay: number): number | undefined {
+    const ping = this.#pings.splice(0, this.#pings.findIndex((each) => each.id === id) + 1).at(-1)
+    if (ping === undefined) return undefined
+    if (this.#history.length === 0) this.#beginPeriod(now, INITIAL_BYTES / 2)
+    const sample = now - ping.at
+    this.#wasFull ||= this.isFull
+    this.#roundTrip = Math.min(this.#roundTrip, sample)
+    this.#periodRoundTrip = Math.min(this.#periodRoundTrip, Math.max(this.#roundTrip, sample - returnDelay))
+    // The window is twice this span, so it covers the return delay once.
+    const span = this.#roundTrip + SLACK_MS + returnDelay / 2
+    this.#peak = Math.max(this.#peak, this.#confirm(ping, now, span))
+    const elapsed = now - this.#periodStart.at
+    const isMeasured = elapsed > PERIOD_ROUNDS * span && this.confirmed > this.#periodStart.position
+    if (this.#wasFull && isMeasured) {
+      if (this.size === MIN_BYTES) this.#roundTrip = this.#periodRoundTrip
+      this.#beginPeriod(now, this.#peak)
+    } else if (!this.#wasFull && elapsed > EXPIRY_MS) this.#beginPeriod(now, Math.max(this.#peak, INITIAL_BYTES / 2))
+    this.#resize()
+    return sample
+  }
+
+  /** Returns the bytes confirmed in the last `span`. It interpolates, because on a slow link one step takes longer. */
+  #confirm(ping: Point, now: number, span: number): number {
+    const history = this.#history
+    if (ping.at > (history.at(-1)?.at ?? Number.NEGATIVE_INFINITY))
+      history.push({ position: this.confirmed, at: ping.at })
+    this.confirmed = ping.position
+    history.push({ position: ping.position, at: now })
+    const start = now - span
+    while (history[1]!.at <= start) history.shift()
+    const [before, after] = history as [Point, Point]
+    const share = before.at < start ? (start - before.at) / (after.at - before.at) : 0
+    return this.confirmed - before.position - share * (after.position - before.position)
+  }
+
+  #beginPeriod(now: number, formerPeak: number): void {
+    this.#periodStart = { position: this.sent, at: now }
+    this.#periodRoundTrip = Number.POSITIVE_INFINITY
+    this.#formerPeak = formerPeak
+    this.#peak = 0
+    this.#wasFull = false
+  }
+
+  #resize(): void {
+    this.size = Math.max(MIN_BYTES, Math.ceil(2 * Math.max(this.#peak, this.#formerPeak)))
+    this.step = Math.min(MAX_STEP_BYTES, Math.max(MIN_STEP_BYTES, Math.floor(this.size / STEPS_PER_WINDOW)))
+  }
+}
