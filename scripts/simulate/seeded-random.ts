@@ -18,6 +18,11 @@ export class SeededRandom {
     return least + this.#random() * (most - least)
   }
 
+  /** Log-uniform in [least, most), so that each order of magnitude is equally likely. */
+  magnitude(least: number, most: number): number {
+    return least * (most / least) ** this.#random()
+  }
+
   /** A whole number from 0 to `bound` − 1. */
   below(bound: number): number {
     return Math.floor(this.#random() * bound)

@@ -50,6 +50,7 @@ import { crowdedJobs, replicatedJobs } from './replicated-jobs/replicated-jobs.t
 import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { revocations } from './revocations.ts'
+import { slowLinks } from './slow-links/slow-links.ts'
 import { topicCycles } from './topic-cycles.ts'
 import { topicViews } from './topic-views/topic-views.ts'
 import { totalOrder } from './total-order/total-order.ts'
@@ -109,7 +110,8 @@ const claims: readonly Scenario[] = [
   httpInterruptions,
   commandInterruptions,
   replicatedTopics,
-  topicCycles
+  topicCycles,
+  ...slowLinks
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]
