@@ -28,7 +28,9 @@ export const Kind = {
   /** Server to client, for a movable call: the answer is large and waits for `resume`. Body: call, ticket. */
   move: 0x19,
   /** Client to server: continues a moving call on this stream, under a new number. Body: call, ticket, parts, bytes. */
-  resume: 0x1a
+  resume: 0x1a,
+  /** Server to client, for a call with the `elastic` flag: its timeout has passed. Body: call. */
+  expired: 0x1b
 } as const
 
 /** Flags of a request. */
@@ -38,7 +40,11 @@ export const RequestFlag = {
   /** The request's data is a stream that follows as parts. */
   streamed: 0x02,
   /** The client has a better transport for a large answer, and understands `move`. */
-  movable: 0x04
+  movable: 0x04,
+  /** The client understands `move`, and wants it for an answer that would delay other calls. */
+  separable: 0x08,
+  /** The timeout does not run while the call waits for the network. The client understands `expired`. */
+  elastic: 0x10
 } as const
 
 /** Initial credit of a stream of parts. A slow reader never grants more. */

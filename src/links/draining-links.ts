@@ -53,11 +53,17 @@ export class DrainingLinks {
       () => void (full = false),
       () => void (full = false)
     )
+    let ping: Promise<void> | undefined
+    const answered = (): void => void (ping = undefined)
     await before
-    for (let heardAt = -1; full && link.heardAt !== heardAt; ) {
+    for (
+      let heardAt = -1;
+      full && (link.heardAt !== heardAt || link.progress.movedAt > this.#clock.monotonic() - SILENCE_TIMEOUT_MS);
+    ) {
       heardAt = link.heardAt
       // An urgent ping bypasses the queue, which distinguishes a slow receiver from a dead path.
-      link.echo().catch(() => {})
+      // It cannot pass a large frame, so only one is sent at a time.
+      ping ??= link.echo().then(answered, answered)
       await atMost(arrived, this.#clock, SILENCE_TIMEOUT_MS)
     }
   }
@@ -66,5 +72,5 @@ export class DrainingLinks {
 /** Whether two links share one message order. */
 function sharesOrder(link: StreamLink, next: StreamLink): boolean {
   if (link.peer !== next.peer || link.protocol !== next.protocol || link.lane !== next.lane) return false
-  return link.security?.securitySpec?.id === next.security?.securitySpec?.id
+  return link.forAnswers === next.forAnswers && link.security?.securitySpec?.id === next.security?.securitySpec?.id
 }

@@ -156,10 +156,11 @@ export class LinkTable implements Links, LinkOwner {
     protocol: string,
     lane: Lane,
     transport?: ConnectionTransport,
-    securitySpec?: ChannelSecuritySpec
+    securitySpec?: ChannelSecuritySpec,
+    forAnswers = false
   ): StreamLink {
-    const link = this.#outbound.get(peer, protocol, lane, transport, securitySpec)
-    return link ?? this.#begin(peer, protocol, lane, transport, securitySpec)
+    const link = this.#outbound.get(peer, protocol, lane, transport, securitySpec, forAnswers)
+    return link ?? this.#begin(peer, protocol, lane, transport, securitySpec, forAnswers)
   }
 
   #begin(
@@ -167,13 +168,15 @@ export class LinkTable implements Links, LinkOwner {
     protocol: string,
     lane: Lane,
     transport: ConnectionTransport | undefined,
-    securitySpec: ChannelSecuritySpec | undefined
+    securitySpec: ChannelSecuritySpec | undefined,
+    forAnswers: boolean
   ): StreamLink {
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
     const handler = this.#handlers.get(protocol)
     if (handler === undefined) throw new MeshError('ERR_UNSUPPORTED', `no handler for ${protocol}`)
     const security = securitySpec && this.#options.secureChannels?.link(securitySpec)
     const link = new StreamLink(this, handler, peer, lane, 'outbound', transport, security)
+    link.forAnswers = forAnswers
     this.#outbound.set(link)
     void this.#opener.open(link)
     return link
@@ -186,9 +189,9 @@ export class LinkTable implements Links, LinkOwner {
     yield* this.#inbound
   }
 
-  /** Whether any link has unsent data. */
+  /** Whether any link has data that is unsent or waits for the network. */
   get waiting(): boolean {
-    for (const link of this.all()) if (link.queued > 0) return true
+    for (const link of this.all()) if (link.queued > 0 || link.progress.isSending) return true
     return false
   }
 
@@ -306,14 +309,14 @@ export class LinkTable implements Links, LinkOwner {
 
   controlUsedAt(peer: string): number {
     let at = Number.NEGATIVE_INFINITY
-    for (const link of this.#linksOf(peer)) if (link.urgent && link.lastActive > at) at = link.lastActive
+    for (const link of this.linksOf(peer)) if (link.urgent && link.lastActive > at) at = link.lastActive
     return at
   }
 
   /** Monotonic time of the last non-maintenance traffic with the peer. Infinity while such a link is busy. */
   usedAt(peer: string): number {
     let at = Number.NEGATIVE_INFINITY
-    for (const link of this.#linksOf(peer)) {
+    for (const link of this.linksOf(peer)) {
       if (link.handler.upkeep !== true) at = Math.max(at, link.busy ? Number.POSITIVE_INFINITY : link.lastActive)
     }
     return at
@@ -321,13 +324,13 @@ export class LinkTable implements Links, LinkOwner {
 
   movedAt(peer: string, protocol?: string): number {
     let at = Number.NEGATIVE_INFINITY
-    for (const link of this.#linksOf(peer)) {
+    for (const link of this.linksOf(peer)) {
       if ((protocol ?? link.protocol) === link.protocol) at = Math.max(at, link.progress.movedAt)
     }
     return at
   }
 
-  *#linksOf(peer: string): Iterable<StreamLink> {
+  *linksOf(peer: string): Iterable<StreamLink> {
     yield* this.#outbound.to(peer)
     for (const link of this.#draining) if (link.peer === peer) yield link
     yield* this.#inbound.from(peer)

@@ -32,6 +32,7 @@ export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing 
   helloOf(peer: string): Hello | undefined
   linkClosed(link: StreamLink, error: Error | undefined): void
   slowConsumer(link: StreamLink): void
+  linksOf(peer: string): Iterable<StreamLink>
 }
 
 /** Frames sent before `attach` supplies the channel wait in a bounded queue. */
@@ -43,6 +44,8 @@ export class StreamLink implements Link {
   readonly direction: 'inbound' | 'outbound'
   /** The requested transport. Undefined means any. */
   readonly transport: ConnectionTransport | undefined
+  /** Whether the link is reserved for large answers, which then delay neither small calls nor uploads. */
+  forAnswers = false
   /** Agent-to-agent protection. Undefined if the link relies on the connection's encryption. */
   readonly security: LinkSecurity | undefined
   /** Header compression state for each direction. */
@@ -161,6 +164,13 @@ export class StreamLink implements Link {
   /** See `ReceiveCredit.peakGrowth`. */
   get peakGrowth(): number {
     return this.#receiver.credit.peakGrowth
+  }
+
+  /** The open links with the same peer, protocol and direction, including this one. */
+  *siblings(): Generator<StreamLink> {
+    for (const link of this.#owner.linksOf(this.peer)) {
+      if (link.protocol === this.protocol && link.direction === this.direction) yield link
+    }
   }
 
   /** Marks the link as saturated because a sender is blocked by its receiver. Its frames no longer wait for others. */

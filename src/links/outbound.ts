@@ -52,7 +52,7 @@ class OutboundLinks {
   }
 }
 
-/** Default links have their own index. Each combination of requested transport and protection has another. */
+/** Default links have their own index. Each combination of requested transport, protection and `forAnswers` has another. */
 export class OutboundLinkTable {
   readonly #defaultLinks = new OutboundLinks()
   readonly #chosen = new Map<string, OutboundLinks>()
@@ -62,27 +62,29 @@ export class OutboundLinkTable {
     protocol: string,
     lane: Lane,
     transport: ConnectionTransport | undefined,
-    securitySpec: ChannelSecuritySpec | undefined
+    securitySpec: ChannelSecuritySpec | undefined,
+    forAnswers: boolean
   ): StreamLink | undefined {
-    return this.#linksFor(transport, securitySpec)?.get(peer, protocol, lane)
+    return this.#linksFor(transport, securitySpec, forAnswers)?.get(peer, protocol, lane)
   }
 
   set(link: StreamLink): void {
-    const { transport, security } = link
-    let links = this.#linksFor(transport, security?.securitySpec)
+    const { transport, security, forAnswers } = link
+    let links = this.#linksFor(transport, security?.securitySpec, forAnswers)
     if (links === undefined) {
       links = new OutboundLinks()
-      this.#chosen.set(keyOf(transport, security?.securitySpec), links)
+      this.#chosen.set(keyOf(transport, security?.securitySpec, forAnswers), links)
     }
     links.set(link)
   }
 
   /** Does nothing if the link has been replaced. */
   delete(link: StreamLink): void {
-    const { transport, security } = link
-    const links = this.#linksFor(transport, security?.securitySpec)
+    const { transport, security, forAnswers } = link
+    const links = this.#linksFor(transport, security?.securitySpec, forAnswers)
     links?.delete(link)
-    if (links !== this.#defaultLinks && links?.empty) this.#chosen.delete(keyOf(transport, security?.securitySpec))
+    if (links !== this.#defaultLinks && links?.empty)
+      this.#chosen.delete(keyOf(transport, security?.securitySpec, forAnswers))
   }
 
   *to(peer: string): Iterable<StreamLink> {
@@ -97,14 +99,20 @@ export class OutboundLinkTable {
 
   #linksFor(
     transport: ConnectionTransport | undefined,
-    securitySpec: ChannelSecuritySpec | undefined
+    securitySpec: ChannelSecuritySpec | undefined,
+    forAnswers: boolean
   ): OutboundLinks | undefined {
-    if (transport === undefined && securitySpec === undefined) return this.#defaultLinks
-    return this.#chosen.get(keyOf(transport, securitySpec))
+    if (transport === undefined && securitySpec === undefined && !forAnswers) return this.#defaultLinks
+    return this.#chosen.get(keyOf(transport, securitySpec, forAnswers))
   }
 }
 
-function keyOf(transport: ConnectionTransport | undefined, securitySpec: ChannelSecuritySpec | undefined): string {
+function keyOf(
+  transport: ConnectionTransport | undefined,
+  securitySpec: ChannelSecuritySpec | undefined,
+  forAnswers: boolean
+): string {
+  if (forAnswers) return `${keyOf(transport, securitySpec, false)}\0answers`
   if (securitySpec === undefined) return transport ?? ''
   return transport === undefined ? securitySpec.id : `${securitySpec.id}\0${transport}`
 }

@@ -12,7 +12,7 @@ export type { Transfer }
 const MAX_FRAMES_AHEAD = 16
 /** An incomplete frame with fewer bytes is no sign of a slow link, because any write may be split. */
 const MIN_HELD_BYTES = 1_024
-/** The time constant of the receive rate. A fast start is forgotten within the default `readTimeout`. */
+/** How long a rate is remembered. A fast start is forgotten within the default `readTimeout`. */
 const RATE_PERIOD_MS = 3_000
 
 export interface ProgressOwner {
@@ -28,6 +28,7 @@ export interface ProgressLink extends SendPosition {
   /** All bytes received, and those of them that belong to an incomplete frame. */
   readonly read: number
   readonly held: number
+  readonly heardAt: number
   send(kind: number, body: Uint8Array, counted: boolean): boolean
   echo(): Promise<number>
 }
@@ -40,9 +41,6 @@ export class LinkProgress {
   /** The time until which the incomplete frame has arrived at the least rate, and the time of its first byte. */
   steadyUntil = 0
   frameBeganAt = 0
-  /** When the peer last confirmed more bytes, and how many. */
-  confirmedAt = Number.NEGATIVE_INFINITY
-  confirmedBytes = 0
   readonly #owner: ProgressOwner
   readonly #link: ProgressLink
   readonly #sent = new SendProgress()
@@ -61,6 +59,10 @@ export class LinkProgress {
   /** The received bytes as of the last report, with an exponential decay, and the time of that report. */
   #recentBytes = 0
   #reportedAt = 0
+  /** The most bytes that a recent report has confirmed, and its time. */
+  #peakBytes = 0
+  #peakAt = Number.NEGATIVE_INFINITY
+  #wasHolding = false
   /** When the unanswered echo was sent. */
   #echoAt: number | undefined
 
@@ -74,6 +76,27 @@ export class LinkProgress {
   /** When a backlog last advanced in either direction. Traffic that the link carries promptly does not count. */
   get movedAt(): number {
     return Math.max(this.#sent.movedAt, this.#receivedAt)
+  }
+
+  /** Whether this node's frames wait for the network. */
+  get isSending(): boolean {
+    return this.#sent.backlogged && this.#isRecent(this.#sent.movedAt)
+  }
+
+  /** For a wait until the link has room: the time from which a lack of progress counts. It may lie ahead. */
+  get stalledFrom(): number {
+    if (this.isSending) return this.#owner.clock.monotonic()
+    return Math.max(this.#openedAt, this.#sent.movedAt) + this.#roundTrip
+  }
+
+  /** A rate that the link has recently achieved towards the peer, in bytes per ms. */
+  get sendRate(): number {
+    return this.#owner.clock.monotonic() - this.#peakAt < RATE_PERIOD_MS ? this.#peakBytes / PROGRESS_INTERVAL_MS : 0
+  }
+
+  /** How long the frame that is being handled took to arrive. It is 0 for a small one. */
+  frameTime(bytes: number): number {
+    return this.#wasHolding && bytes > PROGRESS_BYTES ? Math.round(this.#link.heardAt - this.frameBeganAt) : 0
   }
 
   /** Whether the peer sends `progress` frames. */
@@ -110,11 +133,15 @@ export class LinkProgress {
   }
 
   /** Like `timeLeft`, without regard to what arrives. */
-  timeLeftToSend({ arrivedAt }: Transfer, since: number, timeout: number): number {
-    const { movedAt, backlogged } = this.#sent
-    const left = Math.max(since, this.#openedAt, arrivedAt ?? movedAt) + timeout - this.#owner.clock.monotonic()
+  timeLeftToSend(transfer: Transfer, since: number, timeout: number): number {
+    const left = Math.max(since, this.travelledUntil(transfer)) + timeout - this.#owner.clock.monotonic()
     if (left >= 1) return left
-    return arrivedAt === undefined && backlogged && this.#isRecent(movedAt) ? PROGRESS_INTERVAL_MS : 0
+    return transfer.arrivedAt === undefined && this.isSending ? PROGRESS_INTERVAL_MS : 0
+  }
+
+  /** The last time at which the transfer is known to have been on its way. */
+  travelledUntil({ arrivedAt }: Transfer): number {
+    return Math.max(this.#openedAt, arrivedAt ?? this.#sent.movedAt)
   }
 
   /** Whether a backlog from the peer is arriving. */
@@ -144,6 +171,7 @@ export class LinkProgress {
   /** Call after a chunk of `bytes` has been parsed. */
   received(bytes: number, now: number): void {
     const { held, read } = this.#link
+    this.#wasHolding = held > 0
     if (held <= bytes) this.steadyUntil = this.frameBeganAt = now
     else this.steadyUntil = creditedUntil(this.steadyUntil, bytes, now)
     if (held >= MIN_HELD_BYTES || read - this.#reported >= PROGRESS_BYTES) this.#schedule()
@@ -159,8 +187,10 @@ export class LinkProgress {
     const wasBacklogged = this.#sent.backlogged
     const advance = this.#sent.reported(received, this.#link, now, this.#roundTrip)
     if (advance === 0) return
-    this.confirmedAt = now
-    this.confirmedBytes = advance
+    if (advance >= this.sendRate * PROGRESS_INTERVAL_MS) {
+      this.#peakBytes = advance
+      this.#peakAt = now
+    }
     if (wasBacklogged || this.#sent.backlogged) this.#schedule()
   }
 

@@ -5,6 +5,10 @@ import type { StreamLink } from './link.ts'
 
 /** Limit across a peer's inbound links, as a multiple of `queueBytes`: 32 MiB by default. */
 const MAX_QUEUES = 4
+/** Replies that a slow network is carrying count this much less, so several of the largest size fit. */
+const MOVING_DISCOUNT = 4
+/** Allows for the first progress report on a long path. */
+const REPORT_WAIT_MS = 2_000
 
 export interface SlowReaderLimits {
   /** Bytes that may wait in one link. */
@@ -31,24 +35,26 @@ export class SlowReaderGuard {
   *of(links: Iterable<StreamLink>, now: number): Generator<[StreamLink, MeshError]> {
     let waiting = 0
     for (const link of links) {
-      waiting += link.queued
-      if (waiting <= MAX_QUEUES * this.#limits.queueBytes && !this.#isStalled(link, now)) continue
+      const stalled = this.#stalledFor(link, now)
+      const { isSending, isReported } = link.progress
+      waiting += isSending || (isReported && stalled < REPORT_WAIT_MS) ? link.queued / MOVING_DISCOUNT : link.queued
+      if (waiting <= MAX_QUEUES * this.#limits.queueBytes && stalled <= this.#limits.readTimeout) continue
       yield [link, new MeshError('ERR_LIMIT', `${link.peer} does not read its replies`)]
     }
   }
 
-  #isStalled(link: StreamLink, now: number): boolean {
+  #stalledFor(link: StreamLink, now: number): number {
     if (!link.awaited) {
       this.#seen.delete(link)
-      return false
+      return 0
     }
     const { queued, carried } = link
     const seen = this.#seen.get(link)
     if (seen !== undefined && carried === seen.carried && queued >= seen.queued) {
       seen.queued = queued
-      return now - Math.max(seen.at, link.progress.movedAt) > this.#limits.readTimeout
+      return now - Math.max(seen.at, link.progress.stalledFrom)
     }
     this.#seen.set(link, { queued, carried, at: now })
-    return false
+    return 0
   }
 }

@@ -142,6 +142,12 @@ export class Lifecycle {
     if (!this.#closing) await services.agents.releasePlaced()
   }
 
+  /** When a backlog on any link last advanced, in monotonic ms. */
+  get movedAt(): number {
+    const links = Iterator.from(this.#services.links.all())
+    return links.reduce((at, { progress }) => Math.max(at, progress.movedAt), Number.NEGATIVE_INFINITY)
+  }
+
   async #idle(): Promise<void> {
     const { links, order, sequencer, caller, agents, requests, jobs, clock } = this.#services
     const busy = (): boolean =>

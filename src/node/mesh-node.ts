@@ -320,7 +320,10 @@ export class MeshNode implements Node {
     const end = clock.monotonic() + timeout
     if (started && drain) {
       const forDraining = Math.max(timeout / 2, timeout - LEAVE_RESERVE_MS)
-      await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining }).catch(() => {})
+      // A transfer gets as long as a running handler would.
+      const latest = given === undefined ? clock.monotonic() + DRAIN_TIMEOUT_MS - timeout : Number.NEGATIVE_INFINITY
+      const movedAt = (): number => Math.min(latest, this.#lifecycle.movedAt)
+      await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining, movedAt }).catch(() => {})
     }
     // A start in progress must also notice the stop and release its resources.
     await withDeadline(

@@ -1,7 +1,7 @@
 /** The slow path of routing: waits for capacity or looks up a name when the router has no available instance. */
 
 import { type MeshError, wasThrown } from '../../protocols/errors.ts'
-import { type WaitBounds, withDeadline } from '../base/deadline.ts'
+import { type ProgressBounds, type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
 import type { Directory } from '../directory/types.ts'
@@ -15,7 +15,7 @@ import type { ForeignTable } from './foreign-hosts.ts'
 import type { PlacedHosts } from './placed-hosts.ts'
 import type { Claims } from './route-sync.ts'
 
-type SlotWait = WaitBounds & { readonly sender?: string }
+type SlotWait = ProgressBounds & { readonly sender?: string }
 
 export interface ResolverComponents {
   clock: Clock

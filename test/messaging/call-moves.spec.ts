@@ -11,11 +11,18 @@ async function held(bytes: number, security?: object) {
   const { time, a } = await linkHosts(1)
   const events: unknown[] = []
   const linkOf = (peer: string, security?: object) =>
-    ({ peer, security, writable: true, sendInOrder: (kind: number) => events.push(kind) }) as unknown as StreamLink
+    ({
+      peer,
+      security,
+      writable: true,
+      progress: { movedAt: -Infinity },
+      sendInOrder: (kind: number) => events.push(kind)
+    }) as unknown as StreamLink
   const link = linkOf('client', security)
   const call: MovingCall = {
     link,
     number: 7,
+    operation: 'get',
     move: undefined,
     failHeld: () => {},
     cancel: ({ code }) => events.push(code)

@@ -20,6 +20,7 @@ import {
   isKeyed,
   isMovable,
   isReturnable,
+  isWorthMoving,
   needsConfirmation,
   refuse,
   type WorkItem
@@ -341,13 +342,13 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   #isSurplus(item: J): boolean {
     if (!this.prefetch.slow && this.offered + this.reservations.length === 0) return false
     if (!this.returnsItems || this.full || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
-    return isMovable(item) && (this.length === 0 || urgencyOf(item.message) === undefined)
+    return isWorthMoving(item) && (this.length === 0 || urgencyOf(item.message) === undefined)
   }
 
   /** Whether a request would wait long here and keep its client's requests for other handlers from arriving. */
   #wouldBlockLink(item: J): boolean {
     if (!isCall(item) || item.blocksLink !== true) return false
-    return this.length >= TRIM_FACTOR * this.prefetch.limit && !this.full && isMovable(item)
+    return this.length >= TRIM_FACTOR * this.prefetch.limit && !this.full && isWorthMoving(item)
   }
 
   /** Returns the movable items beyond the prefetch limit. */
@@ -361,7 +362,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
     let keep = this.#freeSlots + limit
     const surplus = this.extract((item) => {
       if (keep-- > 0) return false
-      const movable = isMovable(item) && !this.#kept?.has(item)
+      const movable = (joined ? isMovable(item) : isWorthMoving(item)) && !this.#kept?.has(item)
       // A new instance takes over some keys. Only the sender knows which, so all keyed items go back.
       if (!isCausal(item)) return movable || (joined && isKeyed(item))
       if (movable && returnsCausal) returnedFlows.add(flowOf(item))

@@ -41,6 +41,8 @@ const DEFAULT_CONCURRENCY = 256
 
 /** How long an unread reply may hold a slot while other requests wait. Far longer than a round trip. */
 const UNREAD_TIMEOUT_MS = 1_000
+/** Replies that may wait for a slow network without a slot, so that other nodes are still served. */
+const MAX_WITHOUT_SLOT = 64
 
 /**
  * A few large requests would fill the queue of an agent that is not overloaded. Those that use up the credit of their
@@ -81,6 +83,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #queue: UrgencyQueue<Queued, CallerQueue<Queued>>
   /** The replies that are blocked because their callers are not reading, oldest first. */
   readonly #unread = new Set<Waiting>()
+  readonly #withoutSlot = new Set<ServedCall>()
   #delays: QueueDelays | undefined
   #asynchronous: boolean
   /** Queued calls that were cancelled and are not removed yet. */
@@ -146,7 +149,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   #enqueue(call: ServedCall): void {
     const now = this.#host.clock.monotonic()
-    this.#dropUnread(now)
+    this.#evictUnread(call.peer, now)
     if (this.#hasSlot) {
       this.#run(call)
       return
@@ -169,6 +172,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (queue.push(queued, bytes)) {
       if (queue === this.#queue.usual) queued.caller = queue.callerOf(queued)
       call.onCancel = this.#onQueuedCancel
+      call.isHeldUp = this.#isHeldUp
       this.#host.recorder.queued(call.message)
       this.watchQueue()
       // The leader bounds its jobs itself, and needs the credit for those of other handlers.
@@ -313,7 +317,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       this.maxDuration === undefined && call.job === undefined && (run.phase === 'stream' || call.streamed === true)
     if (limit === Infinity || isExempt()) return undefined
     return this.#host.clock.after(limit, () => {
-      if (call.finished || isExempt()) return
+      if (call.finished || isExempt() || (run.phase === 'reply' && call.awaitsNetwork)) return
       this.#stats.failed++
       call.abort(exceededMaxDuration(this.#host.name, limit), this.retries)
     })
@@ -361,24 +365,32 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
         await wait
     } finally {
       this.#unread.delete(unread)
+      this.#withoutSlot.delete(call)
     }
     this.#reply(call, value)
   }
 
   /**
    * Each request that finds no slot evicts the oldest unread reply. Otherwise a caller that never reads could hold
-   * every slot.
+   * every slot. A reply that waits for a slow network is kept, and gives up its slot only to another node.
    */
-  #dropUnread(now: number): void {
+  #evictUnread(peer: string, now: number): void {
     const [oldest] = this.#unread
     if (oldest === undefined || now - oldest.since < UNREAD_TIMEOUT_MS) return
     const { call } = oldest
+    const { awaitsNetwork } = call
+    if (awaitsNetwork && call.peer === peer) return
     this.#unread.delete(oldest)
-    const message = 'The reply was dropped because the caller did not read it and other requests were waiting.'
-    // The handler has run, so the request must not be retried elsewhere.
-    call.fail(new MeshError('ERR_QUEUE_FULL', message), true)
+    if (awaitsNetwork && this.#withoutSlot.size < MAX_WITHOUT_SLOT) this.#withoutSlot.add(call)
+    else {
+      const message = 'The reply was dropped because the caller did not read it and other requests were waiting.'
+      // The handler has run, so the request must not be retried elsewhere.
+      call.fail(new MeshError('ERR_QUEUE_FULL', message), true)
+    }
     call.onCancel?.()
   }
+
+  readonly #isHeldUp = (): boolean => this.#unread.values().some(({ call }) => call.awaitsNetwork)
 
   #reply(call: ServedCall, value: unknown): void {
     if (call.finished) return

@@ -13,13 +13,12 @@ import {
   isCausal,
   isMovable,
   isReturnable,
+  OFFER_TIMEOUT_MS,
   RETURNED,
   refuse,
   type WorkItem
 } from '../work-item.ts'
 
-/** How long offered slots are kept for their sender. */
-const OFFER_TIMEOUT_MS = 1_000
 /** How long a sender's causally ordered items are returned if it makes no reservation. */
 const BLOCK_TIMEOUT_MS = 5_000
 /** How many later items that cannot move may start before a reservation is served regardless. */

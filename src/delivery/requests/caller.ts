@@ -7,6 +7,7 @@ import { aborted } from '../../base/deadline.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Requester } from '../../messaging/calls/client-call.ts'
 import type { Template } from '../../messaging/options/templates.ts'
+import type { TransferReport } from '../../messaging/transmission.ts'
 import { type CallOutcome, callOutcomeOf } from '../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import { isPinned } from '../../routing/core/route-constraints.ts'
@@ -119,9 +120,14 @@ export class Caller {
 
   #sendTimed(member: Member, request: OutgoingRequest, asker: Requester): OpenCall {
     const { clock } = this.#components
-    const arm = (): Timer =>
-      clock.after(request.deadline! - clock.monotonic(), () => {
-        if (this.#extend(request)) timer = arm()
+    const sentAt = clock.monotonic()
+    const arm = (ms: number): Timer =>
+      clock.after(ms, () => {
+        const now = clock.monotonic()
+        const left = this.#extend(request)
+          ? Math.max(1, request.deadline! - now)
+          : call.timeLeft(request.deadline! - sentAt, now)
+        if (left >= 1) timer = arm(left)
         else call.cancel(new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
       })
     const call = this.#send(
@@ -138,7 +144,7 @@ export class Caller {
         }
       }
     )
-    let timer = arm()
+    let timer = arm(request.deadline! - sentAt)
     if (member.durations === undefined) this.fetchDurations?.(member, request.template.attributes.source)
     return call
   }
@@ -311,7 +317,7 @@ export class Caller {
       if (type !== undefined) throw this.#failed(request, error, call)
       // The duration was recorded at the first reply.
       this.#components.asked.failed++
-      throw this.#explained(request, error, true)
+      throw this.#explained(request, error, true, call)
     } finally {
       signal?.removeEventListener('abort', abort)
       this.#ended(request, member, type, failure, began, call)
@@ -365,11 +371,16 @@ export class Caller {
     this.#components.asked.failed++
     this.#concluded(request)
     traceFailure(this.#components.tracer, request, error)
-    return this.#explained(request, error, call?.transmitted ? call.started : false)
+    return this.#explained(request, error, call?.transmitted ? call.started : false, call)
   }
 
   /** Adds to a timeout or a lost link whether the handler had started. */
-  #explained(request: OutgoingRequest, error: unknown, started: boolean | undefined): unknown {
+  #explained(
+    request: OutgoingRequest,
+    error: unknown,
+    started: boolean | undefined,
+    call: OpenCall | undefined
+  ): unknown {
     if (hasCode(error, 'ERR_INTERRUPTED')) {
       // Callers see the same code whether the worker stops or dies.
       const message = `The node of agent "${request.template.name}" stopped before the reply.`
@@ -384,7 +395,7 @@ export class Caller {
     const { code, message, cause, details } = error
     if (code === 'ERR_LINK_CLOSED') return new MeshError(code, message, { cause, details: { ...details, started } })
     const expired = this.#components.clock.monotonic() + TIMER_SLACK_MS >= (request.deadline ?? Infinity)
-    return expired ? requestTimedOut(request, started) : error
+    return expired ? requestTimedOut(request, started, call?.report()) : error
   }
 
   /** `type` is undefined if a stream has already freed its slot. */
@@ -428,7 +439,11 @@ function outcomeOfTimeout({ target }: Member, call: OpenCall | undefined): CallO
 }
 
 /** The error of a request that timed out. `started` is undefined if the worker has reported nothing. */
-function requestTimedOut({ template, options, timeout }: OutgoingRequest, started: boolean | undefined): MeshError {
+function requestTimedOut(
+  { template, options, timeout }: OutgoingRequest,
+  started: boolean | undefined,
+  transfer: TransferReport | undefined
+): MeshError {
   const state =
     started === undefined
       ? 'The worker has not confirmed that the handler started.'
@@ -440,7 +455,7 @@ function requestTimedOut({ template, options, timeout }: OutgoingRequest, starte
     options.timeout === undefined
       ? 'Give the handler a larger "maxDuration", for which its callers then wait. Or pass a "timeout", or raise limits.requestTimeout.'
       : 'Pass a larger "timeout".'
-  return new MeshError('ERR_TIMEOUT', `${summary} ${state} ${remedy}`, {
-    details: { agent: template.name, timeout, started }
+  return new MeshError('ERR_TIMEOUT', [summary, transfer?.text, state, remedy].filter(Boolean).join(' '), {
+    details: { agent: template.name, timeout, started, ...transfer?.details }
   })
 }

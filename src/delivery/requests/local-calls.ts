@@ -15,8 +15,16 @@ export class LocalCalls {
 
   constructor(components: CallerComponents) {
     this.#components = components
-    const late = (call: LocalCall): void => call.cancel(new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
-    this.#deadlines = new TimerQueue(components.clock, late, true)
+    this.#deadlines = new TimerQueue(components.clock, (call) => this.#late(call), true)
+  }
+
+  #late(call: LocalCall): void {
+    const now = this.#components.clock.monotonic()
+    const left = call.timeout === undefined ? 0 : call.timeLeft(call.timeout, now)
+    if (left >= 1) {
+      call.at = now + left
+      this.#deadlines.add(call)
+    } else call.cancel(new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
   }
 
   stop(): void {
@@ -38,6 +46,7 @@ export class LocalCalls {
     if (source !== undefined)
       message.carry(isUnshared(source) ? lent(source, call) : copies(source, messageBuilder, call))
     call.streamed = source !== undefined
+    if (options.timeout === undefined) call.timeout = question.timeout
     if (peer === self) call.started = false
     this.#open.add(call)
     if (deadline !== undefined) this.#deadlines.add(call)

@@ -8,6 +8,7 @@ import type { Serve } from '../../messaging/calls/served-call.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import type { MessageOverrides } from '../../messaging/outgoing/message-builder.ts'
 import type { SentLog } from '../../messaging/outgoing/sent-log.ts'
+import type { TransferReport } from '../../messaging/transmission.ts'
 import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
 import type { Member } from '../../routing/core/target-group.ts'
@@ -102,6 +103,12 @@ export interface OpenCall {
   readonly transmitted: boolean
   /** Whether the handler has started. Undefined if that is unknown. */
   readonly started: boolean | undefined
+  /** How long it has waited for the network, in ms. */
+  readonly transferTime?: number
+  /** The ms that are left of a default `timeout`, if the network has held the call up. */
+  timeLeft(timeout: number, now: number): number
+  /** How far an unfinished transfer has come. */
+  report(): TransferReport | undefined
   cancel(reason: MeshError): void
 }
 

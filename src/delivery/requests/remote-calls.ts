@@ -37,10 +37,13 @@ export class RemoteCalls {
     const transport = source === undefined ? paths.transport(peer, lane) : forBulk
     const link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec)
     messageBuilder.fit(draft, link)
-    const bulkLink = transport === forBulk || options.internal ? undefined : this.#bulkLink(peer, template)
+    const streamed = source !== undefined
+    const answerLink = streamed ? undefined : this.#answerLink
+    const movable = transport !== forBulk && !options.internal
+    const elastic = options.timeout === undefined
     let call: ClientCall
     try {
-      call = requests.request(link, draft, asker, { deadline, stream, streamed: source !== undefined, bulkLink })
+      call = requests.request(link, draft, asker, { deadline, stream, streamed, elastic, answerLink, movable })
     } catch (error) {
       throw hasCode(error, 'ERR_QUEUE_FULL')
         ? new LinkFullError(error as Error, link, draft.size, senderOf(template.attributes))
@@ -51,10 +54,10 @@ export class RemoteCalls {
     return call
   }
 
-  /** Returns a function that opens the link for a large answer, on the transport that bulk data takes by then. */
-  #bulkLink(peer: string, { lane, securitySpec }: Template): () => StreamLink {
+  /** Opens the link for a large answer, on the transport that bulk data takes by then. */
+  readonly #answerLink = ({ peer, lane, security }: StreamLink): StreamLink => {
     const { links, paths } = this.#components
-    return () => links.to(peer, PROTOCOL, laneOfStream(lane), paths.transport(peer, 'bulk'), securitySpec)
+    return links.to(peer, PROTOCOL, laneOfStream(lane), paths.transport(peer, 'bulk'), security?.securitySpec, true)
   }
 
   /** Sends a streamed request body, with backpressure. */

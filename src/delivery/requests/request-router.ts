@@ -1,8 +1,9 @@
 /** Finds the worker for an attempt of a request, and lets the request wait until there is one. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { PROGRESS_INTERVAL_MS } from '../../../protocols/framing/constants.ts'
 import { senderOf } from '../../../protocols/point-to-point/messages.ts'
-import { aborted, withDeadline } from '../../base/deadline.ts'
+import { aborted, type ProgressBounds, withDeadline } from '../../base/deadline.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
@@ -159,15 +160,34 @@ export class RequestRouter {
     }
   }
 
-  #bounded<T>({ deadline, options }: OutgoingRequest, promise: Promise<T>): Promise<T> {
-    const { clock } = this.#components
-    const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
-    return withDeadline(promise, clock, { timeout, signal: options.signal })
+  #bounded<T>(request: OutgoingRequest, promise: Promise<T>): Promise<T> {
+    return this.#withinTimeout(request, (bounds) => withDeadline(promise, this.#components.clock, bounds))
+  }
+
+  /** A default timeout does not run while the requests ahead of this one wait for the network. */
+  #withinTimeout<T>(request: OutgoingRequest, wait: (bounds: ProgressBounds) => Promise<T>): Promise<T> {
+    const { clock, links, requests } = this.#components
+    const { deadline, options, template, error } = request
+    const { signal } = options
+    const began = clock.monotonic()
+    const timeout = deadline === undefined ? undefined : Math.max(0, deadline - began)
+    if (timeout === undefined || options.timeout !== undefined) return wait({ timeout, signal })
+    let latest = began
+    const movedAt = (): number => {
+      if (request.waitsFor === 'link') latest = Math.max(latest, (error as LinkFullError).link.progress.movedAt)
+      return (latest = requests.movedAt(links.all(), template.name, latest))
+    }
+    const waiting = wait({ timeout, signal, movedAt })
+    const ended = (): void => {
+      if (clock.monotonic() - began > PROGRESS_INTERVAL_MS) request.deadline = movedAt() + timeout
+    }
+    waiting.then(ended, () => {})
+    return waiting
   }
 
   async #resolve(request: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
     const { router, clock, resolver } = this.#components
-    const { template, options, deadline } = request
+    const { template, options } = request
     const { signal } = options
     if (signal?.aborted) throw aborted(signal)
     if (this.stopped) throw stoppedError()
@@ -178,8 +198,8 @@ export class RequestRouter {
     let member = router.choose(name, type, clock.monotonic(), route)
     while (member === undefined) {
       if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))
-      const timeout = deadline === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
-      await resolver.resolve(name, type, route, { timeout, signal, sender: senderOf(template.attributes) })
+      const sender = senderOf(template.attributes)
+      await this.#withinTimeout(request, (bounds) => resolver.resolve(name, type, route, { ...bounds, sender }))
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.

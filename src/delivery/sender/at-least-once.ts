@@ -54,7 +54,8 @@ export class AtLeastOnce implements AttemptRunnerOwner<PlainSend> {
     const send = new PlainSend(template, draft, overrides?.constraints, expires)
     this.runner.add(send)
     this.ready(send)
-    return withDeadline(send.receipt.promise, clock, overrides)
+    const late = overrides?.timeout === undefined ? undefined : send.stillTravelling.bind(send, overrides.timeout)
+    return withDeadline(send.receipt.promise, clock, overrides, late)
   }
 
   /** Withdraws an agent's unsettled messages with this id. Returns whether there were any. */

@@ -3,6 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { withDeadline } from '../../base/deadline.ts'
+import type { LinkProgress } from '../../links/progress.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { SettledReceipt } from '../../messaging/outgoing/receipt.ts'
@@ -23,6 +24,7 @@ import {
 const LOCAL_MESSAGES = 32_768
 
 interface Drainable {
+  readonly progress?: LinkProgress
   drained(): Promise<void>
 }
 
@@ -116,9 +118,12 @@ export class AtMostOnce {
    * a duplicate.
    */
   async #postDrained(link: Drainable, receipt: Receipt, overrides: SendOverrides | undefined): Promise<Receipt> {
-    await this.#awaitCapacity(link.drained(), overrides, this.#deadlines(overrides)).catch((error: MeshError) => {
-      if (!IGNORED_AFTER_WRITE.has(error.code)) throw error
-    })
+    const movedAt = (): number => link.progress?.stalledFrom ?? Number.NEGATIVE_INFINITY
+    await this.#awaitCapacity(link.drained(), overrides, this.#deadlines(overrides), movedAt).catch(
+      (error: MeshError) => {
+        if (!IGNORED_AFTER_WRITE.has(error.code)) throw error
+      }
+    )
     return receipt
   }
 
@@ -147,11 +152,12 @@ export class AtMostOnce {
     return { until: now + (overrides?.timeout ?? this.#components.limits.atMostOnceTimeout), expires: now + ttl }
   }
 
-  /** Waits until the caller's timeout or the message's expiry, whichever is first. */
+  /** Waits until the caller's timeout or the message's expiry, whichever is first. The default follows `movedAt`. */
   #awaitCapacity(
     wait: Promise<void>,
     overrides: SendOverrides | undefined,
-    { until, expires }: SendDeadlines
+    { until, expires }: SendDeadlines,
+    movedAt?: () => number
   ): Promise<void> {
     const late = (): MeshError =>
       expires <= until
@@ -161,7 +167,9 @@ export class AtMostOnce {
             'Timed out waiting for the receiver to accept more messages. The message was not sent.'
           )
     const timeout = Math.max(0, Math.min(until, expires) - this.#components.clock.monotonic())
-    return withDeadline(wait, this.#components.clock, { timeout, signal: overrides?.signal }, late)
+    const isDefault = overrides?.timeout === undefined && expires === Number.POSITIVE_INFINITY
+    const bounds = { timeout, signal: overrides?.signal, movedAt: isDefault ? movedAt : undefined }
+    return withDeadline(wait, this.#components.clock, bounds, late)
   }
 }
 

@@ -134,7 +134,8 @@ export class DeliveryService {
     const send = this.#factory.compose(template, data, overrides)
     const receipt = send.identity === undefined ? this.#dispatcher.sendReliably(send) : this.#idempotent.send(send)
     const { draft } = send
-    const late = template.group === undefined ? undefined : () => unplaced(draft!)
+    const late = (): MeshError | undefined =>
+      (template.group === undefined ? undefined : unplaced(draft!)) ?? send.stillTravelling(overrides?.timeout)
     return withDeadline(receipt, this.#components.clock, overrides, late)
   }
 

@@ -4,14 +4,17 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { encodeMove } from '../../../protocols/request-response/codec.ts'
 import { Kind, MOVE_TIMEOUT_MS } from '../../../protocols/request-response/constants.ts'
+import { afterStall } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { StreamLink } from '../../links/link.ts'
 
 /**
- * With this many bytes held for one peer, its other movable calls wait, as they do for a full link. Calls
- * of high priority have a limit of their own.
+ * With this many bytes held for one peer, further calls to the same handlers wait, as they do for a full link. The
+ * size of an answer is unknown until it is encoded, so calls to other handlers wait only at the second limit. Calls of
+ * high priority have limits of their own.
  */
 const MAX_HELD_BYTES = 16 * 2 ** 20
+const MAX_TOTAL_BYTES = 4 * MAX_HELD_BYTES
 
 type Priority = 'high' | 'normal'
 
@@ -19,6 +22,8 @@ type Priority = 'high' | 'normal'
 export interface MovingCall {
   readonly link: StreamLink
   readonly number: number
+  /** Identifies the handler. */
+  readonly operation: string
   move: CallMove | undefined
   /** Ends the call with an error, because a held frame could not be written. */
   failHeld(error: unknown): void
@@ -73,12 +78,15 @@ export class CallMoves {
   }
 
   /** Returns undefined if the link's calls may hold more. Otherwise, await the result and check again. */
-  whenRoom(link: StreamLink): Promise<void> | undefined {
+  whenRoom(link: StreamLink, call?: Pick<MovingCall, 'operation'>): Promise<void> | undefined {
     const moves = this.#peers.get(link.peer)
     if (moves === undefined) return undefined
     const priority = priorityOf(link)
     if (moves.bytes[priority] < MAX_HELD_BYTES) return undefined
-    return moves.byTicket.values().find((move) => move.priority === priority)!.ended.promise
+    const operation = moves.bytes[priority] < MAX_TOTAL_BYTES ? call?.operation : undefined
+    const blocks = (move: CallMove): boolean =>
+      move.priority === priority && (operation === undefined || move.call.operation === operation)
+    return moves.byTicket.values().find(blocks)?.ended.promise
   }
 
   /** Holds a frame of `bytes`. The first one asks the client to move the call. */
@@ -131,7 +139,9 @@ export class CallMoves {
     if (moves === undefined) this.#peers.set(peer, (moves = { byTicket: new Map(), bytes: { high: 0, normal: 0 } }))
     const move = new CallMove(call, ++this.#lastTicket)
     moves.byTicket.set(move.ticket, move)
-    move.timer = this.#clock.after(MOVE_TIMEOUT_MS, () => {
+    // The `move` frame may wait behind other answers.
+    const movedAt = (): number => call.link.progress.movedAt
+    move.timer = afterStall(this.#clock, MOVE_TIMEOUT_MS, movedAt, () => {
       this.#end(move)
       call.link.sendInOrder(Kind.cancel, encodeNumber(call.number))
       call.cancel(new MeshError('ERR_TIMEOUT', `The caller did not take the answer within ${MOVE_TIMEOUT_MS} ms.`))

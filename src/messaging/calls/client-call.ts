@@ -4,11 +4,14 @@ import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import type { Answered, WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import type { TraceContext } from '../../../protocols/envelope/message/message.ts'
 import { rootTrace } from '../../../protocols/envelope/message/message-trace.ts'
+import { PROGRESS_INTERVAL_MS } from '../../../protocols/framing/constants.ts'
 import type { Due } from '../../base/core/collections/deadline-heap.ts'
 import type { HasId } from '../../base/core/collections/id-table.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { StreamLink } from '../../links/link.ts'
+import type { Transfer } from '../../links/progress.ts'
 import type { Draft } from '../outgoing/message-builder.ts'
+import { reportOn, type TransferReport } from '../transmission.ts'
 import type { PartReader } from './part-reader.ts'
 import type { PartWindow } from './part-window.ts'
 
@@ -24,13 +27,27 @@ export interface CallOwner {
   cancel(call: ClientCall, reason: unknown): void
 }
 
+/** Opens the link for a large answer to a request that went over `link`. */
+export type AnswerLink = (link: StreamLink) => StreamLink
+
 /** Also supplies the reply's correlation id and trace. */
 export class ClientCall implements Due, HasId, Answered {
   /** Both change if the call moves to another link. */
   number: number
   link: StreamLink
   /** Opens the link for a large answer. Set until the call has moved, if it may. */
-  bulkLink: (() => StreamLink) | undefined
+  answerLink: AnswerLink | undefined
+  /** The end of what was last sent on `link`, and the bytes of the request so far. Not for datagrams. */
+  transfer: Transfer | undefined
+  bytes = 0
+  /** When the request or its latest part was queued, in monotonic ms. */
+  sentAt = 0
+  /** Set for a default timeout, which does not run while the call waits for the network. */
+  timeout: number | undefined
+  /** Whether the server has announced a large answer. */
+  hasMoved = false
+  /** The bytes of the answer's complete parts. */
+  receivedBytes = 0
   at: number
   slot = -1
   settled = false
@@ -70,6 +87,39 @@ export class ClientCall implements Due, HasId, Answered {
   /** False only if the request has certainly not left this node. */
   get transmitted(): boolean {
     return this.link.attached
+  }
+
+  get target(): string | undefined {
+    return this.#draft.attributes.routing?.target
+  }
+
+  /** How long the request has waited for the network, in ms. */
+  get transferTime(): number {
+    return this.transfer === undefined ? 0 : Math.max(0, this.link.progress.travelledUntil(this.transfer) - this.sentAt)
+  }
+
+  /**
+   * The ms that are left of a default timeout. An answer may also wait at the server for room on another link. That
+   * counts only if the server will end the call itself, so that other transfers cannot prolong it forever.
+   */
+  timeLeft(timeout: number): number {
+    const { link, transfer } = this
+    if (transfer === undefined) return 0
+    let left = link.progress.timeLeft(transfer, this.sentAt, timeout)
+    if (!this.hasMoved && (this.timeout === undefined || !link.progress.isReported)) return left
+    for (const { progress } of link.siblings()) {
+      left = Math.max(left, progress.movedAt + timeout - link.now(), progress.isReceiving ? PROGRESS_INTERVAL_MS : 0)
+    }
+    return left
+  }
+
+  report(): TransferReport | undefined {
+    const { link, transfer, bytes } = this
+    if (transfer === undefined) return undefined
+    const sending = reportOn({ link, transfer, bytes })
+    const receivedBytes = this.receivedBytes + link.held
+    if (sending !== undefined || (receivedBytes === 0 && !this.hasMoved)) return sending
+    return { text: `So far ${receivedBytes} bytes of an answer had arrived.`, details: { receivedBytes } }
   }
 
   cancel(reason: unknown): void {

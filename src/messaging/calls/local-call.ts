@@ -9,10 +9,11 @@ import { withAdvice } from '../../../protocols/jobs/retry-advice.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
 import type { LocalBus } from '../local-bus.ts'
 import { Draft, type MessageBuilder } from '../outgoing/message-builder.ts'
+import type { TransferReport } from '../transmission.ts'
 import type { Requester } from './client-call.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
-import { AbortableCall, type ServedCall } from './served-call.ts'
+import { AbortableCall, type GatewayTransfer, type ServedCall } from './served-call.ts'
 
 /** The assumed size of a local stream part, which is never encoded. */
 const PART_BYTES = 1024
@@ -23,6 +24,9 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
   readonly bytes = 256
   setIndex = -1
   streamed = false
+  transfer: GatewayTransfer | undefined
+  /** Set for a default timeout, which does not run while `transfer` advances. */
+  timeout: number | undefined
   /** Undefined for a host outside the mesh, which reports nothing. */
   started: boolean | undefined
   /** Called on any completion. Set by the writer of a streamed request body. */
@@ -67,6 +71,14 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
 
   get transmitted(): boolean {
     return true
+  }
+
+  timeLeft(timeout: number, now: number): number {
+    return this.transfer === undefined ? 0 : this.transfer.movedAt + timeout - now
+  }
+
+  report(): TransferReport | undefined {
+    return this.transfer && { text: this.transfer.describe() }
   }
 
   get returnable(): boolean {

@@ -1,7 +1,8 @@
+import { afterStall } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { StreamLink } from '../../links/link.ts'
 
-/** Covers three round trips on any terrestrial path, and leaves most of a request's default timeout. */
+/** Covers two round trips on a busy path, and starts again once the stream is open and only its hello is missing. */
 const OPEN_TIMEOUT_MS = 2_000
 
 /** Waits a limited time for links to open. Once that time has passed for a link, later callers do not wait for it. */
@@ -21,10 +22,15 @@ export class OpeningLinks {
     if (link.greeted || link.closed || isUrgent || this.#overdue.has(link)) callback(link.greeted && !link.closed)
     else if (waiting !== undefined) waiting.callbacks.push(callback)
     else {
-      const timer = this.#clock.after(OPEN_TIMEOUT_MS, () => {
-        this.#overdue.add(link)
-        this.changed(link)
-      })
+      const timer = afterStall(
+        this.#clock,
+        OPEN_TIMEOUT_MS,
+        () => link.progress.stalledFrom,
+        () => {
+          this.#overdue.add(link)
+          this.changed(link)
+        }
+      )
       this.#waiting.set(link, { callbacks: [callback], timer })
     }
   }

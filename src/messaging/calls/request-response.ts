@@ -35,7 +35,7 @@ import type { StreamLink } from '../../links/link.ts'
 import type { Link, LinkHandler } from '../../links/types.ts'
 import type { Draft, MessageBuilder } from '../outgoing/message-builder.ts'
 import { CallMoves } from './call-moves.ts'
-import { ClientCall, type Requester, timeLeft } from './client-call.ts'
+import { type AnswerLink, ClientCall, type Requester, timeLeft } from './client-call.ts'
 import { OpeningLinks } from './opening-links.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
@@ -64,8 +64,12 @@ export interface RequestOptions {
   stream: boolean
   /** The request's data follows as parts. */
   streamed: boolean
-  /** Opens a better link for a large answer. Not for a streamed request. */
-  bulkLink?: (() => StreamLink) | undefined
+  /** The deadline comes from a default timeout. */
+  elastic: boolean
+  /** Not for a streamed request. */
+  answerLink: AnswerLink | undefined
+  /** That link has a better transport, so every large answer should move. */
+  movable: boolean
 }
 
 export class RequestResponse implements LinkHandler {
@@ -104,23 +108,30 @@ export class RequestResponse implements LinkHandler {
   /** A single reply goes to `asker`, and a stream to the call's `reader`. */
   request(link: StreamLink, message: Draft, asker: Requester, options: RequestOptions): ClientCall {
     const calls = this.#callsOf(link)
-    const { deadline, bulkLink } = options
+    const { deadline, answerLink } = options
+    const timeout = timeLeft(deadline, this.#clock)
+    const elastic = options.elastic && timeout > 0
     const bound = link.encoder.measure(message) + 3 * MAX_VARINT
     let at = link.begin(Kind.request | COUNTED, bound)
     const id = calls.next++
     at = writeVarint(link.buffer, at, id)
-    at = writeVarint(link.buffer, at, timeLeft(deadline, this.#clock))
+    at = writeVarint(link.buffer, at, timeout)
     link.buffer[at++] =
       (options.stream ? RequestFlag.stream : 0) |
       (options.streamed ? RequestFlag.streamed : 0) |
-      (bulkLink === undefined ? 0 : RequestFlag.movable)
+      (elastic ? RequestFlag.elastic : 0) |
+      (answerLink === undefined ? 0 : options.movable ? RequestFlag.movable : RequestFlag.separable)
     link.end(link.encoder.write(link.buffer, at, message), true)
     if (calls.client.size === EARLY_FLUSH_MESSAGES - 1) link.flush()
     // The write may have closed the link, and the call would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
 
     const call = new ClientCall(this, link, id, message, deadline ?? Number.POSITIVE_INFINITY, asker)
-    call.bulkLink = bulkLink
+    call.answerLink = answerLink
+    call.transfer = link.progress.mark()
+    call.bytes = message.data.length
+    call.sentAt = elastic ? deadline! - timeout : this.#clock.monotonic()
+    if (elastic) call.timeout = timeout
     if (options.stream) call.reader = this.#reader(call, () => this.cancel(call, cancelled()))
     if (options.streamed) call.window = new PartWindow()
     calls.client.add(call)
@@ -136,6 +147,9 @@ export class RequestResponse implements LinkHandler {
   /** Sends one part of a streamed request body. */
   part(call: ClientCall, message: Outgoing): void {
     call.window!.spend(writeMessage(call.link, Kind.part, call.number, message))
+    call.transfer = call.link.progress.mark()
+    call.bytes += message.data.length
+    if (call.reader === undefined) call.sentAt = this.#clock.monotonic()
   }
 
   /** Ends a streamed request body. */
@@ -148,6 +162,17 @@ export class RequestResponse implements LinkHandler {
     if (!this.#settle(call)) return
     if (!call.link.closed) call.link.sendInOrder(Kind.cancel, encodeNumber(call.number))
     call.reject(reason)
+  }
+
+  /** When a link last advanced a backlog while it carried a request to the agent, but at least `since`. */
+  movedAt(links: Iterable<StreamLink>, agent: string, since: number): number {
+    let at = since
+    for (const { handler, progress, state } of links) {
+      if (handler !== this || progress.movedAt <= at) continue
+      const calls = (state as Calls | undefined)?.client.values()
+      if (calls?.some((call) => call.reader === undefined && call.target === agent)) at = progress.movedAt
+    }
+    return at
   }
 
   stop(): void {
@@ -176,7 +201,7 @@ export class RequestResponse implements LinkHandler {
       case Kind.end: {
         const id = decodeNumber(body)
         if (outbound) this.#end(calls, id, undefined)
-        else calls.server.get(id)?.reader?.end()
+        else calls.server.get(id)?.bodyEnded()
         break
       }
       case Kind.cancel: {
@@ -186,6 +211,9 @@ export class RequestResponse implements LinkHandler {
         calls.server.get(id)?.cancel(cancelled())
         break
       }
+      case Kind.expired:
+        this.#end(calls, decodeNumber(body), noReply())
+        break
       case Kind.move:
         this.#move(calls, decodeMove(this.#cursor.open(body)))
         break
@@ -263,7 +291,9 @@ export class RequestResponse implements LinkHandler {
     if ((flags & RequestFlag.streamed) !== 0) {
       call.reader = this.#reader(call, () => {})
       message.carry(values(call.reader))
-    } else if ((flags & RequestFlag.movable) !== 0) call.moves = this.#moves
+    } else if ((flags & (RequestFlag.movable | RequestFlag.separable)) !== 0) call.moves = this.#moves
+    call.isMovable = (flags & RequestFlag.movable) !== 0
+    if ((flags & RequestFlag.elastic) !== 0 && timeout > 0) call.timeout = timeout
     calls.server.add(call)
     this.#serve(call)
     if (call.finished) return isSpent
@@ -330,7 +360,10 @@ export class RequestResponse implements LinkHandler {
     link.consumed(body.length)
     const call = link.direction === 'outbound' ? calls.client.get(id) : calls.server.get(id)
     if (call?.reader === undefined) return true
-    if (call instanceof ClientCall) message.answers(call)
+    if (call instanceof ClientCall) {
+      message.answers(call)
+      call.receivedBytes += body.length
+    } else call.renewedAt = link.heardAt
     const isSpent = message.decodeFrame(this.#budget)
     const { refusal } = message
     if (refusal === undefined) call.reader.push(message, body.length)
@@ -343,17 +376,20 @@ export class RequestResponse implements LinkHandler {
   #move(calls: Calls, { call: id, ticket }: Move): void {
     const call = calls.client.get(id)
     if (call === undefined) return
-    const { bulkLink } = call
-    if (bulkLink === undefined) throw new MeshError('ERR_PROTOCOL', `The peer moved call ${id}, which is not movable.`)
-    call.bulkLink = undefined
-    call.started = true
+    const { answerLink } = call
+    if (answerLink === undefined)
+      throw new MeshError('ERR_PROTOCOL', `The peer moved call ${id}, which is not movable.`)
+    call.answerLink = undefined
+    call.started = call.hasMoved = true
+    call.sentAt = this.#clock.monotonic()
     let link = call.link
     try {
-      link = bulkLink()
+      link = answerLink(call.link)
     } catch {
       // The node is stopping.
     }
-    this.#opening.wait(link, call.at, (open) => this.#resume(call, open ? link : call.link, ticket))
+    const deadline = call.timeout === undefined ? call.at : call.sentAt + call.timeout
+    this.#opening.wait(link, deadline, (open) => this.#resume(call, open ? link : call.link, ticket))
   }
 
   #resume(call: ClientCall, link: StreamLink, ticket: number): void {
@@ -366,6 +402,8 @@ export class RequestResponse implements LinkHandler {
     to.client.add(call)
     const { parts, bytes } = call.reader?.granted ?? { parts: 0, bytes: 0 }
     link.send(Kind.resume, encodeResume({ call: call.number, ticket, parts, bytes }), false)
+    call.transfer = link.progress.mark()
+    call.sentAt = this.#clock.monotonic()
   }
 
   #end(calls: Calls, id: number, error: MeshError | undefined): void {
@@ -405,9 +443,12 @@ export class RequestResponse implements LinkHandler {
   }
 
   #late(call: ClientCall | ServedRemoteCall): void {
-    if (call instanceof ServedRemoteCall)
-      call.cancel(new MeshError('ERR_TIMEOUT', 'the deadline of the call has passed'))
-    else this.cancel(call, new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
+    const left = call.timeout === undefined ? 0 : call.timeLeft(call.timeout)
+    if (left >= 1) {
+      call.at = this.#clock.monotonic() + left
+      this.#timerQueue.add(call)
+    } else if (call instanceof ServedRemoteCall) call.expire()
+    else this.cancel(call, noReply())
   }
 }
 
@@ -434,6 +475,10 @@ function checkNewCall({ server }: Calls, id: number): void {
 
 function answerLost({ peer }: StreamLink): MeshError {
   return new MeshError('ERR_LINK_CLOSED', `The answer from ${peer} was lost while it moved to another link.`)
+}
+
+function noReply(): MeshError {
+  return new MeshError('ERR_TIMEOUT', 'no reply within the timeout')
 }
 
 function cancelled(): MeshError {

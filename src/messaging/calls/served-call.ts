@@ -33,11 +33,19 @@ export interface ServedCall {
   readonly returnable?: boolean
   /** In a queue, the request would hold link credit that the client needs for its other requests. */
   readonly blocksLink?: boolean
+  /** How long the request took to arrive, in ms. */
+  readonly arrivalTime?: number
+  /** Whether the client is reading answers as fast as a slow network carries them. */
+  readonly awaitsNetwork?: boolean
+  /** Set by a gateway that carries the call over a connection of its own. */
+  transfer?: GatewayTransfer | undefined
   /** Set for a replicated job. Its handler may both yield parts and return a value. */
   readonly job?: JobOutput | undefined
   readonly control?: JobControl | undefined
   /** The handler is about to start. */
   start?(): void
+  /** Set by a queue. Tells whether its slots hold answers that wait for the network, which stops a default timeout. */
+  isHeldUp?: (() => boolean) | undefined
   /** Returns the sender's credit when the call leaves the queue or is rejected. */
   release(): void
   /**
@@ -54,6 +62,13 @@ export interface ServedCall {
   abort(reason: MeshError, advice?: RetryAdvice): void
   /** Ends the call with `answer` because the node stops, if the client understands that. `reason` aborts the signal. */
   interrupt?(answer: MeshError, reason: MeshError): void
+}
+
+export interface GatewayTransfer {
+  /** When its bytes last advanced, in monotonic ms. */
+  readonly movedAt: number
+  /** A sentence for a timeout error. */
+  describe(): string
 }
 
 /** What the calls of all transports share: the deadline, and the signal that tells the handler of an early end. */

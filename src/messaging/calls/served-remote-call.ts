@@ -4,8 +4,8 @@ import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { supportsErrorDetails, toAnswerShape } from '../../../protocols/error-details.ts'
 import type { RetryAdvice } from '../../../protocols/errors.ts'
-import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
-import { COUNTED } from '../../../protocols/framing/constants.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { COUNTED, PROGRESS_BYTES, PROGRESS_INTERVAL_MS } from '../../../protocols/framing/constants.ts'
 import { supportsInterruptions } from '../../../protocols/jobs/outcomes.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { supportsRetryAdvice, withAdvice } from '../../../protocols/jobs/retry-advice.ts'
@@ -21,6 +21,9 @@ import type { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import { AbortableCall, type ServedCall } from './served-call.ts'
 
+/** An answer moves if other calls would wait for it longer than this. */
+const MAX_DELAY_MS = 60
+
 /** The server's state for a request received over a link, until it is answered. */
 export class ServedRemoteCall extends AbortableCall implements ServedCall, MovingCall, HasId {
   /** Both change if the call moves to another link. */
@@ -28,6 +31,13 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   link: StreamLink
   /** Set until the call has moved, if it may. */
   moves: CallMoves | undefined
+  /** Whether every large answer moves, and not only one that would delay other calls. */
+  isMovable = false
+  /** Set for an elastic timeout, in ms. It starts again at the monotonic time `renewedAt`. */
+  timeout: number | undefined
+  renewedAt = Number.NEGATIVE_INFINITY
+  isHeldUp: (() => boolean) | undefined
+  readonly arrivalTime: number
   /** Set while frames are held for a move. */
   move: CallMove | undefined
   readonly stream: boolean
@@ -41,6 +51,10 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   #window: PartWindow | undefined
   /** The data of the answer so far, counted while the call may move. */
   #answerBytes = 0
+  /** When that count began. It starts again after each interval unless the call `isMovable`. */
+  #countedFrom = Number.NEGATIVE_INFINITY
+  #hasBody = false
+  #hasAnswer = false
   #holdsCredit = true
   #started = false
   #reported = false
@@ -60,12 +74,17 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
     this.number = number
     this.stream = stream
     this.bytes = bytes
+    this.arrivalTime = link.progress.frameTime(bytes)
     this.#messageBuilder = messageBuilder
     this.#settled = settled
   }
 
   get peer(): string {
     return this.link.peer
+  }
+
+  get operation(): string {
+    return `${this.target}\0${this.message.type}`
   }
 
   get window(): PartWindow {
@@ -84,8 +103,31 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
     return this.link.lowOnCredit
   }
 
+  get awaitsNetwork(): boolean {
+    return this.link.siblings().some(({ progress }) => progress.isSending)
+  }
+
+  bodyEnded(): void {
+    this.#hasBody = true
+    this.reader?.end()
+  }
+
+  /** The ms that are left of an elastic timeout. The guard against slow readers bounds the wait of an answer. */
+  timeLeft(timeout: number): number {
+    const now = this.link.now()
+    const awaitsBody = this.streamed && !this.#hasBody && this.link.progress.isReceiving
+    if (this.#hasAnswer || awaitsBody || (!this.#started && this.isHeldUp?.())) this.renewedAt = now
+    return this.renewedAt + timeout - now
+  }
+
+  expire(): void {
+    if (this.timeout !== undefined) this.link.send(Kind.expired, encodeNumber(this.number), false)
+    this.cancel(new MeshError('ERR_TIMEOUT', 'the deadline of the call has passed'))
+  }
+
   start(): void {
     this.#started = true
+    if (this.renewedAt > Number.NEGATIVE_INFINITY) this.renewedAt = this.link.now()
     if (!this.#reported) return
     this.link.send(Kind.started, encodeNumber(this.number), false)
     this.link.flush()
@@ -115,9 +157,27 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   }
 
   #send(kind: number, message: Outgoing): void {
-    if (this.moves !== undefined && (this.#answerBytes += message.data.length) > MOVE_ABOVE_BYTES)
-      this.#hold(kind, message)
+    if (this.moves !== undefined && this.#mustMove(message.data.length)) this.#hold(kind, message)
     else this.#write(kind, message)
+  }
+
+  /** A stream of tokens stays however long it gets, because it would wait behind large answers after a move. */
+  #mustMove(bytes: number): boolean {
+    this.#answerBytes += bytes
+    if (this.move !== undefined) return true
+    if (this.#answerBytes <= PROGRESS_BYTES) return false
+    if (this.isMovable) return this.#answerBytes > MOVE_ABOVE_BYTES
+    const { link } = this
+    const now = link.now()
+    if (now - this.#countedFrom > PROGRESS_INTERVAL_MS) {
+      this.#countedFrom = now
+      this.#answerBytes = bytes
+      if (bytes <= PROGRESS_BYTES) return false
+    }
+    const backlog = Math.max(this.#answerBytes, link.queued + bytes)
+    if (backlog <= MOVE_ABOVE_BYTES && !link.progress.isSending) return false
+    const isPrompt = ({ progress }: StreamLink): boolean => backlog <= progress.sendRate * MAX_DELAY_MS
+    return !isPrompt(link) && !link.siblings().some(isPrompt)
   }
 
   #write(kind: number, message: Outgoing): void {
@@ -145,7 +205,8 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
 
   whenWritable(): Promise<void> | undefined {
     if (this.finished) return undefined
-    return this.move?.ended.promise ?? this.moves?.whenRoom(this.link) ?? whenWritable(this.#window, this.link)
+    this.#hasAnswer = !this.stream
+    return this.move?.ended.promise ?? this.moves?.whenRoom(this.link, this) ?? whenWritable(this.#window, this.link)
   }
 
   end(): void {

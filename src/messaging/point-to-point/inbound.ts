@@ -139,6 +139,8 @@ export interface Inbound {
   readonly timeout: number | undefined
   /** Its approximate size in memory. */
   readonly bytes: number
+  /** How long the message took to arrive, in ms. */
+  readonly arrivalTime?: number
   /** Whether the sender limits the number of such messages, by credit or by keeping them itself. */
   readonly bounded: boolean
   /** The sender wanted the outcome but can no longer receive it. */

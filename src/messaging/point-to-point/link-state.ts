@@ -4,9 +4,10 @@ import type { MeshError } from '../../../protocols/errors.ts'
 import type { RunState } from '../../../protocols/jobs/messages.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { Kind } from '../../../protocols/point-to-point/constants.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { FlushScheduler } from '../../links/flow/flush-scheduler.ts'
 import type { StreamLink } from '../../links/link.ts'
-import type { Transfer } from '../../links/progress.ts'
+import type { Transmission } from '../transmission.ts'
 import { AckBatch } from './ack-batch.ts'
 import { SentWindow } from './sent-window.ts'
 
@@ -16,11 +17,17 @@ export const HOLD_INTERVAL_MS = 1_000
 /** Handler starts of first attempts that are reported per `hold` interval. Each report costs a write. */
 export const START_REPORTS = 32
 
+const MAX_OVERDUE = 256
+
 /** Callbacks and state of a transmission that awaits acknowledgement. */
 export interface Tracked {
   /** The attempt fails after this many ms without an acknowledgement or `hold` frame. */
   readonly timeout: number
+  /** Set once it is queued on a link. */
+  transmission?: Transmission | undefined
   acknowledged(): void
+  /** The acknowledgement has arrived after the attempt timed out. */
+  acknowledgedLate?(): void
   /** The receiver reported a duplicate. Only for messages with a sequence number. */
   recognised(): void
   failed(error: unknown, delay: number | undefined): void
@@ -35,15 +42,16 @@ export interface Tracked {
   lost?(error: unknown, run: RunState, silent: boolean): void
 }
 
-export interface Sent {
+export interface Sent extends Transmission {
   entry: Tracked
   /** When it was queued, in monotonic ms. */
   at: number
-  transfer: Transfer
 }
 
 export class LinkState {
   readonly sent = new SentWindow<Sent>()
+  /** The latest messages that timed out, by number. */
+  overdue: BoundedMap<number, Tracked> | undefined
   /** Everything up to `heldUpTo` was in the receiver's queue at `heldAt`. */
   heldUpTo = -1
   heldAt = 0
@@ -72,8 +80,17 @@ export class LinkState {
   /** Fails a message that has had no answer. `busy` says that another message of the link was running. */
   lose(sequence: number, error: MeshError, silent: boolean, busy: boolean): void {
     const entry = this.sent.settle(sequence)?.entry
+    if (entry !== undefined && !this.#link.closed) (this.overdue ??= new BoundedMap(MAX_OVERDUE)).set(sequence, entry)
     if (entry?.lost === undefined) entry?.failed(error, undefined)
     else entry.lost(error, this.#runOf(sequence, busy), silent)
+  }
+
+  /** Removes and returns the overdue messages in an inclusive range. */
+  takeOverdue(first: number, last: number): Tracked[] {
+    const taken = [...(this.overdue ?? [])].filter(([sequence]) => sequence >= first && sequence <= last)
+    for (const [sequence] of taken) this.overdue!.delete(sequence)
+    if (this.overdue?.size === 0) this.overdue = undefined
+    return taken.map(([, entry]) => entry)
   }
 
   /** What is known about a message whose start was not reported. */

@@ -97,7 +97,7 @@ export class PointToPoint implements LinkHandler {
     at = writeVarint(link.buffer, at, attempt)
     if (position !== undefined) at = writeProducerSequence(link.buffer, at, position)
     const writable = link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, state, entry)
+    this.#follow(link, state, entry, message.data.length)
     return writable
   }
 
@@ -122,11 +122,13 @@ export class PointToPoint implements LinkHandler {
     if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
-  #follow(link: StreamLink, state: LinkState, entry: Tracked): void {
+  #follow(link: StreamLink, state: LinkState, entry: Tracked, bytes: number): void {
     if (state.sent.size === EARLY_FLUSH_MESSAGES - 1) link.flush()
     // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
-    state.sent.push({ entry, at: this.#options.iteration.monotonic, transfer: link.progress.mark() })
+    const sent = { entry, at: this.#options.iteration.monotonic, link, transfer: link.progress.mark(), bytes }
+    entry.transmission = sent
+    state.sent.push(sent)
     this.#deadlines.awaited()
   }
 
@@ -161,6 +163,7 @@ export class PointToPoint implements LinkHandler {
         break
       case Kind.nak: {
         const { sequence, error, delay } = decodeNak(body)
+        this.#stateOf(link).overdue?.delete(sequence)
         this.#stateOf(link).sent.settle(sequence)?.entry.failed(new RemoteError(error), delay)
         break
       }
@@ -273,9 +276,14 @@ export class PointToPoint implements LinkHandler {
   }
 
   #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {
-    const { sent } = this.#stateOf(link)
+    const state = this.#stateOf(link)
+    const { sent } = state
     if (sent.size > 1) this.#options.iteration.cacheTime()
-    decodeAck(body, sent.next, (first, last) => sent.settleAll(first, last, how))
+    decodeAck(body, sent.next, (first, last) => {
+      sent.settleAll(first, last, how)
+      if (state.overdue === undefined) return
+      for (const entry of state.takeOverdue(first, last)) if (how === acknowledged) entry.acknowledgedLate?.()
+    })
   }
 
   #stateOf(link: StreamLink): LinkState {

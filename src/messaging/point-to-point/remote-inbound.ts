@@ -26,6 +26,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   readonly message: WireMessage
   readonly attempt: number
   readonly bytes: number
+  readonly arrivalTime: number
   readonly suspect: boolean
   readonly position: ProducerSequence | undefined
   /** Set if the message passes through causal ordering. */
@@ -54,6 +55,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     this.#sequence = sequence
     this.attempt = attempt
     this.bytes = bytes
+    this.arrivalTime = link.progress.frameTime(bytes)
     this.position = position
     this.suspect = linkState?.suspect === sequence
   }

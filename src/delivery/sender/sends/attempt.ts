@@ -5,7 +5,9 @@ import type { RunState } from '../../../../protocols/jobs/messages.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import type { SendPath } from '../../../messaging/outgoing/receipt.ts'
 import type { Tracked } from '../../../messaging/point-to-point/link-state.ts'
+import type { Transmission } from '../../../messaging/transmission.ts'
 import type { Member } from '../../../routing/core/target-group.ts'
+import type { OutboxEntry } from '../../core/outbox.ts'
 
 /** Receives the reports and the result of an attempt. */
 export interface AttemptListener<S extends Attempted> {
@@ -19,6 +21,7 @@ export interface AttemptListener<S extends Attempted> {
 interface Attempted {
   readonly template: Template
   readonly cancelled: boolean
+  readonly state: OutboxEntry['state']
 }
 
 export class Attempt<S extends Attempted> implements Tracked {
@@ -37,6 +40,7 @@ export class Attempt<S extends Attempted> implements Tracked {
   /** It counts towards the sender's concurrency limit. */
   isLimited = true
   way: SendPath
+  transmission: Transmission | undefined
   readonly #listener: AttemptListener<S>
 
   constructor(
@@ -82,6 +86,11 @@ export class Attempt<S extends Attempted> implements Tracked {
 
   acknowledged(): void {
     this.#listener.acknowledged(this, false)
+  }
+
+  /** Saves the retry, unless that has begun. Its own result then settles the message. */
+  acknowledgedLate(): void {
+    if (this.send.state === 'delayed') this.acknowledged()
   }
 
   recognised(): void {

@@ -1,10 +1,12 @@
 /** The sender's state for an acknowledged message. */
 
+import { MeshError } from '../../../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../../../base/core/collections/intrusive-set.ts'
 import type { Clock } from '../../../base/ports.ts'
 import type { Mark } from '../../../causality/core/destination.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import type { Draft } from '../../../messaging/outgoing/message-builder.ts'
+import { reportOn } from '../../../messaging/transmission.ts'
 import type { RefusedHosts } from '../../../routing/core/refused-hosts.ts'
 import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Member } from '../../../routing/core/target-group.ts'
@@ -117,6 +119,16 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   /** A node that may have handled it and would recognise a copy. */
   get formerPeer(): string | undefined {
     return undefined
+  }
+
+  /** The error for a caller whose timeout has passed while the message travels. */
+  stillTravelling(timeout: number | undefined): MeshError | undefined {
+    const transmission = this.attempt?.transmission
+    const report = transmission && reportOn(transmission)
+    if (report === undefined) return undefined
+    const summary = `The message to "${this.template.name}" was not delivered within ${timeout} ms.`
+    const message = `${summary} ${report.text} It is still being sent. Omit "timeout" to wait for it.`
+    return new MeshError('ERR_TIMEOUT', message, { details: { timeout, ...report.details } })
   }
 
   /** The setbacks, created at first use. */
