@@ -57,6 +57,10 @@ export class SimulatedBroadcast implements Broadcast {
     return [...(this.#known.get(channel) ?? [])]
   }
 
+  backlog(peer: string): number {
+    return this.#host.connectionTo(peer)?.unsent(this.#host, this.#stream) ?? 0
+  }
+
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
     if (!this.#host.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
     this.#spread({ channel, bytes, heard: new Set([this.#host.peer]) }, 0)
@@ -75,9 +79,10 @@ export class SimulatedBroadcast implements Broadcast {
         if (medium.isCut(from, to)) continue
         heard.add(peer)
         if (medium.loses(from, to)) medium.trace.add(time, from, to, 'lost', channel, bytes)
-        else if (medium.rate(from, to) < Number.POSITIVE_INFINITY)
-          medium.time.at(time, () => bearer.#transfer(receiver, message, hops))
-        else {
+        else if (medium.rate(from, to) < Number.POSITIVE_INFINITY) {
+          if (bearer === this) this.#transfer(receiver, message, hops)
+          else medium.time.at(time, () => bearer.#transfer(receiver, message, hops))
+        } else {
           const arrival = time + medium.latency(from, to)
           receiver.#receiveAt(arrival, from, message, hops)
           bearers.push({ bearer: receiver, time: arrival, hops: hops + 1 })

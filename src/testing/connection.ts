@@ -195,6 +195,11 @@ export class SimulatedConnection {
     })
   }
 
+  /** The stream's bytes that wait for bandwidth. */
+  unsent(from: Endpoint, stream: Stream): number {
+    return this.#near(from).multiplexer.unsent(stream)
+  }
+
   /** Closes gracefully. The other side sees the close after all data sent before it. */
   hangUp(host: Endpoint): void {
     this.#over = true

@@ -50,10 +50,13 @@ export class Multiplexer {
     this.#transmit()
   }
 
+  unsent(stream: Stream): number {
+    return this.#backlogs.get(stream)?.bytes ?? 0
+  }
+
   /** Whether the stream has more unsent bytes than its next turn takes. */
   isBacklogged(stream: Stream): boolean {
-    const backlog = this.#backlogs.get(stream)
-    return backlog !== undefined && backlog.bytes > this.#turnBytes()
+    return this.unsent(stream) > this.#turnBytes()
   }
 
   /** Drops the stream's unsent writes. */

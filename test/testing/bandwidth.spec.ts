@@ -93,7 +93,10 @@ describe('a simulated connection with limited bandwidth', () => {
     }
     await time.advance(0)
     await places[0]!.network.broadcast.publish('news', new Uint8Array(50_000))
+    const backlog = () => places[0]!.network.broadcast.backlog?.(places[1]!.network.host.peer)
+    assert.equal(backlog(), 50_000 - 4_096)
     await time.advance(5_000)
+    assert.equal(backlog(), 0)
     assert.deepEqual(arrivals, [
       [500, 50_000, 1],
       [1_000, 50_000, 2]
