@@ -9,6 +9,7 @@
  *   npm run bench -- --only one-way/tls        one baseline of one case; "one-way/" is that case with all of them
  *   npm run bench -- --only release            the working tree against the latest release, or the commit BENCH_BASE
  *   npm run bench -- --only mesh-250 --runs 1  250 nodes in ten processes; the mesh-* cases run only when named
+ *   npm run bench -- --only link-              slow, lossy and long links against plain TCP and NATS; needs root
  *   npm run bench -- --only NAME --alone       measures the mesh without its baselines
  *   npm run bench -- --only NAME --profile DIR writes a CPU profile of each process of a two-process, job or Raft case
  *   npm run bench -- --runs 3                  another number of runs
@@ -16,6 +17,7 @@
  *   npm run bench -- --write-docs              measures those cases, and rewrites the page, its chart and the README
  *   npm run bench -- --write-docs --resume     continues an interrupted run, without repeating a case
  *   npm run bench -- --render                  rewrites the documents from those results without measuring
+ *   npm run bench -- --write-tables link       measures and rewrites only the tables whose names start with this
  *   npm run bench -- --minutes 13              starts no case after this time
  *   npm run bench -- --json                    one JSON object per line
  *   npm run bench -- --short                   a smoke test of each kind of case; its figures mean nothing
@@ -34,8 +36,8 @@ import { folderText } from './harness/folder.ts'
 import { installPeerClients } from './harness/peer-clients.ts'
 import { enableProfiles } from './harness/profile.ts'
 import { table } from './harness/table.ts'
-import { writeDocuments } from './report/documents.ts'
-import { tabledCases } from './report/page.ts'
+import { writeDocuments, writeSeparateTables } from './report/documents.ts'
+import { separateTables, tabledCases } from './report/page.ts'
 import { newResults, RESULTS_FILE, type Results, savedResults, saveResults } from './report/results.ts'
 import { caseOf } from './report/standings.ts'
 import { DIVISORS, DOCUMENTED_RUNS } from './report/tables.ts'
@@ -48,6 +50,7 @@ const { values: options } = argumentsOf(import.meta.url, {
     agents: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     'write-docs': { type: 'boolean', default: false },
+    'write-tables': { type: 'string' },
     resume: { type: 'boolean', default: false },
     render: { type: 'boolean', default: false },
     alone: { type: 'boolean', default: false },
@@ -58,19 +61,28 @@ const { values: options } = argumentsOf(import.meta.url, {
   }
 })
 const writesDocs = options['write-docs']
-const followsPage = writesDocs || options.quick
+const tablePrefix = options['write-tables']
+const tableRows = tablePrefix === undefined ? undefined : separateTables(tablePrefix).flatMap(([, rows]) => rows)
+const writeFlag = writesDocs ? '--write-docs' : tableRows && '--write-tables'
+const followsPage = writeFlag !== undefined || options.quick
 const groups = [...(options.peers ? peerCases : []), ...(options.agents ? agentCases : [])]
 if (options.runs !== undefined && !/^[1-9]\d*$/.test(options.runs)) usage('--runs must be a positive whole number.')
 if (options.minutes !== undefined && !(Number(options.minutes) > 0)) usage('--minutes must be a positive number.')
 if (options.resume && !writesDocs) usage('--resume needs --write-docs.')
-if (writesDocs && (options.short || groups.length > 0 || options.only !== undefined)) {
-  usage('--write-docs measures all tables, so it cannot be combined with --only, --peers, --agents or --short.')
+if (tableRows && (writesDocs || options.render))
+  usage('--write-tables cannot be combined with --write-docs or --render.')
+if (tableRows?.length === 0) {
+  const names = separateTables('').map(([name]) => name)
+  usage(`--write-tables takes the start of one of these names, but got "${tablePrefix}": ${names.join(', ')}.`)
 }
-if (writesDocs && (options.alone || options.profile !== undefined)) {
-  usage('--write-docs needs undisturbed comparisons, so it cannot be combined with --alone or --profile.')
+if (writeFlag && (options.short || groups.length > 0 || options.only !== undefined)) {
+  usage(`${writeFlag} measures whole tables, so it cannot be combined with --only, --peers, --agents or --short.`)
 }
-if (writesDocs && Number(options.runs ?? DOCUMENTED_RUNS) < DOCUMENTED_RUNS) {
-  usage(`--write-docs needs at least ${DOCUMENTED_RUNS} runs to show a spread.`)
+if (writeFlag && (options.alone || options.profile !== undefined)) {
+  usage(`${writeFlag} needs undisturbed comparisons, so it cannot be combined with --alone or --profile.`)
+}
+if (writeFlag && Number(options.runs ?? DOCUMENTED_RUNS) < DOCUMENTED_RUNS) {
+  usage(`${writeFlag} needs at least ${DOCUMENTED_RUNS} runs to show a spread.`)
 }
 if (options.resume && options.runs !== undefined) usage('--resume keeps the number of runs, so it takes no --runs.')
 if (options.profile !== undefined) enableProfiles(options.profile)
@@ -85,6 +97,7 @@ const results =
 const comparison = new Comparison(progress)
 if (!options.render) await measure()
 if (!options.json) console.log(`${table(results.rows)}\nDisk: ${folderText()}`)
+if (tablePrefix !== undefined) writeSeparateTables(tablePrefix, results)
 if (writesDocs || options.render) {
   for (const error of writeDocuments(results)) {
     console.error(error, `\nThe results are in ${RESULTS_FILE}. Run "npm run bench -- --render" to try again.`)
@@ -123,7 +136,7 @@ function lastResults(): Results {
 
 function selectedCases(): readonly Case[] {
   const available =
-    groups.length > 0 ? groups : followsPage ? tabledCases([...peerCases, ...agentCases, ...cases]) : cases
+    groups.length > 0 ? groups : followsPage ? tabledCases([...peerCases, ...agentCases, ...cases], tableRows) : cases
   const prefixes = options.only?.split(',')
   if (prefixes === undefined) {
     return options.short && groups.length === 0 ? kinds : available.filter(({ optIn }) => !optIn)

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Case, job, latestRelease, rate } from '../../scripts/bench/cases/types.ts'
 import { Comparison } from '../../scripts/bench/harness/compare.ts'
 import { measureInSlices } from '../../scripts/bench/harness/pair.ts'
@@ -64,6 +65,22 @@ describe('the comparison with the latest release [fast]', () => {
       rows.map(({ met }) => met),
       goals.map(([, met]) => met)
     )
+  })
+
+  it('measures a case that mostly waits concurrently, and keeps its runs in order', async () => {
+    let [started, running, peak] = [0, 0, 0]
+    const measure = async () => {
+      const position = ++started
+      peak = Math.max(peak, ++running)
+      await sleep(10 - position)
+      running--
+      return measured(position)
+    }
+    const against = [{ job: { ...ours, contender: 'peer' } }]
+    const benchmark: Case = { name: 'case', unit: 'requests/s', concurrency: 4, measure, value: rate, ours, against }
+    const [row] = await new Comparison(() => {}).compare(benchmark, pace)
+    assert.equal(peak, 4)
+    assert.deepEqual(row!.samples, { value: [2, 3, 6], baseline: [1, 4, 5] })
   })
 
   it('measures a pair once for all cases that share it', async () => {

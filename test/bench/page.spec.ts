@@ -10,7 +10,7 @@ import { nameOf, type Row } from '../../scripts/bench/harness/compare.ts'
 import { renderChart } from '../../scripts/bench/report/chart.ts'
 import { writeDocuments } from '../../scripts/bench/report/documents.ts'
 import { regionOf, withRegions } from '../../scripts/bench/report/markdown.ts'
-import { renderPage, renderReadme, tabledCases } from '../../scripts/bench/report/page.ts'
+import { renderPage, renderReadme, renderSeparateTables, tabledCases } from '../../scripts/bench/report/page.ts'
 import { newResults, type Results } from '../../scripts/bench/report/results.ts'
 import { caseOf } from '../../scripts/bench/report/standings.ts'
 import { ALL_ROWS, LIKE_FOR_LIKE, SIDE_BY_SIDE } from '../../scripts/bench/report/tables.ts'
@@ -202,6 +202,12 @@ describe('the generated tables of docs/speed.md', () => {
     assert(isKept({}))
     assert(!isKept({ rows: [{ ...row, case: 'replicated-limits-tenants/ten' }] }))
     assert(!isKept({ missing: { 'replicated-limits-tenants': 'failed' } }))
+  })
+
+  it('rewrite a single table with its own command, and nothing else', () => {
+    const text = renderSeparateTables(page, 'overhead', results)
+    assert.match(regionOf(text, 'overhead'), /12,300 messages.*`a command`/s)
+    assert.equal(withRegions(text, { overhead: '' }), withRegions(page, { overhead: '' }))
   })
 
   it('write the other documents when one fails', () => {

@@ -27,6 +27,7 @@ import { gossip, gossipMap } from './gossip.ts'
 import { httpWorkers } from './http-workers.ts'
 import { http1Requests, http2Bulk, http2Requests } from './http2.ts'
 import { largeMeshes } from './large-mesh.ts'
+import { linkCases } from './links.ts'
 import { local, localRequests, localStream, pipeline } from './local.ts'
 import { longLink } from './long-link.ts'
 import { mcpToolCalls } from './mcp.ts'
@@ -65,6 +66,7 @@ export const cases: readonly Case[] = [
   controlBorrowed,
   control1MiB,
   ...longLink,
+  ...linkCases,
   quicOneWay,
   streamed,
   ...streamMemory,

@@ -40,6 +40,8 @@ export interface Case {
   sideBySide?: true
   /** Replaces the default number of runs. */
   runs?: number
+  /** How many measurements may run at once, for a case that mostly waits. Default 1. */
+  concurrency?: number
   unit: string
   measure(job: Job): Promise<Measurement>
   /** Replaces `measure` for the comparison with a paired baseline, which must resolve small differences. */

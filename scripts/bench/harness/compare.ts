@@ -102,11 +102,19 @@ export class Comparison {
   async #interleaved(it: Case, baselines: readonly ComparedWith[], pace: Pace): Promise<Row[]> {
     const jobs = [...baselines.map((against) => ('job' in against ? against.job : undefined)), it.ours]
     const measured: Measurement[][] = jobs.map(() => [])
+    const steps: (() => Promise<unknown>)[] = []
     for (let run = 1; run <= pace.runs; run++) {
       const order = [...jobs.entries()]
       for (const [i, job] of run % 2 === 0 ? order.reverse() : order) {
-        if (job !== undefined) measured[i]!.push(await this.#measure(it, paced(job, pace), run))
+        if (job === undefined) continue
+        steps.push(async () => (measured[i]![run - 1] = await this.#measure(it, paced(job, pace), run)))
       }
+    }
+    while (steps.length > 0) {
+      const batch = steps.splice(0, it.concurrency ?? 1).map((step) => step())
+      // After a failure, the rest of the batch must not disturb the next case.
+      await Promise.allSettled(batch)
+      await Promise.all(batch)
     }
     const ours = measured.at(-1)!
     return baselines.map((against, i) => row(it, against, ours, measured[i]!))

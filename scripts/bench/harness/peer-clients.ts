@@ -4,6 +4,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import type { LinkContender } from '../links/types.ts'
 import type { Contender, Solo } from './types.ts'
 
 const FOLDER = new URL('../peers/', import.meta.url)
@@ -27,6 +28,11 @@ export function installPeerClients(): void {
 export async function loadPeer(name: string): Promise<Contender> {
   const module: { contender: Contender } = await import(new URL(`${name}.ts`, FOLDER).href)
   return module.contender
+}
+
+export async function loadLinkPeer(name: string): Promise<LinkContender> {
+  const module: { linkContender: LinkContender } = await import(new URL(`${name}.ts`, FOLDER).href)
+  return module.linkContender
 }
 
 export async function loadSoloPeer(name: string): Promise<Solo> {

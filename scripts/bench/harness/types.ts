@@ -1,6 +1,7 @@
 /** Types for benchmark jobs, implementations and measurements. */
 
 import type { Priority } from '../../../src/index.ts'
+import type { AccessLink } from '../../../test/kit/nat-network.ts'
 import type { Tally } from './tally.ts'
 
 /** Messaging patterns. Some run between two processes, and the others within one. */
@@ -50,6 +51,7 @@ export type Pattern =
   | 'replicated-topics'
   | 'replicated-waits'
   | 'large-mesh'
+  | 'redial'
   | 'startup'
   | 'tokens'
 
@@ -93,6 +95,10 @@ export interface Job {
   flood?: string
   /** Packet loss ratio in each direction. Default 0. */
   loss?: number
+  /** The emulated link of each host behind a router. */
+  link?: AccessLink
+  /** The contender whose download fills that link. Default: the job's own. */
+  beside?: string
   /** Allows reusing processes, for smoke tests. Default false. */
   used?: boolean
 }

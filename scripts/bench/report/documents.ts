@@ -1,11 +1,18 @@
 /** Writes everything that is generated from a run: the tables of docs/speed.md, its chart, and the README's figures. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { renderChart } from './chart.ts'
-import { renderPage, renderReadme } from './page.ts'
+import { renderPage, renderReadme, renderSeparateTables } from './page.ts'
 import type { Results } from './results.ts'
 
+const ROOT = new URL('../../../', import.meta.url)
+
+export function writeSeparateTables(prefix: string, results: Results): void {
+  const file = new URL('docs/speed.md', ROOT)
+  writeFileSync(file, renderSeparateTables(readFileSync(file, 'utf8'), prefix, results))
+}
+
 /** Returns the errors. A file that fails is left unchanged, and the others are still written. */
-export function writeDocuments(results: Results, root = new URL('../../../', import.meta.url)): Error[] {
+export function writeDocuments(results: Results, root: URL = ROOT): Error[] {
   const documents: Record<string, (file: URL) => string> = {
     'docs/speed.md': (file) => renderPage(readFileSync(file, 'utf8'), results),
     'docs/speed.svg': () => renderChart(results.rows),

@@ -40,8 +40,8 @@ const FIGURE_LAYOUT: Layout = { head: ['Result'], cells: (row) => [resultOf(row)
 const SUMMARY_HEAD = ['Workload', 'phoenix-mesh', 'Peer', 'Factor']
 
 /** The cases that the page shows, each with only the baselines that it shows, in the order of the run. */
-export function tabledCases(cases: readonly Case[]): Case[] {
-  const ids = new Set(ALL_ROWS.map(([id]) => id))
+export function tabledCases(cases: readonly Case[], rows: readonly TableRow[] = ALL_ROWS): Case[] {
+  const ids = new Set(rows.map(([id]) => id))
   const rank = ({ name }: Case): number => MEASURED_LAST.findIndex((table) => table.some(([id]) => caseOf(id) === name))
   return cases
     .toSorted((a, b) => rank(a) - rank(b))
@@ -74,6 +74,20 @@ export function renderPage(page: string, results: Results): string {
     }
   }
   return withRegions(page, regions)
+}
+
+/** The tables whose names start with `prefix` and that may have a run of their own, because no summary repeats them. */
+export function separateTables(prefix: string): [name: string, table: readonly TableRow[]][] {
+  return Object.entries({ ...BOUNDS, ...RELEASE }).filter(([name]) => name.startsWith(prefix))
+}
+
+/** Replaces only those tables. Each then names its own command and hardware. */
+export function renderSeparateTables(page: string, prefix: string, results: Results): string {
+  const regions = separateTables(prefix).map(([name, table]) => {
+    const layout = name in RELEASE ? releaseLayout(results) : BOUND_LAYOUT
+    return [name, `${renderTable(table, layout, results)}\n\n${runTable(results)}`]
+  })
+  return withRegions(page, Object.fromEntries(regions))
 }
 
 /** The head names the measured versions, because the figures stay on the page after the next release. */

@@ -61,6 +61,42 @@ export const SIDE_BY_SIDE: Tables = {
   ]
 }
 
+const TRANSFERS = {
+  '256k': '400 kB at 256 kbit/s',
+  '2m': '3 MB at 2 Mbit/s',
+  lossy: '3 MB at 2 Mbit/s with 3 % loss',
+  '600ms': '16 MB at 20 Mbit/s and 600 ms',
+  '1g': '12 × 16 MB at 1 Gbit/s'
+}
+
+const transferRows = (figure: 'time' | 'bytes'): TableRow[] =>
+  Object.entries(TRANSFERS).flatMap(([link, load]) =>
+    ['message', 'reply'].flatMap((form) =>
+      against(`link-${link}-${form}-${figure}`, load, { tcp: 'Plain TCP', nats: NATS })
+    )
+  )
+
+const smallCallRows = (link: string, conditions: string): TableRow[] =>
+  Object.entries({ requests: 'Small requests', tokens: 'Tokens' }).flatMap(([calls, measured]) =>
+    ['p50', 'p95'].flatMap((percentile) =>
+      against(`link-${link}-${calls}-${percentile}`, `${measured} ${conditions}`, {
+        tcp: 'Beside plain TCP',
+        nats: NATS
+      })
+    )
+  )
+
+/** The emulated links. The link bounds these rows, so the summary does not count them as comparisons with NATS. */
+const LINKS: Tables = {
+  'link-time': transferRows('time'),
+  'link-bytes': transferRows('bytes'),
+  'link-latency': [...smallCallRows('2m', 'without loss'), ...smallCallRows('lossy', 'with 3 % loss')],
+  'link-redial': [
+    ['link-redial-direct/nats', 'Reachable from the public host', NATS],
+    ['link-redial-relay/nats', 'Reachable from behind another router', NATS]
+  ]
+}
+
 /** Comparisons with a hand-written program or the hardware, which bound what the mesh could reach. */
 export const BOUNDS: Tables = {
   overhead: [
@@ -87,7 +123,8 @@ export const BOUNDS: Tables = {
     ['replicated-waits-worker-cpu/no-jobs', 'Idle CPU time of the worker with those jobs', NO_JOBS],
     ['replicated-waits-voter-cpu/no-jobs', 'Idle CPU time of a voter with those jobs', NO_JOBS]
   ],
-  limits: [['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants']]
+  limits: [['replicated-limits-tenants/ten', 'Jobs of 100,000 tenants', 'Ten tenants']],
+  ...LINKS
 }
 
 /** The mesh with an option against the mesh without it. These show only the ratio, so that no rate stands twice. */
@@ -154,7 +191,8 @@ export const MEASURED_LAST: readonly (readonly TableRow[])[] = [
   BOUNDS['overhead']!,
   COSTS['options']!,
   BOUNDS['limits']!,
-  BOUNDS['waits']!
+  BOUNDS['waits']!,
+  Object.values(LINKS).flat()
 ]
 
 /** The documented run divides the operations of these long cases. */
