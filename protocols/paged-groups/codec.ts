@@ -5,11 +5,12 @@ import * as f from '../envelope/control/fields.ts'
 import { pack, unpackControl } from '../envelope/messagepack/messagepack.ts'
 import { FRAME_BYTES } from './constants.ts'
 import { EMPTY, ERROR, malformed, readMap } from './fields.ts'
-import { type AnyCall, type CallProtocol, type Check, type Reply, TEXT } from './messages.ts'
+import { type AnyCall, type CallProtocol, type Check, LINK_CALLS, type LinkCall, type Reply, TEXT } from './messages.ts'
 
 const ANY_CALL = { op: f.string, caller: f.optional(TEXT) }
 const UNKNOWN_CALL = f.map(ANY_CALL)
-const FAILURE = f.map({ error: ERROR, leader: f.lenient(TEXT) })
+const FAILURE = f.map({ error: ERROR, leader: f.lenient(TEXT), crowded: f.lenient(f.flag) })
+const MOVED = f.map({ moved: f.count })
 
 /** Caches the header of each operation by its table. */
 const headers = new WeakMap<object, f.Field<AnyCall>>()
@@ -40,18 +41,29 @@ export function encodeCall<Call extends AnyCall>(call: Call, body: Uint8Array = 
   return new ByteWriter(header.length + body.length + 8).bytes(header).raw(body).view()
 }
 
-/** `call` is undefined if it is of a later version. The body is a view of `bytes`. Throws `ERR_MALFORMED`. */
-export function decodeCall<Call extends AnyCall>(
-  { fields }: CallProtocol<Call>,
-  bytes: Uint8Array
-): { call: Call | undefined; body: Uint8Array } {
+export interface DecodedCall<Call> {
+  /** Undefined for a link call, and for a call of a later version. */
+  readonly call: Call | undefined
+  readonly body: Uint8Array
+  readonly linkCall?: LinkCall
+  /** The caller accepts replies on a paired link. */
+  readonly pairs?: boolean
+}
+
+/** The body is a view of `bytes`. Throws `ERR_MALFORMED`. */
+export function decodeCall<Call extends AnyCall>({ fields }: CallProtocol<Call>, bytes: Uint8Array): DecodedCall<Call> {
   const input = new ByteReader(bytes)
   const header = readMap(input) ?? {}
-  const { op } = header
+  const { op, pairs } = header
+  const offer = pairs === true && { pairs }
   const isKnown = typeof op === 'string' && Object.hasOwn(fields, op)
+  if (!isKnown && (op === 'ping' || op === 'pair')) {
+    const linkCall = f.parse(headerOf(LINK_CALLS[op]), header, 'control plane call') as LinkCall
+    return { call: undefined, body: EMPTY, linkCall, ...offer }
+  }
   // Unknown fields are dropped, so that an open call does not keep them in memory.
   const call = f.parse(isKnown ? headerOf(fields[op as Call['op']]) : UNKNOWN_CALL, header, 'control plane call')
-  return isKnown ? { call: call as Call, body: input.rest() } : { call: undefined, body: EMPTY }
+  return isKnown ? { call: call as Call, body: input.rest(), ...offer } : { call: undefined, body: EMPTY }
 }
 
 function headerOf(table: Readonly<Record<string, f.Field<unknown> | Check>>): f.Field<AnyCall> {
@@ -73,6 +85,7 @@ export function encodeReply(reply: Reply): Uint8Array {
 export function decodeReply(bytes: Uint8Array): Reply {
   const reply = unpackControl(bytes)
   if (typeof reply !== 'object' || reply === null) throw malformed('a reply')
-  const { value, error } = reply as Record<string, unknown>
+  const { value, error, moved } = reply as Record<string, unknown>
+  if (moved !== undefined) return f.parse(MOVED, reply, 'control plane reply')
   return error === undefined ? { value } : f.parse(FAILURE, reply, 'control plane reply')
 }

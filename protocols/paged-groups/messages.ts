@@ -23,9 +23,18 @@ export const PAGES = { pages: f.list(f.count, MAX_PAGES, 1) }
 
 export type PagesCall = CallsOf<{ pages: typeof PAGES }>
 
-export type Reply =
+/** The operations that concern the links of a protocol, and not its subject. */
+export const LINK_CALLS = { ping: {}, pair: { ticket: f.count } }
+
+export type LinkCall = CallsOf<typeof LINK_CALLS>
+
+/** `crowded` says that the caller's own large calls and replies have taken the room. */
+export type Answer =
   | { readonly value: unknown }
-  | { readonly error: RemoteErrorShape; readonly leader?: string | undefined }
+  | { readonly error: RemoteErrorShape; readonly leader?: string | undefined; readonly crowded?: boolean | undefined }
+
+/** `moved` announces the answer on the bulk link that is paired by this ticket. */
+export type Reply = Answer | { readonly moved: number }
 
 /** @deprecated Describe a field of a call with a `Field`. */
 export type Check = (value: unknown) => boolean

@@ -526,6 +526,12 @@ const REPORT_HEADER = {
   recalls: optionalFlag,
   /** The positions of the runs that undo their job. */
   undoes: f.optional(f.list(f.count, MAX_ITEMS)),
+  /** The report has large values. Its serial counts apart from those of the small reports, which may overtake it. */
+  large: optionalFlag,
+  /** A large report is still open. */
+  overtakes: optionalFlag,
+  /** The positions of the runs whose values travel in a large report. Their entries only renew their leases. */
+  renewals: f.optional(f.list(f.count, MAX_ITEMS)),
   /** One entry for each run. */
   portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS)),
   /**
@@ -544,6 +550,8 @@ export interface ReportReply {
   readonly epoch: number
   readonly serial: number
   readonly verdicts?: Uint8Array | undefined
+  /** The leader accepts a large report beside the small ones. 0.4.0 does not. */
+  readonly takesLarge?: boolean | undefined
   /** The leader has recorded the report's `portables`. 0.2.0 ignores them. */
   readonly portables?: boolean | undefined
   /** For the runs that await notifications: how many their jobs have. */

@@ -77,6 +77,8 @@ export const OPERATIONS = {
   },
   /** The body is a `MemberReport`. */
   report: { ...SUBSCRIPTION, member, queue },
+  /** Renews the member's lease while the reply to its `hold` or `pull` travels. */
+  renew: { member },
   release: { ...CONSUMER, member, forget: f.flag },
   /** `after` is the `next` of the previous page. */
   positions: { after: f.optional(f.string) },

@@ -27,10 +27,21 @@ function voter(serve: ServeCall<unknown>) {
     timers.add(fire)
     return { cancel: () => void timers.delete(fire) }
   }
-  const clock = { now: () => 0, monotonic: () => 0, after, endOfIteration: setImmediate }
+  let now = 0
+  const advance = (ms: number): void => void (now += ms)
+  const clock = { now: () => now, monotonic: () => now, after, endOfIteration: setImmediate }
   const linkTo = (peer: string, { reads = true, direction = 'inbound' } = {}) => {
     const sent: Uint8Array[] = []
-    const link = { peer, direction, closed: false, sent, consumed: () => {}, drained: never } as unknown as Link & {
+    const progress = { movedAt: -Infinity, mark: () => ({}) }
+    const link = {
+      peer,
+      direction,
+      progress,
+      closed: false,
+      sent,
+      consumed: () => {},
+      drained: never
+    } as unknown as Link & {
       sent: Uint8Array[]
     }
     link.send = (_, body) => sent.push(body) > 0 && reads
@@ -48,9 +59,10 @@ function voter(serve: ServeCall<unknown>) {
     serve
   })
   const expire = (): void => {
+    advance(1)
     for (const fire of [...timers]) if (timers.delete(fire)) fire()
   }
-  return { channel, linkTo, outbound, expire }
+  return { channel, linkTo, outbound, advance, expire }
 }
 
 const errorIn = (frame: Uint8Array): unknown => Object(decodeReply(decodePiece(frame).bytes)).error?.code
@@ -62,7 +74,7 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
     assert.throws(() => channel.frame(linkTo('p'), Kind.call, piece), { code: 'ERR_MALFORMED' })
   })
 
-  it('closes links with unfinished calls, and serves small calls meanwhile', async () => {
+  it('closes links with unfinished calls, and serves other calls meanwhile', async () => {
     let served = 0
     const { channel, linkTo, expire } = voter(async () => served++)
     const large = encodeCall({ op: 'submit' }, FULL)
@@ -80,11 +92,39 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
     submit(honest)
     channel.frame(honest, Kind.call, POLL)
     await turn()
-    assert.deepEqual(honest.sent.map(errorIn), ['ERR_OVERLOADED', undefined])
+    assert.deepEqual(honest.sent.map(errorIn), [undefined, undefined])
     expire()
     submit(honest)
-    assert.deepEqual([stalled.every(({ closed }) => closed), served], [true, 2])
+    assert.deepEqual([stalled.every(({ closed }) => closed), served], [true, 3])
   })
+
+  for (const trickled of ['calls', 'replies']) {
+    it(`bounds the memory of trickled ${trickled}, and gives it to a prompt peer`, async () => {
+      const value = new Uint8Array(15 * MIB)
+      const { channel, linkTo, advance } = voter(async (_, call) => (Object(call).op === 'poll' ? value : undefined))
+      const call = encodeCall({ op: 'submit' }, value)
+      const upload = (link: Link, end: number): void => {
+        for (let at = 0; at < end; at += FRAME_BYTES) {
+          const bytes = call.subarray(at, at + FRAME_BYTES)
+          channel.frame(link, Kind.call, encodePiece({ number: 1, left: call.length - at - bytes.length, bytes }))
+        }
+      }
+      const slow = Array.from({ length: 7 }, (_, i) => linkTo(`p${i}`, { reads: false }))
+      for (const link of slow) {
+        if (trickled === 'calls') upload(link, 14 * MIB)
+        else channel.frame(link, Kind.call, POLL)
+      }
+      const honest = linkTo('honest')
+      for (const ms of [0, 3_000]) {
+        await turn()
+        advance(ms)
+        upload(honest, call.length)
+      }
+      await turn()
+      assert.deepEqual(honest.sent.map(errorIn), ['ERR_OVERLOADED', undefined])
+      assert.equal(slow.filter(({ closed }) => closed).length, 1)
+    })
+  }
 
   it('bounds the open polls of one peer [slow]', async () => {
     let open = 0

@@ -344,13 +344,16 @@ export const jobs: readonly Target[] = [
       encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...estimate, isNested: true }),
       encodeCall({ op: 'proceed', agent: 'worker', id: 'a', time: 1, key: 'k' }),
       encodeCall({ op: 'extend', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
+      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: false, ephemeral: false, large: true, renewals: [0] }),
+      encodeCall({ op: 'ping', pairs: true }),
+      encodeCall({ op: 'pair', ticket: 1 }),
       encodeCall({ op: 'pages', pages: [1, 2] })
     ]
   }),
   target({
     name: 'job reply',
     read: decodeReply,
-    inputs: [encodeReply({ value }), encodeReply({ error, leader: 'p' })]
+    inputs: [encodeReply({ value }), encodeReply({ error, leader: 'p', crowded: true }), encodeReply({ moved: 1 })]
   }),
   target({
     name: 'job call piece',

@@ -1,263 +1,347 @@
 /** Carries the calls and replies of `protocols/paged-groups` over links. */
 
-import { MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
-import {
-  decodeCall,
-  decodePiece,
-  decodeReply,
-  encodeCall,
-  encodePiece,
-  encodeReply
-} from '../../../protocols/paged-groups/codec.ts'
+import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
+import { decodePiece, decodeReply, encodeCall, type Piece } from '../../../protocols/paged-groups/codec.ts'
 import { FRAME_BYTES, Kind } from '../../../protocols/paged-groups/constants.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
-import type { AnyCall, CallProtocol, PagesCall, Reply } from '../../../protocols/paged-groups/messages.ts'
-import { Shares } from '../../base/core/flow/fair-share.ts'
-import { withDeadline } from '../../base/deadline.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
-import { PendingCalls } from '../../links/pending-calls.ts'
-import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
+import type { Answer, AnyCall, LinkCall, PagesCall } from '../../../protocols/paged-groups/messages.ts'
+import { type PendingCall, PendingCalls } from '../../links/pending-calls.ts'
+import type { Lane, Link, LinkHandler } from '../../links/types.ts'
+import { CallLink, type Outgoing, SMALL_BYTES } from './call-link.ts'
+import type { CallProgress } from './call-progress.ts'
+import { CallServer } from './call-server.ts'
+import { type CallChannelComponents, SLACK_BYTES } from './call-types.ts'
 
-/** Answers a call. `body` belongs to the callee. `isWanted` turns false once the caller's link has closed. */
-export type ServeCall<Call> = (peer: string, call: Call, body: Uint8Array, isWanted: () => boolean) => Promise<unknown>
+export type { ServeCall } from './call-types.ts'
 
-export interface CallChannelComponents<Call extends AnyCall> {
-  readonly protocol: CallProtocol<Call>
-  readonly self: string
-  readonly clock: Clock
-  readonly links: Links
-  readonly limits: { readonly messageBytes: number; readonly readTimeout: number }
-  readonly serve: ServeCall<Call>
-  /** Set if the callees are not members of the control plane, so their replies must not exceed a call's size. */
-  readonly boundsReplies?: boolean
+export interface AttemptOptions {
+  /** By default, it follows from the size of the body. */
+  readonly lane?: Lane | undefined
+  /** How long the callee may hold the call, in ms. It adds to the timeout. */
+  readonly wait?: number | undefined
+  readonly progress?: CallProgress | undefined
 }
 
-/** The memory that an open call is assumed to take, beyond its bytes. */
-const CALL_BYTES = 2_048
-/** Room for everything in a call or reply other than its largest values. */
-const SLACK_BYTES = 4 * 2 ** 20
-/** The calls and replies that a node holds for one peer, and for all, before it answers `ERR_OVERLOADED`. */
-const PEER_BYTES = 24 * 2 ** 20
-const TOTAL_BYTES = 96 * 2 ** 20
-
-/** No call times out within this time after a piece of a large reply, because its own reply may be next. */
-const PIECE_MS = 2_000
-
+/** How often an overdue call looks at its progress, and asks the callee about it. */
+const CHECK_MS = 500
 /** The largest reply accepted from a member of the control plane, whose `limits.messageBytes` may exceed this node's. */
 const MAX_REPLY_BYTES = 2 ** 32 - 1
+/** The number of a call whose reply is of no interest. */
+const UNANSWERED = 0
 
-/** A call or reply that has begun to arrive. `bytes` is undefined if it is being discarded. */
-interface Arriving {
-  readonly number: number
-  readonly size: number
-  readonly bytes: Uint8Array | undefined
-  left: number
-  timer: Timer | undefined
+/** The open calls to one peer. Times are monotonic ms. */
+interface Callee {
+  readonly calls: Set<PendingCall<Answer, OpenCall>>
+  pingedAt: number
+  /** When it last answered a ping, and when it last said that its calls advance. */
+  heardAt: number
+  advancedAt: number
 }
 
-interface LinkState {
-  arriving: Arriving | undefined
-  /** Set while a call or reply is being written. Later ones follow it. */
-  writing: Promise<void> | undefined
-  /** When a piece last arrived that was not the end of its call or reply, in monotonic ms. */
-  pieceAt: number
-  /** The calls being served. */
-  open: number
+interface OpenCall extends Outgoing {
+  number: number
+  readonly op: string
+  /** The size of the largest reply that it accepts. */
+  readonly largest: number
+  readonly sentOn: CallingLink
+  /** The bulk link on which the callee has announced the reply. */
+  movedTo: CallingLink | undefined
+  /** When it last advanced, or else when its reply was due. */
+  movedAt: number
 }
 
-/** Calls and replies of any size are cut into frames, which follow each other on their link. */
+class CallingLink extends CallLink {
+  /** The callee has read a call that offers to pair links. */
+  hasOffered = false
+  /** For a normal link: the bulk link that is paired with it. */
+  partner: CallingLink | undefined
+}
+
+export function laneOf(body: Uint8Array | undefined): Lane {
+  return body !== undefined && body.length > SMALL_BYTES ? 'bulk' : 'normal'
+}
+
+/** Calls and replies of any size. Large ones take the bulk lane, and a call times out only while nothing advances it. */
 export class CallChannel<Call extends AnyCall> implements LinkHandler {
   readonly protocol: string
   readonly lanes = ['normal', 'bulk'] as const
   readonly counted = new Set<number>([Kind.call, Kind.reply])
   readonly #components: CallChannelComponents<Call>
-  readonly #states = new Map<Link, LinkState>()
-  /** The bytes of open calls and unwritten replies, by peer. */
-  readonly #held = new Shares()
-  /** A call's state is the size of the largest reply that it accepts. */
-  readonly #pending: PendingCalls<Link, Reply, number>
+  readonly #server: CallServer<Call>
+  readonly #links = new Map<Link, CallingLink>()
+  readonly #callees = new Map<string, Callee>()
+  readonly #pending: PendingCalls<string, Answer, OpenCall>
+  readonly #local: PendingCalls<string, unknown>
 
   constructor(components: CallChannelComponents<Call>) {
     this.#components = components
     this.protocol = components.protocol.id
+    this.#server = new CallServer(components)
     this.#pending = new PendingCalls(components.clock)
+    this.#local = new PendingCalls(components.clock)
     components.links.register(this)
   }
 
-  /** Rejects with the peer's error, with `ERR_LINK_CLOSED` or with `ERR_TIMEOUT`. */
+  /** Rejects with the peer's error, with `ERR_LINK_CLOSED`, or with `ERR_TIMEOUT` after `timeout` ms without progress. */
   async call(
     peer: string,
-    call: Call | PagesCall,
+    call: Call | PagesCall | LinkCall,
     body: Uint8Array | undefined,
     timeout: number,
-    lane: Lane = 'normal'
+    options: AttemptOptions = {}
   ): Promise<unknown> {
-    const { self, clock, links, limits, serve, boundsReplies } = this.#components
-    if (peer === self)
-      return withDeadline(
-        serve(self, call as Call, body ?? EMPTY, () => true),
-        clock,
-        { timeout }
-      )
-    const link = links.to(peer, this.protocol, lane)
-    if (link.closed) throw closedError(peer)
-    const state = this.#stateOf(link)
-    const bytes = encodeCall(call, body)
-    const isOutside = this.#components.protocol.outside.includes(call.op)
-    const largest = boundsReplies ? limits.messageBytes + SLACK_BYTES : MAX_REPLY_BYTES
-    // The caller cannot allow for the size of a reply. Repeating the call would only queue another copy behind it. A peer
-    // outside the control plane has no large replies, and must not be able to prolong a call.
-    const extension = (): number => (isOutside ? 0 : state.pieceAt + PIECE_MS - clock.monotonic())
-    const { id, promise } = this.#pending.add(link, isOutside ? FRAME_BYTES : largest, { timeout, extension })
-    void this.#write(link, state, Kind.call, id, bytes)
-    const reply = await promise
-    if ('value' in reply) return reply.value
+    const { self, clock, limits, protocol, boundsReplies } = this.#components
+    if (peer === self) return this.#callSelf(call as Call, body ?? EMPTY, timeout, options)
+    const { lane = laneOf(body), wait = 0, progress } = options
+    const { op } = call
+    const sentOn = this.#linkTo(peer, lane)
+    const callee = this.#calleeOf(peer)
+    // A peer outside the control plane has no large replies, and must not be able to prolong a call.
+    const isOutside = protocol.outside.includes(op)
+    const offers = !isOutside && !sentOn.hasOffered
+    const open: OpenCall = {
+      number: 0,
+      op,
+      bytes: encodeCall(offers ? { ...call, pairs: true } : call, body),
+      written: 0,
+      transfer: undefined,
+      largest: isOutside ? FRAME_BYTES : boundsReplies ? limits.messageBytes + SLACK_BYTES : MAX_REPLY_BYTES,
+      sentOn,
+      movedTo: undefined,
+      movedAt: clock.monotonic() + wait
+    }
+    const pending = this.#pending.add(peer, open, {
+      timeout: wait + (isOutside ? timeout : Math.min(timeout, CHECK_MS)),
+      extension: () => (isOutside ? 0 : Math.min(CHECK_MS, this.#timeLeft(callee, open, timeout, progress))),
+      late: () => stalledError(timeout)
+    })
+    open.number = pending.id
+    callee.calls.add(pending)
+    if (progress !== undefined) progress.describe = () => this.#describe(callee, open)
+    sentOn.write(open)
+    let reply: Answer
+    try {
+      reply = await pending.promise
+    } catch (error) {
+      progress?.failed()
+      throw error
+    } finally {
+      if (progress !== undefined) progress.describe = undefined
+      callee.calls.delete(pending)
+      if (callee.calls.size === 0) this.#callees.delete(peer)
+      sentOn.withdraw(open)
+    }
+    if ('value' in reply) {
+      sentOn.hasOffered ||= offers
+      return reply.value
+    }
+    if (!(reply.crowded && (await this.#awaitTransfer(callee, progress)))) progress?.failed()
     const { code, message } = reply.error
     if (code !== 'ERR_NOT_LEADER') throw meshErrorOf(code, message)
     throw new MeshError(code, message, { details: { leader: reply.leader } })
   }
 
-  /** Fails the calls that wait for this peer, because it no longer leads. */
-  abandon(peer: string): void {
-    const deposed = (): MeshError => new MeshError('ERR_NOT_LEADER', `${peer} no longer leads.`)
-    for (const link of this.#states.keys())
-      if (link.peer === peer && link.lane !== 'bulk') this.#pending.fail(link, deposed)
+  #callSelf(call: Call, body: Uint8Array, timeout: number, { wait = 0, progress }: AttemptOptions): Promise<unknown> {
+    const { self, clock, limits, serve } = this.#components
+    const patience = timeout + (body.length > FRAME_BYTES ? limits.readTimeout : 0)
+    let movedAt = clock.monotonic() + wait
+    const extension = (): number => {
+      const now = clock.monotonic()
+      if (this.#isAdvancing()) {
+        movedAt = now
+        progress?.moved(now)
+      }
+      return Math.min(CHECK_MS, movedAt + patience - now)
+    }
+    const bounds = { timeout: wait + Math.min(timeout, CHECK_MS), extension, late: () => stalledError(timeout) }
+    const { promise, resolve, reject } = this.#local.add(self, undefined, bounds)
+    serve(self, call, body, () => true).then(resolve, reject)
+    return promise
   }
 
-  /** Returns a promise unless the link has taken everything. Never rejects: a failure closes the link, which fails its calls. */
-  #write(link: Link, state: LinkState, kind: number, number: number, bytes: Uint8Array): Promise<void> | undefined {
-    const { clock, limits } = this.#components
-    const write = (from = 0): Promise<void> | undefined => {
-      try {
-        for (let at = from; at < bytes.length; at += FRAME_BYTES) {
-          const piece = bytes.subarray(at, at + FRAME_BYTES)
-          const end = at + piece.length
-          if (!link.send(kind, encodePiece({ number, left: bytes.length - end, bytes: piece }), true))
-            return withDeadline(link.drained(), clock, { timeout: limits.readTimeout }).then(() => write(end))
-        }
-        return undefined
-      } catch (error) {
-        return Promise.reject(error)
-      }
+  #isAdvancing(): boolean {
+    try {
+      return this.#components.isAdvancing?.() === true
+    } catch {
+      return false
     }
-    const writing = state.writing?.then(() => write()) ?? write()
-    if (writing === undefined) return undefined
-    const written: Promise<void> = writing
-      .catch((error: Error) => link.abort(error))
-      .then(() => {
-        if (state.writing === written) state.writing = undefined
-      })
-    return (state.writing = written)
+  }
+
+  /** Rejects like `call` unless the peer leads. A peer of 0.4.0 or earlier cannot tell, and only has to answer. */
+  async ping(peer: string, timeout: number): Promise<boolean> {
+    if (peer === this.#components.self) return this.#isAdvancing()
+    try {
+      return (await this.call(peer, { op: 'ping' }, undefined, timeout)) === true
+    } catch (error) {
+      if ((error as MeshError).code !== 'ERR_UNSUPPORTED') throw error
+      return false
+    }
+  }
+
+  /** Notes the progress of an overdue call, and returns the ms that it has left. */
+  #timeLeft(callee: Callee, open: OpenCall, timeout: number, progress: CallProgress | undefined): number {
+    const { clock, limits } = this.#components
+    const now = clock.monotonic()
+    const movedAt = travels(open, now) ? now : callee.advancedAt
+    if (movedAt > open.movedAt) {
+      open.movedAt = movedAt
+      progress?.moved(movedAt)
+    }
+    if (needsLeader(open) && open.movedTo === undefined) this.#ask(open.sentOn.link.peer, callee, now)
+    // Repeating a large call is costly, so it waits longer for a callee that is alive.
+    const heardAt = open.bytes.length > FRAME_BYTES ? Math.min(callee.heardAt, open.movedAt + limits.readTimeout) : 0
+    return Math.max(open.movedAt, heardAt) + timeout - now
+  }
+
+  #ask(peer: string, callee: Callee, now: number): void {
+    const { clock, limits } = this.#components
+    if (now - callee.pingedAt < CHECK_MS - 1) return
+    callee.pingedAt = now
+    const asked = [...callee.calls].filter(({ state }) => needsLeader(state) && !isWritten(state))
+    this.ping(peer, limits.readTimeout).then(
+      (isAdvancing) => {
+        callee.heardAt = clock.monotonic()
+        if (isAdvancing) callee.advancedAt = callee.heardAt
+      },
+      (error: MeshError) => {
+        // The callee would refuse these calls only after their last byte.
+        if (error.code === 'ERR_NOT_LEADER') for (const call of asked) if (!isWritten(call.state)) call.reject(error)
+      }
+    )
+  }
+
+  /** The callee has no room until one of this node's large transfers ends. Resolves with false if there is none. */
+  async #awaitTransfer({ calls }: Callee, progress: CallProgress | undefined): Promise<boolean> {
+    const { clock } = this.#components
+    const ahead = calls.values().find(({ state }) => (state.movedTo ?? state.sentOn).link.lane === 'bulk')
+    if (ahead === undefined) return false
+    const follow = (): void => {
+      progress?.moved(Math.min(ahead.state.movedAt, clock.monotonic()))
+      timer = clock.after(CHECK_MS, follow)
+    }
+    let timer = clock.after(CHECK_MS, follow)
+    await ahead.promise.catch(() => {})
+    timer.cancel()
+    return true
+  }
+
+  #describe({ advancedAt }: Callee, open: OpenCall): string | undefined {
+    const { number, bytes, written, transfer, sentOn, movedTo } = open
+    const { arriving } = movedTo ?? sentOn
+    if (arriving?.number === number) return `with ${arriving.size - arriving.left} of ${arriving.size} bytes received`
+    if (movedTo !== undefined) return 'while its reply was on its way'
+    const now = this.#components.clock.monotonic()
+    const sent = Math.max(0, written - (transfer === undefined ? 0 : sentOn.link.progress.undelivered(transfer)))
+    if (sent < bytes.length && travels(open, now)) return `with ${sent} of ${bytes.length} bytes sent`
+    return now - advancedAt < 2 * CHECK_MS ? `with ${sent} bytes sent, while the voters were copying data` : undefined
+  }
+
+  /** Fails the calls that wait for this peer, because it no longer leads. A reply that is on its way still counts. */
+  abandon(peer: string): void {
+    for (const { state, reject } of this.#callees.get(peer)?.calls ?? [])
+      if (state.op !== 'pages' && state.movedTo === undefined)
+        reject(new MeshError('ERR_NOT_LEADER', `${peer} no longer leads.`))
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     if (kind !== (link.direction === 'inbound' ? Kind.call : Kind.reply))
       throw new MeshError('ERR_PROTOCOL', `unexpected frame of kind ${kind}`)
-    const state = this.#stateOf(link)
-    const { number, left, bytes } = decodePiece(body)
-    const arriving = (state.arriving ??= this.#begin(link, number, left + bytes.length))
-    if (arriving.number !== number || arriving.left !== left + bytes.length)
-      throw new MeshError('ERR_PROTOCOL', 'A piece does not continue its call.')
-    arriving.bytes?.set(bytes, arriving.size - arriving.left)
-    arriving.left = left
+    const piece = decodePiece(body)
     link.consumed(body.byteLength)
-    if (left > 0) {
-      state.pieceAt = this.#components.clock.monotonic()
-      arriving.timer ??= this.#components.clock.after(this.#components.limits.readTimeout, () =>
-        link.abort(new MeshError('ERR_TIMEOUT', 'The rest of a call did not arrive.'))
-      )
-      return
+    if (kind === Kind.call) this.#server.onPiece(link, piece)
+    else this.#onReplyPiece(this.#stateOf(link), piece)
+  }
+
+  #onReplyPiece(from: CallingLink, piece: Piece): void {
+    const { number, left, bytes } = piece
+    const call = this.#pending.get(from.link.peer, number)
+    const size = left + bytes.length
+    // Even the reply to a call that has ended may ask to pair the links.
+    const largest = call?.state.largest ?? SMALL_BYTES
+    from.arriving ??= { number, size, left: size, pieces: size <= largest ? [] : undefined }
+    const whole = from.read(piece)
+    if (left === 0) from.arriving = undefined
+    if (whole === undefined) return
+    const reply = decodeReply(whole)
+    if (!('moved' in reply)) call?.resolve(reply)
+    else if (from.link.lane === 'normal') this.#onMoved(from, reply.moved, call?.state)
+  }
+
+  #onMoved(normal: CallingLink, ticket: number, open: OpenCall | undefined): void {
+    if (normal.partner?.link.closed !== false) {
+      const bytes = encodeCall({ op: 'pair', ticket })
+      normal.partner = this.#linkTo(normal.link.peer, 'bulk')
+      normal.partner.write({ number: UNANSWERED, bytes, written: 0, transfer: undefined })
     }
-    const { bytes: whole, timer } = arriving
-    const decoded = kind === Kind.call && whole !== undefined ? decodeCall(this.#components.protocol, whole) : undefined
-    timer?.cancel()
-    state.arriving = undefined
-    if (kind === Kind.call) void this.#answer(link, state, arriving, decoded)
-    else if (whole !== undefined) this.#pending.get(link, number)?.resolve(decodeReply(whole))
-  }
-
-  #begin(link: Link, number: number, size: number): Arriving {
-    const { messageBytes } = this.#components.limits
-    const isCall = link.direction === 'inbound'
-    const held = this.#held.of(link.peer)
-    // A peer that keeps calling without reading the refusals gets no further.
-    const allowed =
-      this.#held.total > 2 * TOTAL_BYTES + 4 * messageBytes ? SLACK_BYTES / 16 : 2 * PEER_BYTES + 4 * messageBytes
-    if (isCall && held > allowed) throw new MeshError('ERR_PROTOCOL', 'Too many replies are unread.')
-    // A small call of an idle peer always fits, so that large ones cannot starve the workers' reports.
-    const hasRoom = held < PEER_BYTES && (this.#held.total < TOTAL_BYTES || held + size <= FRAME_BYTES)
-    const fits = isCall
-      ? hasRoom && size <= messageBytes + SLACK_BYTES
-      : size <= (this.#pending.get(link, number)?.state ?? 0)
-    if (isCall) this.#held.add(link.peer, CALL_BYTES + (fits ? size : 0))
-    return { number, size, left: size, bytes: fits ? new Uint8Array(size) : undefined, timer: undefined }
-  }
-
-  async #answer(
-    link: Link,
-    state: LinkState,
-    arrived: Arriving,
-    decoded: ReturnType<typeof decodeCall<Call>> | undefined
-  ): Promise<void> {
-    const { peer } = link
-    let reply: Reply
-    state.open++
-    try {
-      if (decoded === undefined) throw this.#refusal(arrived.size)
-      if (decoded.call === undefined)
-        throw new MeshError('ERR_UNSUPPORTED', 'This call needs a later release on the leader.')
-      reply = { value: await this.#components.serve(peer, decoded.call, decoded.body, () => !link.closed) }
-    } catch (error) {
-      reply = { error: toRemoteShape(error), leader: (error as MeshError).details?.['leader'] as string | undefined }
-    }
-    let bytes = link.closed ? EMPTY : encodeReply(reply)
-    if (bytes.length > FRAME_BYTES && this.#isCrowded(peer))
-      bytes = encodeReply({ error: toRemoteShape(this.#refusal(0)) })
-    this.#held.add(peer, bytes.length)
-    await this.#write(link, state, Kind.reply, arrived.number, bytes)
-    this.#held.add(peer, -(bytes.length + heldBy(arrived)))
-    state.open--
-  }
-
-  #isCrowded(peer: string): boolean {
-    return this.#held.of(peer) > PEER_BYTES || this.#held.total > TOTAL_BYTES
-  }
-
-  #refusal(size: number): MeshError {
-    if (size <= this.#components.limits.messageBytes + SLACK_BYTES)
-      return new MeshError(
-        'ERR_OVERLOADED',
-        `The leader of the ${this.#components.protocol.subject} has too many open calls.`
-      )
-    return new MeshError(
-      'ERR_MESSAGE_TOO_LARGE',
-      `The call has ${size} bytes, more than the leader's limits.messageBytes.`
-    )
+    if (open === undefined || open.movedTo !== undefined) return
+    open.movedTo = normal.partner
+    open.movedAt = this.#components.clock.monotonic()
   }
 
   closed(link: Link): void {
-    const state = this.#states.get(link)
-    if (state === undefined) return
-    this.#states.delete(link)
-    state.arriving?.timer?.cancel()
-    if (state.arriving !== undefined && link.direction === 'inbound') this.#held.add(link.peer, -heldBy(state.arriving))
-    this.#pending.fail(link, () => closedError(link.peer))
+    this.#server.closed(link)
+    const calling = this.#links.get(link)
+    if (calling === undefined) return
+    this.#links.delete(link)
+    calling.close()
+    for (const call of this.#callsOn(calling)) call.reject(closedError(link.peer))
   }
 
   busy(link: Link): boolean {
-    return this.#pending.has(link) || (this.#states.get(link)?.open ?? 0) > 0
+    const calling = this.#links.get(link)
+    return calling === undefined ? this.#server.busy(link) : !this.#callsOn(calling).next().done
   }
 
-  #stateOf(link: Link): LinkState {
-    let state = this.#states.get(link)
-    if (state === undefined)
-      this.#states.set(link, (state = { arriving: undefined, writing: undefined, pieceAt: -Infinity, open: 0 }))
-    return state
+  /** The calls whose replies may arrive on the link. */
+  *#callsOn(calling: CallingLink): Generator<PendingCall<Answer, OpenCall>> {
+    for (const call of this.#callees.get(calling.link.peer)?.calls ?? []) {
+      const { sentOn, movedTo } = call.state
+      if (sentOn === calling || movedTo === calling || sentOn === calling.partner) yield call
+    }
+  }
+
+  #calleeOf(peer: string): Callee {
+    let callee = this.#callees.get(peer)
+    if (callee === undefined) {
+      callee = { calls: new Set(), pingedAt: -Infinity, heardAt: -Infinity, advancedAt: -Infinity }
+      this.#callees.set(peer, callee)
+    }
+    return callee
+  }
+
+  #linkTo(peer: string, lane: Lane): CallingLink {
+    const link = this.#components.links.to(peer, this.protocol, lane)
+    if (link.closed) throw closedError(peer)
+    return this.#stateOf(link)
+  }
+
+  #stateOf(link: Link): CallingLink {
+    const { clock, limits } = this.#components
+    let calling = this.#links.get(link)
+    if (calling === undefined) this.#links.set(link, (calling = new CallingLink(link, clock, limits.readTimeout)))
+    return calling
   }
 }
 
-function heldBy({ bytes }: Arriving): number {
-  return CALL_BYTES + (bytes?.length ?? 0)
+function needsLeader({ op }: OpenCall): boolean {
+  return op !== 'ping' && op !== 'pages'
+}
+
+function isWritten({ written, bytes }: Outgoing): boolean {
+  return written === bytes.length
+}
+
+/** Whether the call, its reply, or a transfer ahead of them has advanced since the last check. */
+function travels(open: OpenCall, now: number): boolean {
+  const { number, sentOn, movedTo } = open
+  const { link, arriving, pieceAt, drainedAt } = movedTo ?? sentOn
+  const isSent = movedTo === undefined && isWritten(open)
+  if ((!isSent || arriving?.number === number) && now - Math.max(pieceAt, drainedAt) <= CHECK_MS) return true
+  return link.progress.timeLeft(isSent ? open.transfer! : link.progress.mark(), -Infinity, CHECK_MS) >= 1
+}
+
+function stalledError(timeout: number): MeshError {
+  return new MeshError('ERR_TIMEOUT', `The call timed out after ${timeout} ms without progress.`)
 }
 
 function closedError(peer: string): MeshError {

@@ -7,16 +7,18 @@ import { type WaitBounds, withDeadline } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
+import type { Lane } from '../../links/types.ts'
 import type { CompanionLocator } from '../companion-types.ts'
-import type { CallChannel } from './call-channel.ts'
+import { type AttemptOptions, type CallChannel, laneOf } from './call-channel.ts'
+import { CallProgress } from './call-progress.ts'
 
-/** The default `timeout` of calls. It covers the forming of a group, or a few elections. */
+/** How long a call without a `timeout` may lack progress. It covers the forming of a group, or a few elections. */
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long one member has to answer before another is asked. It grows with each timeout in a row. */
 const ATTEMPT_MS = 2_000
 const MAX_ATTEMPT_MS = 30_000
-/** The timeout allows for 4 Mbit/s. */
-export const SLOW_BYTES_PER_MS = 500
+/** A larger call is sent only to a member that has just shown that it leads. */
+const UNCONFIRMED_BYTES = 131_072
 const FIRST_DELAY_MS = 10
 const MAX_DELAY_MS = 200
 /** Further calls that the leader does not hold wait here, so that it keeps room for this node's submissions and reports. */
@@ -44,10 +46,24 @@ export interface LeaderClientComponents<Call extends AnyCall> {
   readonly locator: CompanionLocator
 }
 
-export interface CallOptions extends WaitBounds {
+export interface LeaderAttemptOptions extends AttemptOptions {
+  /** Calls that share one of these keys reach the leader in order, whatever their sizes. */
+  readonly order?: ReadonlySet<string> | undefined
+}
+
+/** An open call with an `order`. */
+interface OrderedCall {
+  readonly order: ReadonlySet<string>
+  readonly lane: Lane
+  readonly reply: Promise<unknown>
+  /** Resolves when it is given to its link, unless that was at once. */
+  readonly held: Promise<unknown> | undefined
+}
+
+export interface CallOptions extends WaitBounds, LeaderAttemptOptions {
   readonly body?: Uint8Array | undefined
-  /** How long the leader may hold the call, in ms. */
-  readonly wait?: number | undefined
+  /** How long the call may lack progress, in ms. A `timeout` replaces it with a hard limit. */
+  readonly stallTimeout?: number | undefined
   /** Ends the retries once it returns false. Unlike `timeout` and `signal`, it lets the open attempt finish. */
   isWanted?(): boolean
   /** Is called before each further attempt, which waits for the promise that it returns. */
@@ -58,7 +74,13 @@ export class LeaderClient<Call extends AnyCall> {
   readonly #components: LeaderClientComponents<Call>
   readonly #reads = new Limiter(MAX_READS)
   readonly #pauses = new Set<() => void>()
+  readonly #ordered = new Set<OrderedCall>()
+  /** The calls that have a place in `#reads`, and when one was last answered, in monotonic ms. */
+  readonly #reading = new Set<CallProgress>()
+  #readAt = Number.NEGATIVE_INFINITY
   #leader: string | undefined
+  /** The member whose last answer was that of a leader. */
+  #confirmed: string | undefined
   #cursor = 0
   #timeouts = 0
   /** The leader's refusal, if that is why the last call failed. */
@@ -86,22 +108,16 @@ export class LeaderClient<Call extends AnyCall> {
     return this.#overload ?? this.#components.locator.unavailable()
   }
 
-  /**
-   * Calls the likeliest leader once. `wait` is how long the leader may hold the call, in ms. Rejects with an error for
-   * which `isTransient` may be true.
-   */
-  async attempt(call: Call, body?: Uint8Array, wait = 0): Promise<unknown> {
-    const { channel, locator } = this.#components
+  /** Calls the likeliest leader once. Rejects with an error for which `isTransient` may be true. */
+  async attempt(call: Call, body?: Uint8Array, options: LeaderAttemptOptions = {}): Promise<unknown> {
+    const { locator } = this.#components
     if (this.#stopped) throw stoppedError()
     const members = this.#leader === undefined ? locator.members() : []
     const peer = (this.#leader ??= members[this.#cursor++ % members.length])
     if (peer === undefined) throw new MeshError('ERR_NOT_LEADER', 'No member of the control plane is known.')
-    const timeout =
-      backoff(ATTEMPT_MS, Math.floor(this.#timeouts / 2), MAX_ATTEMPT_MS) +
-      wait +
-      (body?.length ?? 0) / SLOW_BYTES_PER_MS
     try {
-      const value = await channel.call(peer, call, body, timeout)
+      const value = await this.#send(peer, call, body, options)
+      this.#confirmed = peer
       this.#timeouts = 0
       this.#overload = undefined
       return value
@@ -111,10 +127,30 @@ export class LeaderClient<Call extends AnyCall> {
     }
   }
 
+  /** Lanes overtake each other. So a small call follows its predecessor's lane, and a large one awaits its reply. */
+  #send(peer: string, call: Call, body: Uint8Array | undefined, options: LeaderAttemptOptions): Promise<unknown> {
+    const { channel } = this.#components
+    const { order, wait, progress } = options
+    const timeout = backoff(ATTEMPT_MS, Math.floor(this.#timeouts / 2), MAX_ATTEMPT_MS)
+    const precedes = (open: OrderedCall): boolean => open.order.values().some((key) => order!.has(key))
+    const earlier = order === undefined ? [] : [...this.#ordered].filter(precedes)
+    const lane = earlier.some((open) => open.lane === 'bulk') ? 'bulk' : (options.lane ?? laneOf(body))
+    const waits = earlier.flatMap((open) => (open.lane === lane ? (open.held ?? []) : open.reply.catch(() => {})))
+    if (peer !== this.#confirmed && (body?.length ?? 0) > UNCONFIRMED_BYTES) waits.push(channel.ping(peer, timeout))
+    const send = (): Promise<unknown> => channel.call(peer, call, body, timeout, { lane, wait, progress })
+    const held = waits.length === 0 ? undefined : Promise.all(waits)
+    const reply = held?.then(send) ?? send()
+    if (order === undefined) return reply
+    const open = { order, lane, reply, held }
+    this.#ordered.add(open)
+    return reply.finally(() => this.#ordered.delete(open))
+  }
+
   #failed(peer: string, error: MeshError): void {
     const { code, details } = error
     this.#overload = code === 'ERR_OVERLOADED' ? error : undefined
     if (this.#leader !== peer || code === 'ERR_OVERLOADED' || !TRANSIENT.has(code)) return
+    this.#confirmed = undefined
     const hint = details?.['leader']
     if (code === 'ERR_TIMEOUT') this.#timeouts++
     this.#leader = typeof hint === 'string' && this.#components.locator.admits(hint) ? hint : undefined
@@ -137,17 +173,45 @@ export class LeaderClient<Call extends AnyCall> {
    * Repeats the call until the leader answers. Rejects with its refusal, `ERR_ABORTED` or `ERR_STOPPED`, or with the
    * reason why it is unavailable once the call has timed out or is no longer wanted.
    */
-  async call<Reply>(call: Call, { body, wait, timeout, signal, isWanted, repeated }: CallOptions = {}): Promise<Reply> {
+  async call<Reply>(call: Call, options: CallOptions = {}): Promise<Reply> {
+    const { clock } = this.#components
+    const {
+      body,
+      wait,
+      order,
+      timeout,
+      stallTimeout,
+      signal,
+      isWanted,
+      repeated,
+      progress = new CallProgress()
+    } = options
+    let isQueued = false
     let hasEnded = signal?.aborted === true
     // Set while a limit refuses this call. The node's other calls may succeed meanwhile.
     let refusal: MeshError | undefined
-    const late = (): MeshError => refusal ?? this.unavailable()
+    const late = (): MeshError =>
+      (timeout === undefined ? undefined : progress.timeoutError()) ?? refusal ?? this.unavailable()
     const isOver = (): boolean => hasEnded || isWanted?.() === false
-    const attempt = async (): Promise<unknown> => (isOver() ? SKIPPED : this.attempt(call, body, wait))
+    const attempt = async (): Promise<unknown> =>
+      isOver() ? SKIPPED : this.attempt(call, body, { wait, order, progress })
+    const read = async (): Promise<unknown> => {
+      if (isQueued) progress.movedAt = Math.max(progress.movedAt, this.#readAt)
+      isQueued = false
+      this.#reading.add(progress)
+      try {
+        const reply = await attempt()
+        if (reply !== SKIPPED) this.#readAt = clock.monotonic()
+        return reply
+      } finally {
+        this.#reading.delete(progress)
+      }
+    }
     const repeat = async (): Promise<unknown> => {
       for (let failures = 1; !isOver(); failures++) {
         try {
-          const reply = await (wait ? attempt() : this.#reads.run(attempt))
+          isQueued = !wait && failures === 1
+          const reply = await (wait ? attempt() : this.#reads.run(read))
           if (reply !== SKIPPED) return reply
         } catch (error) {
           if (this.#stopped) throw stoppedError()
@@ -160,9 +224,15 @@ export class LeaderClient<Call extends AnyCall> {
       if (!hasEnded) throw late()
       return undefined
     }
-    const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
+    // A call that waits for its first turn advances with those ahead of it.
+    const movedAt = (): number =>
+      isQueued ? Math.max(this.#readAt, ...this.#reading.values().map((ahead) => ahead.movedAt)) : progress.movedAt
+    const bounds =
+      timeout === undefined
+        ? { timeout: stallTimeout, movedAt, signal }
+        : { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
     try {
-      return (await withDeadline(repeat(), this.#components.clock, bounds, late)) as Reply
+      return (await withDeadline(repeat(), clock, bounds, late)) as Reply
     } finally {
       hasEnded = true
     }

@@ -8,6 +8,7 @@ import type { PageStore } from './page-store.ts'
 
 /** A reply ends with the page that takes it past this size. */
 const REPLY_BYTES = 2 * 2 ** 20
+/** How long a fetch may be without progress. */
 const FETCH_TIMEOUT_MS = 10_000
 const PARALLEL_FETCHES = 3
 const RETRY_MS = 1_000
@@ -32,7 +33,7 @@ export async function supplyPages(store: PageStore<unknown>, pages: readonly num
 export interface PageRepairComponents {
   readonly clock: Clock
   readonly channel: {
-    call(peer: string, call: PagesCall, body: undefined, timeout: number, lane: 'bulk'): Promise<unknown>
+    call(peer: string, call: PagesCall, body: undefined, timeout: number, options: { lane: 'bulk' }): Promise<unknown>
   }
   readonly self: string
   readonly locator: Pick<CompanionLocator, 'members' | 'voters'>
@@ -63,7 +64,7 @@ export class PageRepair {
     const replies = new Map<string, unknown[]>()
     const sources = locator.members().filter((peer) => peer !== self)
     for (const peer of sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))) {
-      const call = channel.call(peer, { op: 'pages', pages }, undefined, FETCH_TIMEOUT_MS, 'bulk')
+      const call = channel.call(peer, { op: 'pages', pages }, undefined, FETCH_TIMEOUT_MS, { lane: 'bulk' })
       const reply = await call.catch(() => [])
       replies.set(peer, Array.isArray(reply) ? reply.slice(0, pages.length) : [])
       for (const [i, bytes] of replies.get(peer)!.entries())

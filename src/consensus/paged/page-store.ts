@@ -165,6 +165,11 @@ export class PageStore<Command> {
     return bytes
   }
 
+  /** Whether a reader waits for a page. */
+  get isLoading(): boolean {
+    return this.#loading.size > 0
+  }
+
   /** The page, if it can be had without waiting. */
   peek(page: number): Command | undefined {
     const cached = this.#recent.find((one) => one.page === page) ?? this.#cache.get(page)

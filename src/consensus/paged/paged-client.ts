@@ -38,7 +38,10 @@ const REPLICA_OPTIONS: Partial<ReplicaOptions> = {
   trailingBytes: 4 * 2 ** 20
 }
 
-export class PagedClient<Call extends AnyCall, Member extends CompanionState & Leader<Call> & { state: Usage }> {
+export class PagedClient<
+  Call extends AnyCall,
+  Member extends CompanionState & Leader<Call> & { state: Usage; isAdvancing(): boolean }
+> {
   readonly locator: CompanionLocator
   readonly channel: CallChannel<Call>
   readonly leader: LeaderClient<Call>
@@ -48,10 +51,11 @@ export class PagedClient<Call extends AnyCall, Member extends CompanionState & L
 
   constructor(components: PagedClientComponents<Call, Member>) {
     const { name, protocol, self, clock, links, limits, consensus, store, mayVote, openMember } = components
+    const movedAt = (peer: string): number => links.movedAt(peer, protocol.id)
     const open = async (): Promise<Member> => {
       const onLeader = (peer: string): void => this.leader.follow(peer)
       this.member?.stop()
-      this.member = await openMember({ self, clock, limits, store: store(), channel, locator, onLeader })
+      this.member = await openMember({ self, clock, limits, store: store(), channel, locator, movedAt, onLeader })
       locator.disks.groups.set(name, this.member.state)
       if (this.#stopped) this.member.stop()
       return this.member
@@ -59,12 +63,16 @@ export class PagedClient<Call extends AnyCall, Member extends CompanionState & L
     const companion = consensus.addCompanion({ name, options: REPLICA_OPTIONS, open })
     const admits = (peer: string): boolean => mayVote(peer) && companion.admits(peer)
     const locator: CompanionLocator = (this.locator = { ...companion, admits })
-    const serve: ServeCall<Call> = async (peer, call, body, isWanted) => {
-      if (protocol.outside.includes(call.op)) return admits(peer) ? components.serveOutside?.(peer, call) : undefined
-      if (this.member !== undefined) return this.member.serve(peer, call, body, isWanted)
+    const member = (): Member => {
+      if (this.member !== undefined) return this.member
       throw new MeshError('ERR_NOT_LEADER', `This node keeps no ${protocol.subject}.`)
     }
-    const channel = (this.channel = new CallChannel<Call>({ protocol, self, clock, links, limits, serve }))
+    const isAdvancing = (): boolean => member().isAdvancing()
+    const serve: ServeCall<Call> = async (peer, call, body, isWanted) => {
+      if (protocol.outside.includes(call.op)) return admits(peer) ? components.serveOutside?.(peer, call) : undefined
+      return member().serve(peer, call, body, isWanted)
+    }
+    const channel = (this.channel = new CallChannel<Call>({ protocol, self, clock, links, limits, serve, isAdvancing }))
     this.leader = new LeaderClient({ clock, channel, locator })
   }
 

@@ -22,6 +22,8 @@ export interface PagedReplicaComponents {
   readonly store: Store
   readonly channel: PageRepairComponents['channel']
   readonly locator: CompanionLocator
+  /** When a slow transfer of pages with this member last advanced, in monotonic ms. */
+  movedAt(peer: string): number
   /** The group's leader has changed. */
   onLeader(peer: string): void
 }
@@ -60,6 +62,8 @@ const FRAME_OVERHEAD = 32_768
 const RESTART_MS = 100
 /** How long a voter without disk space lags before it gets a snapshot. */
 const RELIEF_MS = 5_000
+/** How long a commit or a transfer counts as advancing. */
+const ADVANCING_MS = 2_000
 /** The `pages` calls that collect their replies at a time. */
 const MAX_SUPPLYING = 2
 
@@ -136,8 +140,22 @@ export class PagedReplica<
     } catch (error) {
       if (this.#term?.leadership === leadership) throw error
     }
+    throw this.#notLeader()
+  }
+
+  /** Whether calls wait for a commit or a page that is on its way. Throws `ERR_NOT_LEADER`. */
+  isAdvancing(): boolean {
+    const { clock, locator, movedAt } = this.#components
+    if (this.#term === undefined) throw this.#notLeader()
+    const { proposer } = this.#term
+    const since = clock.monotonic() - ADVANCING_MS
+    if (this.state.pages.isLoading && locator.members().some((peer) => movedAt(peer) > since)) return true
+    return this.#replica!.progress?.committing === true || (proposer.isCommitting && proposer.appliedAt > since)
+  }
+
+  #notLeader(): MeshError {
     const details = { leader: this.#replica?.status().leader }
-    throw new MeshError('ERR_NOT_LEADER', `This node does not lead the ${this.state.subject}.`, { details })
+    return new MeshError('ERR_NOT_LEADER', `This node does not lead the ${this.state.subject}.`, { details })
   }
 
   #review(): void {

@@ -45,6 +45,8 @@ interface PendingCommand<Section> extends PromiseWithResolvers<Applied> {
 /** Invariant: commands are applied in the order of their changes, and none is applied after one that has failed. */
 export abstract class Proposer<Section> {
   readonly disks: VoterDisks
+  /** When an entry was last applied, in monotonic ms. */
+  appliedAt = Number.NEGATIVE_INFINITY
   readonly #components: ProposerComponents
   /** The commands that Raft does not have yet. Only the last takes more sections. */
   readonly #queue: PendingCommand<Section>[] = []
@@ -65,6 +67,10 @@ export abstract class Proposer<Section> {
   /** The highest version that a command may have. It never falls below that of the table. */
   get version(): number {
     return this.#components.version()
+  }
+
+  get isCommitting(): boolean {
+    return this.#inFlight > 0
   }
 
   get full(): boolean {
@@ -157,7 +163,8 @@ export abstract class Proposer<Section> {
   }
 
   async #proposeEntries(bytes: Uint8Array, command: PendingCommand<Section>): Promise<void> {
-    const { replica, entryBytes } = this.#components
+    const { clock, replica, entryBytes } = this.#components
+    const applied = (): void => void (this.appliedAt = clock.monotonic())
     const step = entryBytes - 1
     try {
       for (let at = 0, waitAt = MAX_PROPOSED_BYTES; at < bytes.length; at += step) {
@@ -166,8 +173,9 @@ export abstract class Proposer<Section> {
         const proposal = replica.propose(entryOf(bytes.subarray(at, at + step), at === 0, isLast))
         if (isLast) {
           const { index, outcome } = await proposal
+          applied()
           command.resolve({ index, results: (outcome as { value: Uint8Array }).value })
-        } else if (at < waitAt) proposal.catch((error: unknown) => this.#fail(error))
+        } else if (at < waitAt) proposal.then(applied, (error: unknown) => this.#fail(error))
         else {
           waitAt += MAX_PROPOSED_BYTES
           await proposal

@@ -5,6 +5,7 @@ import type { AnyCall } from '../../../protocols/paged-groups/messages.ts'
 import { RemovableQueue } from '../../base/core/collections/removable-queue.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
+import { CallProgress } from './call-progress.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from './leader-client.ts'
 
 const STALL_CHECK_MS = 250
@@ -29,7 +30,7 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   protected answeredAt = Number.NEGATIVE_INFINITY
   readonly #maxCalls: number
   readonly #queue = new RemovableQueue<Item>()
-  readonly #calls = new Set<readonly Item[]>()
+  readonly #calls = new Map<readonly Item[], CallProgress>()
   #scheduled = false
   #timer: Timer | undefined
   #stopped = false
@@ -92,7 +93,7 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
     while (this.#calls.size < this.#maxCalls) {
       const items = this.nextCall()
       if (items.length === 0) return
-      this.#calls.add(items)
+      this.#calls.set(items, new CallProgress())
       void this.send(items).then(() => {
         this.#calls.delete(items)
         this.#schedule()
@@ -101,10 +102,14 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   }
 
   /** Calls `attempt` with the items that are neither settled nor queued again, until there are none. Never rejects. */
-  protected async repeat(items: readonly Item[], attempt: (open: readonly Item[]) => Promise<void>): Promise<void> {
+  protected async repeat(
+    items: readonly Item[],
+    attempt: (open: readonly Item[], progress: CallProgress) => Promise<void>
+  ): Promise<void> {
+    const progress = this.#calls.get(items)!
     for (let failures = 1, open = items; open.length > 0; failures++, open = open.filter(isInCall)) {
       try {
-        await attempt(open)
+        await attempt(open, progress)
       } catch (error) {
         if (this.leader.isTransient(error)) await this.leader.pause(failures)
         else for (const item of open) this.fail(item, error)
@@ -127,9 +132,15 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   }
 
   /** Adds to the error whether the item may have been stored. */
-  protected errorOf(item: Item, { code, message, details, cause } = this.leader.unavailable()): MeshError {
+  protected errorOf(item: Item, { code, message, details, cause } = this.#whyLate(item)): MeshError {
     const { id, outcome } = this.describe(item)
     return new MeshError(code as 'ERR_NO_QUORUM', `${message} ${outcome}`, { details: { ...details, id }, cause })
+  }
+
+  /** A queued item waits for the oldest call. */
+  #whyLate(item: Item): MeshError {
+    const [, progress] = this.#calls.entries().find(([items]) => item.isQueued || items.includes(item)) ?? []
+    return progress?.timeoutError(item.isQueued) ?? this.leader.unavailable()
   }
 
   /** Stops waiting for the leader to store the item. */
@@ -138,13 +149,14 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   }
 
   #unsettled(): Item[] {
-    return [...this.#calls.values().flatMap((items) => items.filter(isInCall)), ...this.#queue]
+    return [...this.#calls.keys().flatMap((items) => items.filter(isInCall)), ...this.#queue]
   }
 
-  /** The default timeout runs only while the leader does not answer, so a long queue does not fail. */
+  /** The default timeout runs only while no call advances or is answered, so a long queue does not fail. */
   #checkStall(): void {
     const limit = this.clock.monotonic() - DEFAULT_TIMEOUT_MS
-    const overdue = this.answeredAt <= limit ? this.#unsettled().filter(({ since }) => since <= limit) : []
+    const movedAt = Math.max(this.answeredAt, ...this.#calls.values().map((progress) => progress.movedAt))
+    const overdue = movedAt <= limit ? this.#unsettled().filter(({ since }) => since <= limit) : []
     const cause = overdue.length > 0 ? this.leader.unavailable() : undefined
     for (const item of overdue) this.abandon(item, cause)
     this.#timer = this.pending === 0 ? undefined : this.clock.after(STALL_CHECK_MS, () => this.#checkStall())

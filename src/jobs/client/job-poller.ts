@@ -7,6 +7,7 @@ import type { Call, PollReply, Wait } from '../../../protocols/replicated-jobs/m
 import { withDeadline } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Clock } from '../../base/ports.ts'
+import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import { DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import { isFinished, SKIP_PROGRESS, seenOf } from '../records.ts'
@@ -58,30 +59,39 @@ export class JobPoller {
 
   /** `late` makes the error for a timeout during which the leader has answered. */
   poll(call: PollCall, { timeout, signal }: WaitOptions, late?: () => MeshError): Promise<PollReply> {
-    if (call.seen === undefined) return this.#first(call, timeout ?? DEFAULT_TIMEOUT_MS, signal)
+    if (call.seen === undefined) return this.#first(call, timeout, signal)
     let isWanted = !signal?.aborted
     let isReachable = true
     const reached = (hasAnswered: boolean): boolean => (isReachable = hasAnswered)
-    const timedOut = (): MeshError => (isReachable && late ? late() : this.#client.unavailable())
+    const progress = new CallProgress()
+    const timedOut = (): MeshError =>
+      progress.timeoutError() ?? (isReachable && late ? late() : this.#client.unavailable())
     const bounds = { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
-    const reply = this.#poll(call, () => isWanted, reached)
+    const reply = this.#poll(call, () => isWanted, reached, progress)
     return withDeadline(reply, this.#clock, bounds, timedOut).finally(() => (isWanted = false))
   }
 
   /** A wait for a result lets the leader hold its first call briefly, so that a quick job needs no second one. */
-  #first(call: PollCall, timeout: number, signal: WaitOptions['signal']): Promise<PollReply> {
-    const mayHold = call.after === undefined && timeout >= MIN_HELD_TIMEOUT_MS && this.#held < MAX_HELD
-    if (!mayHold) return this.#client.call(call, { timeout, signal })
+  #first(call: PollCall, timeout: number | undefined, signal: WaitOptions['signal']): Promise<PollReply> {
+    const bounds = { timeout, stallTimeout: DEFAULT_TIMEOUT_MS, signal }
+    const mayHold =
+      call.after === undefined && (timeout ?? DEFAULT_TIMEOUT_MS) >= MIN_HELD_TIMEOUT_MS && this.#held < MAX_HELD
+    if (!mayHold) return this.#client.call(call, bounds)
     this.#held++
     return this.#client
-      .call<PollReply>({ mayHold, ...call }, { timeout, signal, wait: FIRST_POLL_MS })
+      .call<PollReply>({ mayHold, ...call }, { ...bounds, wait: FIRST_POLL_MS })
       .finally(() => this.#held--)
   }
 
   /** `reached` is told whether the leader answers meanwhile. The reply may have no news. */
-  async #poll(call: PollCall, isWanted: () => boolean, reached: Waiter['reached']): Promise<PollReply> {
+  async #poll(
+    call: PollCall,
+    isWanted: () => boolean,
+    reached: Waiter['reached'],
+    progress: CallProgress
+  ): Promise<PollReply> {
     const { agent, id, after, seen, caller } = call
-    const options = { wait: POLL_MS, isWanted, repeated: () => reached(false) }
+    const options = { wait: POLL_MS, progress, isWanted, repeated: () => reached(false) }
     const hold = (held: PollCall): Promise<PollReply> => this.#polls.run(() => this.#client.call(held, options))
     if (this.#clock.monotonic() < this.#unsupportedUntil) return hold(call)
     if (this.#held < MAX_HELD) {
@@ -121,11 +131,10 @@ export class JobPoller {
     if (waiters.length === 0) return
     let woken = waiters
     try {
-      const news = (await client.attempt(
-        { op: 'wait', group: group.number },
-        encodeWaits(waiters),
-        POLL_MS
-      )) as number[]
+      const news = (await client.attempt({ op: 'wait', group: group.number }, encodeWaits(waiters), {
+        wait: POLL_MS,
+        lane: 'normal'
+      })) as number[]
       woken = news.map((position) => waiters[position]!)
       for (const waiter of waiters) waiter.reached(true)
     } catch (error) {

@@ -181,8 +181,7 @@ export class JobsApi implements TurnJobs {
     const deadline = clock.monotonic() + (timeout ?? Number.POSITIVE_INFINITY)
     let seen: string | undefined
     return async (after) => {
-      const left =
-        seen === undefined && timeout === undefined ? DEFAULT_TIMEOUT_MS : Math.max(0, deadline - clock.monotonic())
+      const left = seen === undefined && timeout === undefined ? undefined : Math.max(0, deadline - clock.monotonic())
       const late = (): MeshError =>
         new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues. ${SEE_RECORD}`, {
           details: { agent, id }
@@ -472,8 +471,15 @@ export class JobsApi implements TurnJobs {
   #call<Reply>(given: Call, options: WaitOptions, more?: Pick<CallOptions, 'repeated' | 'body'>): Promise<Reply> {
     const call: Call =
       given.op === 'scan' && (given.waitingFor ?? given.tenant) !== undefined ? { ...given, op: 'select' } : given
-    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
-    const reply = this.#components.client.call<Reply>(this.#withActor(call), { timeout, signal, ...more })
+    const { timeout, signal } = options
+    const order = orderOf(call)
+    const reply = this.#components.client.call<Reply>(this.#withActor(call), {
+      timeout,
+      stallTimeout: DEFAULT_TIMEOUT_MS,
+      signal,
+      order,
+      ...more
+    })
     if (WAIT_CALLS.includes(call.op)) return reply.catch(needsNewLeader('This call or option', '0.4.0'))
     return NEW_CALLS.includes(call.op) ? reply.catch(needsNewLeader('This call or option')) : reply
   }
@@ -565,4 +571,10 @@ function mayHaveApplied({ code }: MeshError): boolean {
 
 function hasCommittedResult(error: NonNullable<WireRecord['error']>, result: WireRecord['result']): boolean {
   return error.code === 'ERR_UNFINISHED' && result !== undefined && result.code !== NO_VALUE.code
+}
+
+/** The calls that can have a large body keep their order among those for the same job or schedule. */
+function orderOf(call: Call): Set<string> | undefined {
+  if (call.op === 'notify') return new Set([`notify ${call.agent} ${call.id}`])
+  return call.op === 'schedule' || call.op === 'unschedule' ? new Set([`schedule ${call.name}`]) : undefined
 }

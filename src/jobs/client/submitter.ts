@@ -20,7 +20,7 @@ import { Shares } from '../../base/core/flow/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
+import type { LeaderAttemptOptions, LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { type Submitted, Submitter } from '../../consensus/paged/submitter.ts'
 import type { Schedule } from '../../delivery/sender/scheduled/scheduled-send.ts'
 import type { SendOverrides } from '../../delivery/sender/sends/send-policy.ts'
@@ -175,10 +175,10 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
 
   /** A repeated job has the same id, so the leader stores it once. */
   protected async send(all: readonly PendingJob[]): Promise<void> {
-    await this.repeat(all, async (jobs) => {
+    await this.repeat(all, async (jobs, progress) => {
       const batches = batchesOf(jobs)
       if (this.leader.hasTarget) for (const pending of jobs) pending.sends++
-      const reply = await this.#attempt(jobs, encodeBatches(batches))
+      const reply = await this.#attempt(jobs, encodeBatches(batches), { progress, order: flowsOf(batches) })
       if (reply === undefined) return
       this.answeredAt = this.clock.monotonic()
       const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
@@ -189,9 +189,17 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
   }
 
   /** Resolves with undefined if the leader is too old for some of the jobs. The others are then repeated. */
-  async #attempt(jobs: readonly PendingJob[], body: Uint8Array): Promise<SubmitReply | undefined> {
+  async #attempt(
+    jobs: readonly PendingJob[],
+    body: Uint8Array,
+    options: LeaderAttemptOptions
+  ): Promise<SubmitReply | undefined> {
     const newer = jobs.filter(({ job }) => job.terms !== undefined)
-    const reply = this.leader.attempt({ op: newer.length === 0 ? 'submit' : 'enqueue' }, body) as Promise<SubmitReply>
+    const reply = this.leader.attempt(
+      { op: newer.length === 0 ? 'submit' : 'enqueue' },
+      body,
+      options
+    ) as Promise<SubmitReply>
     if (newer.length === 0) return reply
     return reply.catch(needsNewLeader(TERMS_CALL, '0.4.0')).catch((error: MeshError) => {
       if (error.code !== 'ERR_UNSUPPORTED') throw error
@@ -273,6 +281,11 @@ function needsRerun({ rerun }: PendingJob, known: ExistingJob | undefined): bool
   if (typeof rerun === 'number') return (known?.[0] === 'failed' || isCancelled) && known[1] <= rerun
   // A leader of an earlier release does not say the state, so the retry finds out.
   return rerun && (known === undefined || known[0] === 'failed' || known[0] === 'cancelled')
+}
+
+/** Jobs start in order only within one agent and type, so others may overtake a large job. */
+function flowsOf(batches: readonly PendingJob[][]): Set<string> {
+  return new Set(batches.map(([first]) => `${first!.attributes.routing!.target} ${first!.attributes.type}`))
 }
 
 function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {

@@ -95,6 +95,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       for (const send of this.#sends.values()) this.#unload(send)
     }
   )
+  #leasesCheckedAt = 0
   #stopped = false
 
   constructor(components: Omit<Dispatching, 'dispatcher'>) {
@@ -181,9 +182,12 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.adoptedFrom = router.group(send.template.name)?.targets.get(send.worker)?.members[0] ?? send.adoptedFrom
   }
 
-  /** Ends the adopted attempts whose workers have been silent for their lease. */
-  expireLeases(now: number, lease: number): void {
+  /** Ends the adopted attempts whose workers have been silent for their lease. It pauses while `isHeldUp`. */
+  expireLeases(now: number, lease: number, isHeldUp: (worker: string) => boolean): void {
+    const elapsed = now - this.#leasesCheckedAt
+    this.#leasesCheckedAt = now
     for (const send of this.#adopted) {
+      if (isHeldUp(send.worker)) send.adoptedAt = Math.min(now, send.adoptedAt! + elapsed)
       if (now - send.adoptedAt! < Math.max(lease, send.portable?.[1] ?? 0)) continue
       send.portable = undefined
       if (send.recorded.kind === 'running') this.#log(send, 'crashed', LEASE_EXPIRED)

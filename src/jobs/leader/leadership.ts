@@ -173,7 +173,7 @@ export class Leadership implements TableObserver {
     const { clock, limits } = this.#term.sending
     const now = clock.monotonic()
     this.#term.roster.tick(now, () => this.#dispatcher.holders())
-    this.#dispatcher.expireLeases(now, limits.deliveryTimeout)
+    this.#dispatcher.expireLeases(now, limits.deliveryTimeout, (worker) => this.#reports.holdsUp(worker, now))
     this.#feeder.review()
     this.#term.quotas.queue.review(clock.now())
     if (now >= this.#expireAt) void this.#expire()

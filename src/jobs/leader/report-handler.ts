@@ -28,6 +28,8 @@ import type { JobSend } from './job-send.ts'
 import { jobContinues, nameSteps } from './step-reader.ts'
 
 const MAX_WORKERS = 65_536
+/** The part of a commit that counts against its workers' leases. */
+const COMMIT_MS = 500
 /** In place of a row: the peer may not host the agent. The run is dropped, whether or not the job exists. */
 const FORBIDDEN = -2
 
@@ -41,10 +43,17 @@ interface ProposedStep {
 /** Invariant: a verdict is sent only after the changes that it rests on are committed. */
 export class ReportHandler {
   readonly #components: Dispatching
-  readonly #serials = new BoundedMap<string, number>(MAX_WORKERS)
+  readonly #serials = new BoundedMap<string, { small: number; large: number }>(MAX_WORKERS)
+  /** The workers whose small report waits for its commit, and since when in monotonic ms. */
+  readonly #committing = new Map<string, number>()
 
   constructor(components: Dispatching) {
     this.#components = components
+  }
+
+  /** Whether the worker cannot renew its leases, because this node is slow to answer its report. */
+  holdsUp(peer: string, now: number): boolean {
+    return now - (this.#committing.get(peer) ?? now) > COMMIT_MS
   }
 
   async handle(peer: string, header: ReportHeader, body: Uint8Array): Promise<ReportReply> {
@@ -52,9 +61,13 @@ export class ReportHandler {
     const { serial, complete, stateful = [] } = header
     const { table } = state
     const runs = decodeRuns(body)
-    const latest = this.#serials.get(peer) ?? 0
-    if (serial <= latest) return { epoch: leadershipIndex, serial: latest }
-    this.#serials.touch(peer, serial)
+    const serials = this.#serials.get(peer) ?? { small: 0, large: 0 }
+    const series = header.large ? 'large' : 'small'
+    if (serial <= serials[series]) return { epoch: leadershipIndex, serial: Math.max(serials.small, serials.large) }
+    serials[series] = serial
+    // The worker has given up any earlier large report.
+    if (!header.overtakes) serials.large = Math.max(serials.large, serial)
+    this.#serials.touch(peer, serials)
     for (const i of stateful)
       if (i < runs.length && access.mayHost(peer, runs[i]!.agent)) dispatcher.keys.usesState(runs[i]!.agent, peer)
     const rows = new Int32Array(runs.length)
@@ -74,7 +87,7 @@ export class ReportHandler {
         loaded === undefined
           ? await state.readPartly(row, run.id, (stored) => {
               checkLeading()
-              if (this.#serials.get(peer) !== serial || !table.isQueued(row)) return Verdict.drop
+              if (serials[series] !== serial || !table.isQueued(row)) return Verdict.drop
               const send = dispatcher.get(row)
               if (send !== undefined || stored.unreadable === undefined)
                 return this.#apply(send ?? dispatcher.create(row, stored), peer, run, header, i, proposed)
@@ -87,12 +100,14 @@ export class ReportHandler {
               return this.#apply(dispatcher.create(row, { ...stored, job }), peer, run, header, i, proposed)
             })
           : this.#apply(loaded, peer, run, header, i, proposed)
-      if (loaded === undefined && this.#serials.get(peer) !== serial) return { epoch: leadershipIndex, serial }
+      if (loaded === undefined && serials[series] !== serial) return { epoch: leadershipIndex, serial }
       verdicts[i] = verdict ?? Verdict.done
     }
     if (complete) roster.reported(peer)
     proposer.deferSuccesses(runs.length)
+    if (!header.large) this.#committing.set(peer, this.#components.clock.monotonic())
     await proposer.committed
+    if (serials.small === serial) this.#committing.delete(peer)
     for (const { position, applied, index } of proposed)
       if ((await applied).results[index] === 0) verdicts[position] = Verdict.drop
     checkLeading()
@@ -113,7 +128,7 @@ export class ReportHandler {
         places.push([i, place === 'wanted' && dispatcher.get(row)?.isResting === false])
     }
     const news = { ...(header.portables && { portables: true }), ...(notified.length > 0 && { notified }) }
-    return { epoch: leadershipIndex, serial, verdicts, ...news, ...(places.length > 0 && { places }) }
+    return { epoch: leadershipIndex, serial, verdicts, takesLarge: true, ...news, ...(places.length > 0 && { places }) }
   }
 
   #apply(
@@ -158,6 +173,7 @@ export class ReportHandler {
     if (phase === 'claiming') dispatcher.claimed(send, ephemeral)
     else if (phase === 'running') {
       dispatcher.running(send, portable)
+      if (header.renewals?.includes(position)) return Verdict.keep
       dispatcher.gate.place(send, run.steps?.place ?? (run.steps?.isWaiting ? 'released' : 'held'))
     }
     const verdict = run.steps === undefined ? Verdict.keep : this.#addSteps(send, run, position, proposed)

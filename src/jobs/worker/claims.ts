@@ -1,9 +1,10 @@
 /** Obtains the leader's permission to start exactly-once jobs, and turns that must not be repeated. */
 
+import { afterStall } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { JobRun } from './job-run.ts'
 
-/** A handler's queue waits this long for a claim. The jobs then go back, so that other messages can run. */
+/** A handler's queue waits this long for a claim without progress. The jobs then go back, so that other messages run. */
 const CLAIM_TIMEOUT_MS = 2_000
 /** Claims that follow each other within this time double the number of queued jobs that are claimed in advance. */
 const BURST_MS = 100
@@ -16,13 +17,15 @@ const MAX_AHEAD = 255
 export class Claims {
   readonly #clock: Clock
   readonly #ask: (run: JobRun) => void
+  readonly #movedAt: () => number
   /** The runs that need a claim, oldest first, each with the function that ends the wait for it. */
   readonly #unclaimed = new Map<JobRun, (() => void) | undefined>()
   #ahead = 0
   #claimedAt = Number.NEGATIVE_INFINITY
 
-  /** `ask` reports the run to the leader. */
-  constructor(clock: Clock, ask: (run: JobRun) => void) {
+  /** `ask` reports the run to the leader. `movedAt` tells when the reports last advanced. */
+  constructor(clock: Clock, ask: (run: JobRun) => void, movedAt: () => number) {
+    this.#movedAt = movedAt
     this.#clock = clock
     this.#ask = ask
   }
@@ -37,7 +40,7 @@ export class Claims {
     if (!this.#unclaimed.has(run)) return Promise.resolve()
     const now = this.#clock.monotonic()
     const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = this.#clock.after(CLAIM_TIMEOUT_MS, () => this.withdrawAll())
+    const timer = afterStall(this.#clock, CLAIM_TIMEOUT_MS, this.#movedAt, () => this.withdrawAll())
     this.#unclaimed.set(run, () => {
       timer.cancel()
       resolve()

@@ -96,7 +96,11 @@ export class JobWorker implements RunHost {
     this.clock = clock
     this.random = components.random
     this.records = new CommitRecords(store)
-    this.#claims = new Claims(clock, (run) => this.#reporter.report(run))
+    this.#claims = new Claims(
+      clock,
+      (run) => this.#reporter.report(run),
+      () => this.#reporter.movedAt
+    )
     this.#reporter = new Reporter({
       clock,
       client,

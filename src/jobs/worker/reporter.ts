@@ -1,10 +1,12 @@
 /** Reports a worker's runs to the leader, and passes on its verdicts. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
-import { MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_ITEMS, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, ReportHeader, ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
+import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { ReportedRun } from './job-run.ts'
 
@@ -35,7 +37,23 @@ export interface ReporterComponents<R extends ReportedRun> {
   tooLarge(run: R, report: RunReport, error: MeshError): void
 }
 
-/** Invariant: one report is open at a time, and a run stays due until a verdict has covered its latest change. */
+/** One call to the leader. */
+interface Report<R> {
+  readonly isLarge: boolean
+  readonly runs: Map<R, RunReport>
+  /** The runs that it lists without their changes. */
+  readonly renewals: Set<R>
+  /** Its estimated size, and its steps and parts. */
+  bytes: number
+  parts: number
+}
+
+/**
+ * Large values travel in reports of their own, so that they delay neither leases nor the outcomes of other runs.
+ *
+ * Invariants: one small and one large report are open at a time, and at most one of them has a run's changes. A run
+ * stays due until a verdict has covered its latest change.
+ */
 export class Reporter<R extends ReportedRun> {
   /** The latest leadership known. Jobs of earlier ones are returned, because their leader may have a successor. */
   leadershipIndex = 0
@@ -49,7 +67,18 @@ export class Reporter<R extends ReportedRun> {
   #unknown: Set<R> | undefined
   #probing = false
   #serial = 0
-  #sending = false
+  #small: Report<R> | undefined
+  #large: Report<R> | undefined
+  /**
+   * Whether the leader takes large reports. Undefined until it has answered a small one since the last failure. That
+   * answer also shows that no earlier report can still take effect.
+   */
+  #takesLarge: boolean | undefined
+  /** The next small report also lists the runs that wait for a large one. */
+  #renews = false
+  #progress = new CallProgress()
+  #failures = 0
+  #scheduled = false
   #startTimer: Timer | undefined
   #leaseTimer: Timer | undefined
   #stopped = false
@@ -58,9 +87,15 @@ export class Reporter<R extends ReportedRun> {
     this.#components = components
   }
 
+  /** When a small report last advanced or was answered, in monotonic ms. */
+  get movedAt(): number {
+    return this.#progress.movedAt
+  }
+
   /** The leader with this index must hear of every run. */
   resync(leadershipIndex: number): void {
     if (leadershipIndex === this.leadershipIndex && this.#unknown !== undefined) return
+    if (leadershipIndex !== this.leadershipIndex) this.#takesLarge = undefined
     this.leadershipIndex = leadershipIndex
     this.#unknown = new Set(this.#components.runs())
     for (const run of this.#unknown) this.#due.add(run)
@@ -93,99 +128,117 @@ export class Reporter<R extends ReportedRun> {
     this.#leaseTimer = clock.after(interval, () => {
       this.#leaseTimer = undefined
       for (const run of runs()) {
-        if (run.phase !== 'ended') this.report(run)
+        if (run.phase !== 'ended' || this.#due.has(run) || this.#large?.runs.has(run)) this.report(run)
+        this.#renews = true
         this.keepLeases()
       }
     })
   }
 
   #schedule(): void {
-    if (this.#sending || this.#stopped) return
-    this.#sending = true
-    this.#components.clock.endOfIteration(() => void this.#sendAll())
+    if (this.#scheduled || this.#stopped) return
+    this.#scheduled = true
+    this.#components.clock.endOfIteration(() => {
+      this.#scheduled = false
+      this.#sendDue()
+    })
   }
 
-  async #sendAll(): Promise<void> {
-    const { client } = this.#components
-    for (let failures = 0; !this.#stopped && (this.#due.size > 0 || this.#unknown !== undefined || this.#probing); ) {
-      const taken = this.#take()
-      try {
-        if (await this.#send(taken)) {
-          failures = 0
-          continue
-        }
-      } catch (error) {
-        // A large value ends its report. Repeating it would hold up the outcomes of all other runs.
-        const last = (error as MeshError).code === 'ERR_MESSAGE_TOO_LARGE' ? [...taken].at(-1) : undefined
-        if (last !== undefined) this.#components.tooLarge(...last, error as MeshError)
-        await client.pause(client.isTransient(error) ? ++failures : REFUSED_FAILURES)
-      }
-      this.#due = new Set([...taken.keys(), ...this.#due])
+  #sendDue(): void {
+    if (this.#stopped) return
+    if (this.#large === undefined && this.#takesLarge) {
+      this.#large = this.#takeLarge()
+      if (this.#large !== undefined) void this.#deliver(this.#large)
+    }
+    if (this.#small === undefined) {
+      this.#small = this.#takeSmall()
+      if (this.#small !== undefined) void this.#deliver(this.#small)
+    }
+  }
+
+  async #deliver(report: Report<R>): Promise<void> {
+    const { client, tooLarge } = this.#components
+    const { isLarge, runs, renewals } = report
+    let isAnswered = false
+    try {
+      isAnswered = await this.#send(report)
+    } catch (error) {
+      // A large value ends its report. Repeating it would hold up the outcomes of all other runs.
+      const last = (error as MeshError).code === 'ERR_MESSAGE_TOO_LARGE' ? [...runs].at(-1) : undefined
+      if (last !== undefined && !renewals.has(last[0])) tooLarge(...last, error as MeshError)
+      await client.pause(client.isTransient(error) ? ++this.#failures : REFUSED_FAILURES)
+    }
+    if (isAnswered) this.#failures = 0
+    else {
+      this.#takesLarge &&= undefined
+      this.#due = new Set([...runs.keys(), ...this.#due])
       // Without runs there is nothing to lose, and a leader that waits for this worker asks again.
-      if (taken.size === 0 && failures > 0) [this.#unknown, this.#probing] = [undefined, false]
+      if (runs.size === 0 && this.#failures > 0) [this.#unknown, this.#probing] = [undefined, false]
     }
-    this.#sending = false
+    if (isLarge) this.#large = undefined
+    else this.#small = undefined
+    this.#sendDue()
   }
 
-  #take(): Map<R, RunReport> {
-    const taken = new Map<R, RunReport>()
-    let bytes = 0
-    let parts = 0
+  /** Undefined if a small report has room for the values that are due. */
+  #takeLarge(): Report<R> | undefined {
+    const small = this.#small
+    const heavy: R[] = []
+    const light: R[] = []
+    let lightBytes = 0
     for (const run of this.#due) {
-      if (bytes >= REPORT_BYTES || parts >= MAX_ITEMS || taken.size >= MAX_ITEMS) break
-      this.#due.delete(run)
-      if (!this.#components.reporting(run)) {
-        this.#unknown?.delete(run)
-        continue
+      const bytes = valueBytes(run)
+      if (bytes === 0 || this.#unknown?.has(run) || (small?.runs.has(run) && !small.renewals.has(run))) continue
+      if (bytes > SMALL_BYTES) heavy.push(run)
+      else {
+        light.push(run)
+        lightBytes += bytes
       }
-      const store = run.steps?.store
-      const { unsaved = NO_STEPS, first = 0 } = store ?? {}
-      let steps = 0
-      for (; steps < unsaved.length && bytes < REPORT_BYTES && parts < MAX_ITEMS; steps++, parts++)
-        bytes += unsaved[steps]!.length
-      if (store !== undefined) store.reported = Math.max(store.reported, first + steps)
-      let count = 0
-      for (; count < run.parts.length && bytes < REPORT_BYTES && parts < MAX_ITEMS; count++, parts++)
-        bytes += run.parts[count]!.data.length + (run.parts[count]!.step?.length ?? 0)
-      const labelsParts = count > 0 && store?.keepsDetails === true
-      // The outcome follows the last step and part, and never shares a report with a large one.
-      const isWhole =
-        steps + count === unsaved.length + run.parts.length && (steps + count === 0 || bytes < REPORT_BYTES)
-      const { isWaiting = false, awaited, place } = run.steps ?? {}
-      if (awaited !== undefined) bytes += awaited.notifications.join().length + awaited.sleeps.join().length
-      const { agent, id, time, attempt, phase, firstPart, portable } = run
-      const outcome = isWhole ? run.outcome : undefined
-      const shown = phase === 'ended' && !isWhole ? 'running' : phase
-      taken.set(run, {
-        agent,
-        id,
-        time,
-        attempt,
-        phase: shown,
-        firstPart,
-        parts: run.parts.slice(0, count),
-        outcome,
-        portable,
-        steps:
-          steps > 0 || isWaiting || labelsParts || awaited || place
-            ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts, awaited, place }
-            : undefined
-      })
-      parts += run.unreached?.length ?? 0
-      bytes += RUN_BYTES + id.length + (outcome?.ok ? outcome.result.data.length : (outcome?.error.message.length ?? 0))
     }
+    if (heavy.length === 0 && lightBytes <= SMALL_BYTES) return undefined
+    const report = emptyReport<R>(true)
+    for (const run of heavy.length > 0 ? heavy : light) {
+      if (isFull(report) || (report.runs.size > 0 && valueBytes(run) > REPORT_BYTES)) break
+      this.#add(report, run, false)
+    }
+    return report.runs.size > 0 ? report : this.#takeLarge()
+  }
+
+  /** Undefined if there is nothing to tell. */
+  #takeSmall(): Report<R> | undefined {
+    const report = emptyReport<R>(false)
+    const renews = this.#renews || this.#takesLarge === undefined
+    let room = this.#takesLarge === false ? Number.POSITIVE_INFINITY : SMALL_BYTES
+    for (const run of this.#due) {
+      if (isFull(report)) break
+      const bytes = valueBytes(run)
+      if (bytes <= room && !this.#large?.runs.has(run)) {
+        room -= bytes
+        this.#add(report, run, false)
+      } else if (renews || this.#unknown?.has(run)) this.#add(report, run, true)
+    }
+    this.#renews = false
     // A set that is reused would keep the runs alive for the garbage collector (see `ShortLivedMap`).
     if (this.#due.size === 0) this.#due = new Set()
-    return taken
+    return report.runs.size > 0 || this.#unknown?.size === 0 || this.#probing ? report : undefined
+  }
+
+  #add(report: Report<R>, run: R, isRenewal: boolean): void {
+    const isWanted = this.#components.reporting(run)
+    if (!isWanted || !isRenewal) this.#due.delete(run)
+    if (!isWanted) this.#unknown?.delete(run)
+    else {
+      if (isRenewal) report.renewals.add(run)
+      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : REPORT_BYTES))
+    }
   }
 
   /** Resolves with false if the report has to be repeated. */
-  async #send(taken: ReadonlyMap<R, RunReport>): Promise<boolean> {
+  async #send({ isLarge, runs: taken, renewals }: Report<R>): Promise<boolean> {
     const { client, clock, describe, onVerdict } = this.#components
     const { leadershipIndex } = this
-    const unknown = this.#unknown
+    const unknown = isLarge ? undefined : this.#unknown
     const complete = unknown?.values().every((run) => taken.has(run)) === true
-    if (taken.size === 0 && !complete && !this.#probing) return true
     // Starting from the time keeps the serial rising across restarts of a node with a lasting identity.
     const serial = (this.#serial = Math.max(this.#serial + 1, Math.floor(clock.now()) * 1_000))
     const runs = [...taken.values()]
@@ -205,22 +258,36 @@ export class Reporter<R extends ReportedRun> {
       portables,
       ...(unreached.length > 0 && { unreached }),
       ...(undoes.length > 0 && { undoes }),
+      ...(isLarge ? { large: true } : this.#large && { overtakes: true }),
+      ...(renewals.size > 0 && { renewals: reported.flatMap((run, i) => (renewals.has(run) ? i : [])) }),
       ...describe(reported)
     }
-    const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs))) as ReportReply
+    // The bulk lane may be busy with this node's other calls.
+    const lane = this.#takesLarge === false ? undefined : 'normal'
+    const options = isLarge ? undefined : ({ lane, progress: this.#progress } as const)
+    const reply = (await client.attempt({ op: 'report', ...header }, encodeRuns(runs), options)) as ReportReply
     this.#probing = false
     this.#serial = Math.max(this.#serial, reply.serial)
     const isNews = this.leadershipIndex === leadershipIndex || reply.epoch > this.leadershipIndex
     if (isNews && reply.epoch !== this.leadershipIndex) this.resync(reply.epoch)
     if (reply.verdicts === undefined) return false
+    if (!isLarge) {
+      if (reply.epoch === this.leadershipIndex) this.#takesLarge = reply.takesLarge === true
+      this.#progress = new CallProgress()
+      this.#progress.movedAt = clock.monotonic()
+    }
     if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
     for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.notified(count)
-    for (const [position, isGranted] of reply.places ?? []) reported[position]?.steps?.onPlaceReply(isGranted)
+    for (const [position, isGranted] of reply.places ?? [])
+      if (!renewals.has(reported[position]!)) reported[position]?.steps?.onPlaceReply(isGranted)
     let i = 0
     for (const [run, report] of taken) {
       unknown?.delete(run)
-      onVerdict(run, report, reply.verdicts[i++]!)
+      const verdict = reply.verdicts[i++]!
+      // The verdict on a renewal may be the effect of the run's outcome, which has its own verdict.
+      if (!renewals.has(run) || (verdict !== Verdict.keep && verdict !== Verdict.full && run.phase !== 'ended'))
+        onVerdict(run, report, verdict)
     }
     return true
   }
@@ -229,5 +296,61 @@ export class Reporter<R extends ReportedRun> {
     this.#stopped = true
     this.#startTimer?.cancel()
     this.#leaseTimer?.cancel()
+  }
+}
+
+function emptyReport<R>(isLarge: boolean): Report<R> {
+  return { isLarge, runs: new Map(), renewals: new Set(), bytes: 0, parts: 0 }
+}
+
+function isFull({ runs, bytes, parts }: Report<unknown>): boolean {
+  return bytes >= REPORT_BYTES || parts >= MAX_ITEMS || runs.size >= MAX_ITEMS
+}
+
+/** The size of the run's unreported steps, parts and result. Counting ends beyond the size of a report. */
+function valueBytes({ outcome, parts, steps }: ReportedRun): number {
+  const unsaved = steps?.store.unsaved ?? NO_STEPS
+  let bytes = outcome?.ok ? outcome.result.data.length : 0
+  for (let i = 0; i < unsaved.length && bytes <= REPORT_BYTES; i++) bytes += unsaved[i]!.length
+  for (let i = 0; i < parts.length && bytes <= REPORT_BYTES; i++) bytes += parts[i]!.data.length
+  return bytes
+}
+
+/** Describes the run, with as many of its values as begin below `maxBytes` of the report, and counts them there. */
+function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number): RunReport {
+  const store = run.steps?.store
+  const { unsaved = NO_STEPS, first = 0 } = store ?? {}
+  let { bytes, parts } = report
+  let steps = 0
+  for (; steps < unsaved.length && bytes < maxBytes && parts < MAX_ITEMS; steps++, parts++)
+    bytes += unsaved[steps]!.length
+  if (store !== undefined) store.reported = Math.max(store.reported, first + steps)
+  let count = 0
+  for (; count < run.parts.length && bytes < maxBytes && parts < MAX_ITEMS; count++, parts++)
+    bytes += run.parts[count]!.data.length + (run.parts[count]!.step?.length ?? 0)
+  const labelsParts = count > 0 && store?.keepsDetails === true
+  // The outcome follows the last step and part, and never shares a report with a large one.
+  const isWhole = steps + count === unsaved.length + run.parts.length && bytes < maxBytes
+  const { isWaiting = false, awaited, place } = run.steps ?? {}
+  if (awaited !== undefined) bytes += awaited.notifications.join().length + awaited.sleeps.join().length
+  const { agent, id, time, attempt, phase, firstPart, portable } = run
+  const outcome = isWhole ? run.outcome : undefined
+  report.parts = parts + (run.unreached?.length ?? 0)
+  report.bytes =
+    bytes + RUN_BYTES + id.length + (outcome?.ok ? outcome.result.data.length : (outcome?.error.message.length ?? 0))
+  return {
+    agent,
+    id,
+    time,
+    attempt,
+    phase: phase === 'ended' && !isWhole ? 'running' : phase,
+    firstPart,
+    parts: run.parts.slice(0, count),
+    outcome,
+    portable,
+    steps:
+      steps > 0 || isWaiting || labelsParts || awaited || place
+        ? { first, unsaved: unsaved.slice(0, steps), isWaiting, labelsParts, awaited, place }
+        : undefined
   }
 }

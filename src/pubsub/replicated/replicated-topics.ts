@@ -158,7 +158,7 @@ export class ReplicatedTopics {
   /** Deletes the position of a closed subscription, unless its queue group has other members. */
   async forget(subscription: OpenSubscription): Promise<void> {
     const caller = this.#callers.get(subscription)!
-    await this.client.call({ op: 'release', ...caller, forget: true }, { timeout: DEFAULT_TIMEOUT_MS })
+    await this.client.call({ op: 'release', ...caller, forget: true }, { stallTimeout: DEFAULT_TIMEOUT_MS })
   }
 
   /** Resolves with the id of the new dead letter, or with undefined if the group cannot keep it. Never rejects. */

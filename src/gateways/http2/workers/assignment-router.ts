@@ -14,8 +14,7 @@ import { routeOf } from '../../../../protocols/http2/resources.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { handled } from '../../../base/deadline.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
-import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
-import { SLOW_BYTES_PER_MS } from '../../../consensus/paged/leader-client.ts'
+import { type CallChannel, laneOf } from '../../../consensus/paged/call-channel.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
 import { applyRequest, GONE, gone, isWait, refusal, type WorkerRequest } from './assignment-actions.ts'
@@ -108,12 +107,14 @@ export class AssignmentRouter {
     if (ticket.job !== undefined && departures.isAbsent(holder) && !discovery.crowded) return undefined
     const mayHold = action === 'child' || action === 'commands' || isWait(action, path)
     const held = action === 'extend' ? (wait ?? 0) : mayHold ? (wait ?? STORE_MS) : 0
-    const timeout = ticket.job === undefined ? MAX_FORWARD_MS : held + ANSWER_MS + body.length / SLOW_BYTES_PER_MS
+    const timeout = ticket.job === undefined ? MAX_FORWARD_MS : ANSWER_MS
+    // A release must not overtake its request.
+    const lane = laneOf(body)
     const hold = signal && randomUUID()
     const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
-    const answer = this.#channel.call(holder, call, body, timeout) as Promise<WorkerAnswer>
+    const answer = this.#channel.call(holder, call, body, timeout, { lane, wait: held }) as Promise<WorkerAnswer>
     const release = (): void =>
-      void handled(this.#channel.call(holder, { op: 'release', hold: hold! }, undefined, ANSWER_MS))
+      void handled(this.#channel.call(holder, { op: 'release', hold: hold! }, undefined, ANSWER_MS, { lane }))
     if (signal?.aborted) release()
     else signal?.addEventListener('abort', release)
     return answer.catch(() => undefined).finally(() => signal?.removeEventListener('abort', release))

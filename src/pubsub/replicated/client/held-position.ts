@@ -87,7 +87,10 @@ export class HeldPosition implements CursorStorage {
     if (changed.length === 0) return
     const { signal } = this.#writes
     signal.throwIfAborted()
-    await client.call({ op: 'save', ...caller }, { body: encodeEntries(changed), timeout: DEFAULT_TIMEOUT_MS, signal })
+    await client.call(
+      { op: 'save', ...caller },
+      { body: encodeEntries(changed), stallTimeout: DEFAULT_TIMEOUT_MS, signal }
+    )
     for (const { key, value } of changed) {
       if (value === undefined) this.#entries.delete(key)
       else this.#entries.set(key, value)

@@ -44,7 +44,7 @@ export function positionsOf(client: () => TopicClient): Positions {
 function waitOf(options: WaitOptions, ...more: string[]): CallOptions {
   checkWait(options)
   checkWaitKeys(options, ...more)
-  return { timeout: options.timeout ?? DEFAULT_TIMEOUT_MS, signal: options.signal }
+  return { timeout: options.timeout, stallTimeout: DEFAULT_TIMEOUT_MS, signal: options.signal }
 }
 
 function consumerNameOf(position: PositionName, from?: SubscribeFrom): ConsumerName {

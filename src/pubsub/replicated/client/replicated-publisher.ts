@@ -47,19 +47,16 @@ export class ReplicatedPublisher {
       message,
       publication,
       hasOwnId: options.id !== undefined,
-      since: timeout === undefined ? clock.monotonic() : Number.POSITIVE_INFINITY,
+      // A timeout of 0 only rules out waiting for subscribers.
+      since: timeout ? Number.POSITIVE_INFINITY : clock.monotonic(),
       isQueued: true,
       gone: false,
       stored: (stored) => resolve(this.#dispatch(message, publication, stored, options)),
       reject
     }
     this.submitter.submit(submission)
-    if (timeout === undefined && signal === undefined) return promise
-    // A timeout of 0 only rules out waiting for subscribers.
-    const timer =
-      timeout === undefined
-        ? undefined
-        : clock.after(timeout || DEFAULT_TIMEOUT_MS, () => this.submitter.abandon(submission))
+    if (!timeout && signal === undefined) return promise
+    const timer = timeout ? clock.after(timeout, () => this.submitter.abandon(submission)) : undefined
     const abort = (): void => this.submitter.abandon(submission, aborted(signal!))
     signal?.addEventListener('abort', abort, { once: true })
     return promise.finally(() => {
@@ -108,7 +105,7 @@ export class ReplicatedPublisher {
     const call = { op: 'replay', session: randomId(this.#c.rng), publisher, queue } as const
     const { exceptions, queues } = await this.#client.call<PublishReply>(call, {
       body: batch.finish(),
-      timeout: DEFAULT_TIMEOUT_MS
+      stallTimeout: DEFAULT_TIMEOUT_MS
     })
     const refusal = exceptions[0]?.[1]
     if (typeof refusal === 'object') throw meshErrorOf(refusal.code, refusal.message)

@@ -79,8 +79,8 @@ export class TopicSubmitter extends Submitter<Call, Submission> {
     const body = this.#batch.finish()
     this.#batch.clear()
     const call: Call = { op: 'publish', session: (this.#session ??= this.#newSession()), serial: ++this.#serial }
-    return this.repeat(taken, async () =>
-      this.#settleAll(taken, (await this.leader.attempt(call, body)) as PublishReply)
+    return this.repeat(taken, async (_, progress) =>
+      this.#settleAll(taken, (await this.leader.attempt(call, body, { progress })) as PublishReply)
     )
   }
 

@@ -1,11 +1,13 @@
 /** Calls the leader of the topics group, and waits for the group if there is none yet. */
 
 import type { MeshError } from '../../../../protocols/errors.ts'
+import { LEASE_MS } from '../../../../protocols/replicated-topics/constants.ts'
 import type { Call, ConsumerName } from '../../../../protocols/replicated-topics/messages.ts'
 import { backoff } from '../../../base/core/retry.ts'
-import { abortable } from '../../../base/deadline.ts'
+import { abortable, afterStall } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { CompanionLocator } from '../../../consensus/companion-types.ts'
+import { CallProgress } from '../../../consensus/paged/call-progress.ts'
 import { type CallOptions, DEFAULT_TIMEOUT_MS, type LeaderClient } from '../../../consensus/paged/leader-client.ts'
 import type { PubSubEvent } from '../../common/types.ts'
 
@@ -27,6 +29,8 @@ const FIRST_SEARCH_MS = 500
 const MAX_SEARCH_MS = 15_000
 /** The pause after an error that repeating the call at once would not cure. */
 const REFUSED_MS = 2_000
+/** It is longer than the leader holds a call, so that only a slow call needs a renewal. */
+const RENEW_MS = 0.4 * LEASE_MS
 
 export class TopicClient {
   readonly leader: LeaderClient<Call>
@@ -46,23 +50,45 @@ export class TopicClient {
 
   /** Like `LeaderClient.call`, and reports an outage. A call without a timeout sleeps while there is no group. */
   async call<Reply>(call: Call, options: CallOptions = {}): Promise<Reply> {
-    const { timeout, signal } = options
+    const { timeout = options.stallTimeout, signal } = options
     const repeated = (): Promise<void> | undefined => {
       const { hasTarget } = this.leader
       if (hasTarget) this.#failingSince ??= this.#components.clock.monotonic()
       this.#reportOutage()
-      return hasTarget || timeout !== undefined ? undefined : this.#nextSearch(signal)
+      if (hasTarget || timeout !== undefined) return undefined
+      renewal?.cancel()
+      return this.#nextSearch(signal).then(() => void (renewal = signal?.aborted ? undefined : keepLease()))
     }
-    const reply = await this.leader.call<Reply>(call, { ...options, repeated })
-    this.#failingSince = undefined
-    return reply
+    const keepLease = (): Timer | undefined =>
+      call.op === 'pull' || call.op === 'hold' ? this.#keepLease(call.member) : undefined
+    let renewal = keepLease()
+    try {
+      const reply = await this.leader.call<Reply>(call, { ...options, repeated })
+      this.#failingSince = undefined
+      return reply
+    } finally {
+      renewal?.cancel()
+    }
+  }
+
+  /** A member's next call renews its lease, but must wait for the reply to this one. */
+  #keepLease(member: number): Timer {
+    const { clock } = this.#components
+    const renew = (): void => {
+      this.leader.attempt({ op: 'renew', member }).catch(() => {})
+      timer = clock.after(RENEW_MS, renew)
+    }
+    let timer = clock.after(RENEW_MS, renew)
+    return { cancel: () => timer.cancel() }
   }
 
   /** The first call of a subscription that needs the group. It reports a missing group long before it fails. */
   async firstCall<Reply>(call: Call, signal: AbortSignal): Promise<Reply> {
-    const timer = this.#components.clock.after(DEFAULT_TIMEOUT_MS, () => this.#reportUnavailable())
+    const progress = new CallProgress()
+    const movedAt = (): number => progress.movedAt
+    const timer = afterStall(this.#components.clock, DEFAULT_TIMEOUT_MS, movedAt, () => this.#reportUnavailable())
     try {
-      return await this.call<Reply>(call, { timeout: FIRST_CALL_MS, signal })
+      return await this.call<Reply>(call, { stallTimeout: FIRST_CALL_MS, progress, signal })
     } finally {
       timer.cancel()
     }

@@ -236,6 +236,11 @@ export class Consumers {
     return { generation: current, entries: encodeEntries(entries.entries().map(([key, value]) => ({ key, value }))) }
   }
 
+  renew(peer: string, call: CallOf<'renew'>, isWanted: () => boolean): void {
+    const member = memberKey(peer, call.member)
+    if (this.#leases.hasCalled(member)) this.#leases.renew(member, isWanted)
+  }
+
   #noteUse({ key, member }: Caller): void {
     const now = this.#term.logTime()
     if (now - lastUseOf(this.#consumers.get(key)!) < USED_MS) return

@@ -202,6 +202,8 @@ class Leadership implements Leader<Call> {
         return this.consumers.pull(peer, call, isWanted)
       case 'report':
         return this.consumers.report(peer, call, body)
+      case 'renew':
+        return this.consumers.renew(peer, call, isWanted)
       case 'release':
         return this.consumers.release(peer, call)
       case 'positions':

@@ -58,9 +58,10 @@ export class OrderedPublisher {
       data: dataOf({ topic, bytes, publisher: this.#self, token })
     }
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
+    const bounds = { timeout, signal, followsProgress: options.timeout === undefined }
     this.pending++
     try {
-      return await this.#ordering.groups.withReaders(group, { timeout, signal }, async (client, wait) => {
+      return await this.#ordering.groups.withReaders(group, bounds, async (client, wait) => {
         this.#unread(topic, group)
         const collect = this.#queues.collectOrdered(topic, bytes)
         this.proposed++
