@@ -125,6 +125,9 @@ export const PARAMETERS = {
     failed: ['boolean', 'The body is the error of the step, as a JSON object'],
     used: ['amounts', 'What the step has really used, such as tokens:1234; repeatable']
   },
+  extend: {
+    transfer: ['boolean', 'The job or a result is still travelling. This does not confirm the job']
+  },
   parts: {
     index: ['integer', 'The number of parts and progress values before this one. A repeat is ignored', [0, 2 ** 40]],
     step: ['string', 'The running step that has produced it']

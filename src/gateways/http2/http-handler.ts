@@ -225,9 +225,7 @@ export class HttpHandler {
       case 'jobs':
         return this.#bodyOf(exchange).then(() => this.#workers.pull(exchange, caller, route.agent))
       case 'job':
-        return this.#bodyOf(exchange).then((body) =>
-          this.#workers.update(exchange, caller, route.id, route.action, body)
-        )
+        return this.#workers.update(exchange, caller, route.id, route.action, this.#options.maxBytes)
       case 'openapi':
         this.#calls.assertAccepting()
         return this.#describe(exchange, caller)

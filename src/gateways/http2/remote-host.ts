@@ -64,11 +64,12 @@ export class RemoteHost implements ForeignHost {
     answered.catch((error: unknown) => call.fail(error, error instanceof RemoteError && error.thrown))
   }
 
-  async #send({ message, target, timeout = DEFAULT_TIMEOUT_MS }: Inbound): Promise<void> {
+  async #send({ message, target, timeout }: Inbound): Promise<void> {
     refuseReturn(message, target)
     const { headers, body } = toHttp(triedOnce(message), 'binary')
     // A lease lasts as long as the connection, which `RemoteHostMonitor` probes.
-    const request = { headers, body, timeout: message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : timeout }
+    const limit = message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : (timeout ?? DEFAULT_TIMEOUT_MS)
+    const request = { headers, body, timeout: limit, isHardLimit: timeout !== undefined }
     const response = await this.#post(message, pathOf('messages', target), request)
     await response.body(this.#components.maxBytes)
   }
@@ -103,12 +104,15 @@ export class RemoteHost implements ForeignHost {
   #ask(call: ServedCall, kind: 'requests' | 'streams', { headers, body }: Content): Promise<HttpResponse> {
     const left =
       call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#components.clock.monotonic())
-    // Rounded up to whole seconds (RFC 7240 §4.3). The caller cancels at the exact deadline.
+    // Rounded up to whole seconds (RFC 7240 §4.3). The peer counts from the last byte. The caller times the call itself.
     const prefer = left === undefined ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
     return this.#post(call.message, pathOf(kind, call.target), {
       headers: { ...prefer, ...headers },
       body,
-      timeout: left ?? Number.POSITIVE_INFINITY,
+      timeout: Number.POSITIVE_INFINITY,
+      started: (progress) => {
+        call.transfer = progress
+      },
       transfer: kind === 'streams',
       cancellable: (cancel) => {
         call.onCancel = cancel

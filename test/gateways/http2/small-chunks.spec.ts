@@ -40,6 +40,7 @@ describe('a body sent byte by byte [slow]', () => {
       decoding: new DecodeBudget(2 ** 24),
       hold: () => true,
       release: () => {},
+      wrote: () => {},
       claim: () => {},
       refused: () => {},
       ended: () => {}

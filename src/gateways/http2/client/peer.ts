@@ -3,8 +3,10 @@
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { backoff } from '../../../base/core/retry.ts'
+import { afterStall } from '../../../base/deadline.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
 import { PeerSession, type PeerSessionOptions } from './peer-session.ts'
+import { type RequestBody, RequestTransfer } from './request-transfer.ts'
 import { HttpResponse, interruptedError } from './response.ts'
 import { SessionPool } from './session-pool.ts'
 
@@ -16,9 +18,13 @@ export interface Http2PeerOptions extends PeerSessionOptions {
 export interface HttpRequest {
   /** Must include `:method` and `:path`. */
   headers: OutgoingHttpHeaders
-  body: Uint8Array | string | AsyncIterable<readonly Uint8Array[]>
-  /** Timeout in ms for the whole response, or only for its headers if `transfer` is set. */
+  body: RequestBody
+  /** For how many ms the request may make no progress. If `transfer` is set, it ends with the response's headers. */
   timeout: number
+  /** The caller has chosen the timeout, so progress does not restart it. Default false. */
+  isHardLimit?: boolean
+  /** Called when the request has a connection. */
+  started?: (progress: RequestTransfer) => void
   /** Marks a large or long request, which is kept apart from small ones. Default false. */
   transfer?: boolean
   /** Receives a function that cancels the request. */
@@ -50,7 +56,7 @@ export class Http2Peer {
   async #open(gone: (session: PeerSession) => void): Promise<PeerSession> {
     if (this.#clock.monotonic() < this.#until) throw this.#failure
     try {
-      const session = await PeerSession.open(this.#options, gone)
+      const session = await PeerSession.open(this.#options, this.#clock, gone)
       this.#failures = 0
       return session
     } catch (error) {
@@ -65,7 +71,8 @@ export class Http2Peer {
    * Resolves when the response headers arrive. `ERR_PEER_UNREACHABLE` and `ERR_BACKPRESSURE` mean that nothing was
    * sent. Also rejects with `ERR_LINK_CLOSED`, `ERR_TIMEOUT`, `ERR_ABORTED` or the body iterator's error.
    */
-  async ask({ headers, body, timeout, transfer = false, cancellable }: HttpRequest): Promise<HttpResponse> {
+  async ask(request: HttpRequest): Promise<HttpResponse> {
+    const { headers, body, timeout, isHardLimit, transfer = false, cancellable, started } = request
     let wanted = true
     cancellable?.(() => {
       wanted = false
@@ -75,7 +82,11 @@ export class Http2Peer {
       this.#pool.checkin(session, transfer)
       throw cancelledError()
     }
-    const stream = this.#request(session, transfer, { ...this.#options.headers, ...headers }, body === '')
+    const all = { ...this.#options.headers, ...headers }
+    // Node.js ends a stream before it resets it, so only the length tells the peer that a cancelled body is incomplete.
+    if (body !== '' && (typeof body === 'string' || body instanceof Uint8Array))
+      all['content-length'] = Buffer.byteLength(body)
+    const stream = this.#request(session, transfer, all, body === '')
     const { promise, resolve, reject } = Promise.withResolvers<IncomingHttpHeaders>()
     stream.on('response', resolve)
     stream.on('error', (cause) => reject(interruptedError(cause)))
@@ -85,12 +96,18 @@ export class Http2Peer {
       stream.close(constants.NGHTTP2_CANCEL)
     }
     cancellable?.(() => end(cancelledError()))
-    const late = (): void => end(new MeshError('ERR_TIMEOUT', `no response within ${timeout} ms`))
-    const timer = timeout === Number.POSITIVE_INFINITY ? undefined : this.#clock.after(timeout, late)
-    stream.on(transfer ? 'response' : 'close', () => timer?.cancel())
-    if (typeof body === 'object' && Symbol.asyncIterator in body) write(stream, body).catch(end)
-    else if (body !== '') stream.end(body)
-    return new HttpResponse(stream, await promise)
+    const progress = new RequestTransfer(stream, session, this.#clock)
+    started?.(progress)
+    if (timeout !== Number.POSITIVE_INFINITY) {
+      const late = (): void =>
+        end(new MeshError('ERR_TIMEOUT', `The peer did not respond within ${timeout} ms. ${progress.describe()}`))
+      const timer = isHardLimit
+        ? this.#clock.after(timeout, late)
+        : afterStall(this.#clock, timeout, () => progress.movedAt, late)
+      stream.on(transfer ? 'response' : 'close', () => timer.cancel())
+    }
+    if (body !== '') progress.send(body).catch(end)
+    return new HttpResponse(stream, await promise, progress)
   }
 
   /** The session may have closed since checkout. */
@@ -123,7 +140,13 @@ export class Http2Peer {
 
   /** TCP takes about 15 minutes to detect a dead peer, and never does on an idle connection. */
   async #probe(session: PeerSession): Promise<number | undefined> {
-    const late = this.#clock.after(this.#options.handshakeTimeout, () => session.destroy())
+    // The ping and its answer wait behind the connection's data.
+    const late = afterStall(
+      this.#clock,
+      this.#options.handshakeTimeout,
+      () => session.movedAt,
+      () => session.destroy()
+    )
     try {
       return await session.ping()
     } finally {
@@ -138,20 +161,4 @@ export class Http2Peer {
 
 function cancelledError(): MeshError {
   return new MeshError('ERR_ABORTED', 'The caller cancelled the request')
-}
-
-async function write(stream: ClientHttp2Stream, body: AsyncIterable<readonly Uint8Array[]>): Promise<void> {
-  let room: PromiseWithResolvers<void> | undefined
-  const go = (): void => room?.resolve()
-  stream.on('drain', go)
-  stream.on('close', go)
-  for await (const chunks of body) {
-    if (stream.closed || stream.destroyed) return
-    let free = true
-    for (const chunk of chunks) free = stream.write(chunk)
-    if (free) continue
-    room = Promise.withResolvers()
-    await room.promise
-  }
-  stream.end()
 }

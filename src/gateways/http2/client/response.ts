@@ -3,14 +3,17 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { readBody } from '../../bounded-body.ts'
 import { BodyReader } from '../listener/body-reader.ts'
 import { own, receive, resume } from '../listener/owned-stream.ts'
+import type { RequestTransfer } from './request-transfer.ts'
 
 /** An HTTP/2 response whose body can be buffered or streamed. */
 export class HttpResponse {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly #stream: ClientHttp2Stream
+  readonly #transfer: RequestTransfer
 
-  constructor(stream: ClientHttp2Stream, headers: IncomingHttpHeaders) {
+  constructor(stream: ClientHttp2Stream, headers: IncomingHttpHeaders, transfer: RequestTransfer) {
+    this.#transfer = transfer
     this.#stream = stream
     this.headers = headers
     this.status = Number(headers[':status'])
@@ -29,7 +32,11 @@ export class HttpResponse {
   /** Streams the body. Throws `ERR_LINK_CLOSED` if it is truncated. */
   chunks(): AsyncIterable<Uint8Array> {
     const stream = this.#stream
-    const inflow = new BodyReader({ brokenOff: interruptedError, resume: () => resume(stream) })
+    const inflow = new BodyReader({
+      brokenOff: interruptedError,
+      resume: () => resume(stream),
+      arrived: (bytes) => this.#transfer.received(bytes)
+    })
     own(stream, inflow)
     receive(stream)
     return inflow

@@ -13,6 +13,8 @@ interface BodyReaderOptions {
   brokenOff: () => MeshError
   /** Called when there is capacity again after `received` returned false. */
   resume: () => void
+  /** Called with the size of each chunk as it arrives. */
+  arrived?: (bytes: number) => void
   /** Called when the reader starts or stops waiting for data. */
   waits?: (waiting: boolean) => void
 }
@@ -33,6 +35,7 @@ export class BodyReader implements AsyncIterableIterator<Uint8Array, void>, Stre
 
   received(chunk: Uint8Array): boolean {
     if (this.#ended) return false
+    this.#options.arrived?.(chunk.length)
     const reader = this.#takeReader()
     if (reader !== undefined) {
       reader.resolve({ done: false, value: plain(chunk) })

@@ -163,5 +163,5 @@ export class Http1Exchange extends HttpExchange {
 }
 
 function tooSlow(): MeshError {
-  return new MeshError('ERR_LIMIT', 'The request did not arrive within transports.http2.timeout')
+  return new MeshError('ERR_LIMIT', 'The request stalled for longer than transports.http2.timeout')
 }

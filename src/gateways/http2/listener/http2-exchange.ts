@@ -5,12 +5,15 @@ import type { Socket } from 'node:net'
 import type { Authenticator } from './authenticator.ts'
 import { HttpExchange, type HttpExchangeHost, type ResponseHeaders } from './exchange.ts'
 import { InboundSession } from './inbound-session.ts'
-import { own, receive, resume } from './owned-stream.ts'
+import { own, receive, resume, setWindows } from './owned-stream.ts'
 
 const EMPTY = { endStream: true }
+/** Wide windows for this many streams hold less than narrow ones for the default limit of streams. */
+const MAX_WIDE_STREAMS = 12
 
 export class Http2Session extends InboundSession {
   readonly #session: ServerHttp2Session
+  #isWide = false
 
   constructor(session: ServerHttp2Session, socket: Socket, callers: Authenticator, now: number) {
     super(socket, callers, now)
@@ -19,6 +22,11 @@ export class Http2Session extends InboundSession {
 
   close(): void {
     this.#session.close()
+  }
+
+  override setWide(isWanted: boolean): void {
+    const isWide = isWanted && this.open <= MAX_WIDE_STREAMS
+    if (isWide !== this.#isWide) this.#isWide = setWindows(this.#session, isWide)
   }
 
   /** Also destroys the socket, because the session would wait indefinitely for the client to read pending data. */

@@ -12,6 +12,11 @@ export abstract class InboundSession {
   owner: string | undefined
   /** Monotonic time at which the last request ended or the session opened. */
   quietSince: number
+  /** The bytes of slow transfers, and the monotonic time until which they have kept the least rate together. */
+  moved = 0
+  movedAt = Number.NEGATIVE_INFINITY
+  /** Monotonic time until which the client may still be reading from socket buffers, which the server cannot see. */
+  bufferedUntil = Number.NEGATIVE_INFINITY
   readonly #callers: Authenticator
   /** Caches the last authentication, since consecutive requests usually carry the same credentials. */
   #authorization: string | undefined
@@ -33,6 +38,9 @@ export abstract class InboundSession {
     this.close()
     return false
   }
+
+  /** Widens or restores the flow-control windows, if the HTTP version has any. */
+  setWide(_isWide: boolean): void {}
 
   cutOff(): void {
     this.socket.destroy()

@@ -1,6 +1,6 @@
 /** Passes a Node.js HTTP/2 stream's events to an owner object, bypassing the Readable queue for speed. */
 
-import { constants, type Http2Stream } from 'node:http2'
+import { constants, type Http2Session, type Http2Stream } from 'node:http2'
 
 export interface StreamOwner {
   /** Takes a body chunk. Returning false pauses the stream until `resume`. */
@@ -13,6 +13,11 @@ export interface StreamOwner {
 /** Flow-control windows in bytes. They match the credit windows of reply streams and links. */
 export const STREAM_WINDOW = 2 ** 20
 export const SESSION_WINDOW = 2 ** 22
+
+/** The windows while a large body is buffered whole. They exceed those of TCP, so a long round trip costs no more. */
+export const WIDE_STREAM_WINDOW = 2 ** 23
+export const WIDE_SESSION_WINDOW = 2 ** 24
+export const WIDEN_AFTER_BYTES = 2 ** 16
 
 const OWNER = Symbol('owner')
 const NOTHING = new Uint8Array(0)
@@ -43,6 +48,14 @@ export function receive(stream: Http2Stream): void {
   const early: Uint8Array | null = stream.readableLength > 0 ? stream.read() : null
   stream.push = push
   if (early === null || push.call(stream, early)) stream.read(0)
+}
+
+/** Sets the windows of all streams, because Node.js cannot set that of one. Returns whether they are now wide. */
+export function setWindows(session: Http2Session, isWide: boolean): boolean {
+  if (session.destroyed || (isWide && session.pendingSettingsAck)) return false
+  if (isWide) session.setLocalWindowSize(WIDE_SESSION_WINDOW)
+  session.settings({ initialWindowSize: isWide ? WIDE_STREAM_WINDOW : STREAM_WINDOW })
+  return isWide
 }
 
 export function resume(stream: Http2Stream): void {

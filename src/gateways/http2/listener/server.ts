@@ -39,7 +39,7 @@ export interface HttpServerOptions extends AuthenticatorOptions, ListenOptions {
   timeout: number
   /** TLS handshake timeout in ms. */
   handshakeTimeout: number
-  /** Budget for buffered request bodies across all clients. */
+  /** Budget for buffered request bodies and overdue responses across all clients. */
   heldBytes: number
   decoding: DecodeBudget
 }
@@ -54,6 +54,12 @@ export interface HttpServerEvents {
 /** Rate limit against the HTTP/2 rapid reset attack (CVE-2023-44487). */
 const RESETS = { streamResetBurst: 200, streamResetRate: 50 }
 const SWEEP_MS = 1_000
+/**
+ * Socket buffers and local proxies take megabytes at once, and then nothing until much of that is read. A client
+ * therefore gets another timeout for each `BYTES_PER_TIMEOUT` written to it, up to a limit.
+ */
+const BYTES_PER_TIMEOUT = 2 ** 19
+const MAX_BUFFERED_TIMEOUTS = 3
 const ALPN = [...PROTOCOLS, 'http/1.1', 'http/1.0']
 /** The start of the HTTP/2 connection preface (RFC 9113 §3.4). No HTTP/1.1 method has this name. */
 const PREFACE = 'PRI '
@@ -74,6 +80,8 @@ export class HttpServer implements HttpExchangeHost {
   #isDraining = false
   readonly #rounds: PeriodicCheck
   readonly #held = new Shares()
+  /** The overdue transfers that hold memory, as of the last sweep. The slowest is first. */
+  #overdue: HttpExchange[] = []
   readonly #connections = new Shares()
 
   constructor(options: HttpServerOptions, events: HttpServerEvents, clock: Clock) {
@@ -231,10 +239,29 @@ export class HttpServer implements HttpExchangeHost {
     return this.#options.decoding
   }
 
-  hold(bytes: number, caller: string): boolean {
-    const fits = this.#held.fits(this.#options.heldBytes, caller, bytes)
-    if (fits) this.#held.add(caller, bytes)
-    return fits
+  hold(bytes: number, caller: string, mayEvict: boolean): boolean {
+    const held = this.#held
+    while (!held.fits(this.#options.heldBytes, caller, bytes)) {
+      // A caller cannot displace one that holds less.
+      const slowest = mayEvict && this.#overdue.find((each) => each.isOverdue && held.of(each.owner) >= held.of(caller))
+      if (!slowest) return false
+      this.#evict(slowest)
+    }
+    held.add(caller, bytes)
+    return true
+  }
+
+  #evict(exchange: HttpExchange): void {
+    const summary = `The client's transfer has taken more than ${this.#options.timeout} ms`
+    this.refused(exchange, new MeshError('ERR_LIMIT', `${summary}, and the node's buffer for bodies is full.`))
+    exchange.evict()
+  }
+
+  wrote(session: InboundSession, bytes: number): void {
+    const { next } = this
+    const { timeout } = this.#options
+    const until = Math.max(session.bufferedUntil, next - SWEEP_MS) + (bytes / BYTES_PER_TIMEOUT) * timeout
+    session.bufferedUntil = Math.min(until, next + MAX_BUFFERED_TIMEOUTS * timeout)
   }
 
   release(bytes: number, caller: string): void {
@@ -268,7 +295,7 @@ export class HttpServer implements HttpExchangeHost {
     const { session } = exchange
     this.#exchanges.delete(exchange)
     session.open--
-    session.quietSince = this.next
+    session.quietSince = Math.max(this.next, session.bufferedUntil)
   }
 
   refused({ session }: HttpExchange, error: MeshError): void {
@@ -282,19 +309,34 @@ export class HttpServer implements HttpExchangeHost {
   #sweep(now: number): void {
     const late = now - this.#options.timeout
     const lost = late - this.#options.timeout
+    const wide = new Set<InboundSession>()
+    const overdue: HttpExchange[] = []
     for (const exchange of this.#exchanges.values()) {
-      if (exchange.waitingSince > late) continue
+      if (!exchange.review(late)) this.#evict(exchange)
+      if (exchange.isOverdue && exchange.heldBytes > 0) overdue.push(exchange)
+      if (exchange.isBufferingLargeBody) wide.add(exchange.session)
+      if (exchange.waitingSince > late) exchange.sessionMoved = exchange.session.moved
+      if (this.#awaitsTurn(exchange, now - SWEEP_MS)) exchange.onProgress?.()
+      if (exchange.waitingSince > late || this.#awaitsTurn(exchange, late)) continue
       if (exchange.isReset) this.#cutOff(exchange.session)
       else {
         if (!exchange.over) this.#events.refused(exchange.session.address, this.#slow())
         exchange.reset(true)
       }
     }
+    this.#overdue = overdue.sort((a, b) => a.recentBytes - b.recentBytes)
     for (const session of this.#sessions.values()) {
+      session.setWide(wide.has(session))
       if (session.open > 0 || session.quietSince >= late) continue
       if (session.expire()) this.#events.refused(session.address, this.#slow())
       else if (session.quietSince < lost) this.#cutOff(session)
     }
+  }
+
+  /** A transfer may wait while others on its connection have advanced after `since`, but not behind endless data. */
+  #awaitsTurn({ session, transferSince, sessionMoved }: HttpExchange, since: number): boolean {
+    if (transferSince === Number.POSITIVE_INFINITY) return false
+    return session.movedAt > since && session.moved - sessionMoved <= this.#options.heldBytes
   }
 
   #cutOff(session: InboundSession): void {

@@ -196,7 +196,7 @@ function workerPaths(): Record<string, object> {
   const childSummary = 'Submit a child and wait for its result, or get 204 and ask again'
   return {
     '/agents/{name}/jobs': { post: operation('pullJob', 'Host an agent and wait for a job', pull, pulled) },
-    '/jobs/{id}/extend': action('extendJob', 'Extend the lease', [PREFER]),
+    '/jobs/{id}/extend': action('extendJob', 'Extend the lease', [...inQuery(PARAMETERS.extend), PREFER]),
     '/jobs/{id}/working': action('restartDuration', 'Restart maxDuration', []),
     '/jobs/{id}/parts': action('sendPart', 'Send one part of a stream', index, DATA),
     '/jobs/{id}/postpone': action('postponeJob', 'Run the job later, without using a retry', [], delay),

@@ -30,13 +30,16 @@ export async function requestAsJob(
   const { jobs, clock, signal } = context
   const isPlaced = components.isPlaced(agent)
   const usual = components.requestTimeout(agent, call.options.type!) + (isPlaced ? HOST_WAIT_MS : 0)
-  const { idempotent: _, timeout = usual, ...rest } = call.options
-  const deadline = clock.monotonic() + timeout
-  const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, timeout, signal }
+  const { idempotent: _, ...rest } = call.options
+  const timeout = rest.timeout ?? usual
+  const began = clock.monotonic()
+  const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, signal }
   // A new job would wait for days for a misspelt agent.
   const isUnknown = !components.discovery.crowded && !isPlaced && Iterator.from(components.agents(agent)).next().done
   if (isUnknown && !(options.id && (await jobs.get(agent, options.id, { timeout, signal })))) throw noAgentError(agent)
   const { id } = await inTrace(call, () => proxy.send(targetOf(agent, call), call.data, options))
+  // The default timeout leaves out the way to the voters, which takes long for a large request on a slow link.
+  const deadline = (rest.timeout === undefined ? clock.monotonic() : began) + timeout
   const job = await waitForEnd(context, { agent, id }, deadline - clock.monotonic())
   if (!isFinished(job.state)) {
     const summary = `${describeJob(job)} is still ${job.state} after ${timeout} ms.`

@@ -59,6 +59,7 @@ export function gone(
 
 /** Invariant: the status is 410 only once this gateway has nothing more to report, so another may take over. */
 export async function applyRequest(assignment: Assignment, request: WorkerRequest): Promise<WorkerAnswer> {
+  if (isTransferNotice(request) && assignment.transferAdvanced()) return ACCEPTED
   if (assignment.takeInterruption() === undefined) {
     const answer = await act(assignment, request).catch((error: unknown) => (isFenced(error) ? gone() : refusal(error)))
     if (answer !== undefined && (FINAL.has(request.action) || assignment.takeInterruption() === undefined))
@@ -70,6 +71,10 @@ export async function applyRequest(assignment: Assignment, request: WorkerReques
   const undo = await assignment.lateUndos()
   // After 410 the router asks the leader, which is needless for a job that has succeeded.
   return hasSucceeded && undo.length === 0 ? ACCEPTED : gone(assignment.takeInterruption(), { undo })
+}
+
+function isTransferNotice({ action, path }: WorkerRequest): boolean {
+  return action === 'extend' && parseQuery(path, PARAMETERS.extend, 'ignore').transfer === true
 }
 
 const FINAL: ReadonlySet<JobAction> = new Set(['reply', 'fail', 'postpone'])

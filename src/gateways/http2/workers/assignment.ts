@@ -10,7 +10,8 @@ import type { Portable } from '../../../../protocols/replicated-jobs/messages.ts
 import { CallContext, type ReceiveContext } from '../../../agent/handlers/context.ts'
 import { type StepHost, Steps } from '../../../agent/handlers/steps.ts'
 import { INTERRUPTED, RETURNED, type WorkItem } from '../../../agent/work-item.ts'
-import { withDeadline } from '../../../base/deadline.ts'
+import { creditedUntil } from '../../../base/core/flow/least-rate.ts'
+import { afterStall, withDeadline } from '../../../base/deadline.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
 import { transientOf } from '../../../delivery/transient-error.ts'
@@ -23,6 +24,8 @@ import { dataMemberOf, withLowerCaseHeaders } from './worker-values.ts'
 /** How long a request waits for the voters. */
 export const STORE_MS = 10_000
 const CONFIRM_MS = 5_000
+/** TCP sends this much without waiting for an acknowledgement (RFC 6928). */
+const FIRST_FLIGHT_BYTES = 14_600
 export const PENDING: unique symbol = Symbol('pending')
 
 export interface AssignmentHost extends StepHost {
@@ -69,6 +72,8 @@ export class Assignment {
   /** Aborted when the assignment is cancelled or has ended. */
   readonly #interrupted = new AbortController()
   #timer: Timer | undefined
+  /** When a transfer to or from the worker last advanced, in monotonic ms. */
+  #movedAt = Number.NEGATIVE_INFINITY
   #over = false
   /** The requests that keep the lease from expiring. */
   #patientHolds = 0
@@ -149,15 +154,28 @@ export class Assignment {
 
   extend(ms: number = this.leaseMs): void {
     this.leaseMs = ms
-    this.#timer?.cancel()
-    this.#timer = this.#host.clock.after(ms, () => this.#expire())
+    this.#afterSilence(ms, () => this.#expire())
   }
 
-  /** The worker calls before it starts the assignment, so its silence means that the answer to its pull was lost. */
-  awaitConfirmation(): void {
+  /** Restarts the lease without confirming the assignment. Returns false if the run has ended. */
+  transferAdvanced(): boolean {
+    this.#movedAt = this.#host.clock.monotonic()
+    return !this.#over
+  }
+
+  /**
+   * The worker calls before it starts the assignment, so its silence means that the answer to its pull was lost. The
+   * end of a large answer waits unseen in socket buffers, so such an answer gets up to the whole lease.
+   */
+  awaitConfirmation(bytes: number): void {
     if (this.run === undefined) return
+    const ms = creditedUntil(CONFIRM_MS, Math.max(0, bytes - FIRST_FLIGHT_BYTES), this.leaseMs)
+    this.#afterSilence(ms, () => this.withdraw(RETURNED))
+  }
+
+  #afterSilence(ms: number, fn: () => void): void {
     this.#timer?.cancel()
-    this.#timer = this.#host.clock.after(Math.min(this.leaseMs, CONFIRM_MS), () => this.withdraw(RETURNED))
+    this.#timer = afterStall(this.#host.clock, ms, () => this.#movedAt, fn)
   }
 
   /** Waits for `work` until the assignment is cancelled or has ended, and for at most `ms`. */

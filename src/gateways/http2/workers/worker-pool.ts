@@ -247,15 +247,18 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
       if (!isReady) continue
       const pull = this.#pulls.values().find(({ exchange }) => !exchange.over)
       if (pull === undefined) return
+      let body: string
       try {
-        pull.exchange.answer(200, { 'content-type': Media.json }, assignment.describe(id, message, pull.leaseMs))
+        body = assignment.describe(id, message, pull.leaseMs)
+        pull.exchange.answer(200, { 'content-type': Media.json }, body)
       } catch (error) {
         assignment.abandon(error)
         continue
       }
       this.#unassigned.delete(assignment)
       this.#lease(assignment, pull.leaseMs)
-      if (pull.confirms) assignment.awaitConfirmation()
+      pull.exchange.onProgress = () => assignment.transferAdvanced()
+      if (pull.confirms) assignment.awaitConfirmation(body.length)
       this.#remove(pull)
     }
   }

@@ -11,7 +11,7 @@ import type { GatewayComponents } from '../../gateway.ts'
 import type { HttpExchange } from '../listener/exchange.ts'
 import { pollTimeOf, preferencesOf } from '../options.ts'
 import type { Assignment } from './assignment.ts'
-import { isWait } from './assignment-actions.ts'
+import { GONE, isWait } from './assignment-actions.ts'
 import { AssignmentRouter, type AssignmentRouterHost } from './assignment-router.ts'
 import type { KnownContracts } from './pool-contract.ts'
 import { WorkerPool } from './worker-pool.ts'
@@ -23,6 +23,9 @@ const MIN_WAIT_MS = 100
 const MAX_KNOWN_CONTRACTS = 1_024
 /** The types are part of each assignment's id, which must fit in a URL. */
 const MAX_TYPES_BYTES = 2_048
+/** The least time between two notices that a worker's request or its answer is still travelling. */
+const NOTICE_MS = 250
+const NOTHING = new Uint8Array(0)
 
 /** Serves the routes by which a program hosts an agent: pull an assignment, extend its lease, reply or fail. */
 export class WorkerRoutes implements AssignmentRouterHost {
@@ -67,7 +70,28 @@ export class WorkerRoutes implements AssignmentRouterHost {
     pool.pull(exchange, lease, wait, commands ?? query.confirm ?? false)
   }
 
-  async update(exchange: HttpExchange, caller: string, id: string, action: JobAction, body: Uint8Array): Promise<void> {
+  /** Keeps the lease while a request or its answer advances, whichever gateway holds the assignment. */
+  #follow(exchange: HttpExchange, caller: string, id: string): void {
+    const { clock } = this.#components
+    let due: number | undefined
+    exchange.onProgress = () => {
+      due ??= clock.monotonic() + NOTICE_MS
+      if (clock.monotonic() < due) return
+      due = Number.POSITIVE_INFINITY
+      const path = `/jobs/${encodeURIComponent(id)}/extend?transfer=true`
+      const notice = { op: 'update', action: 'extend', caller, path, body: NOTHING, limit: exchange.limit } as const
+      void this.#router
+        .route(id, notice)
+        .catch(() => undefined)
+        .then((answer) => {
+          if (answer?.status !== GONE) due = clock.monotonic() + NOTICE_MS
+        })
+    }
+  }
+
+  async update(exchange: HttpExchange, caller: string, id: string, action: JobAction, maxBytes: number): Promise<void> {
+    this.#follow(exchange, caller, id)
+    const body = await exchange.body(maxBytes)
     const { path, headers, limit } = exchange
     const wait = preferencesOf(headers).wait === undefined ? undefined : Math.ceil(pollTimeOf(headers))
     const content = { contentType: headers['content-type'], dataForm: headers['ce-phoenixdata'] } as Content
@@ -80,6 +104,7 @@ export class WorkerRoutes implements AssignmentRouterHost {
       ...(contentType && { 'content-type': contentType }),
       ...(idempotencyKey && { 'idempotency-key': idempotencyKey })
     }
+    this.#follow(exchange, caller, id)
     exchange.answer(status, described, answer.body ?? '')
   }
 
