@@ -5,6 +5,7 @@ import FakeTimers from '@sinonjs/fake-timers'
 import type { Message, Payload } from '../../../protocols/envelope/message/message.ts'
 import type { Context } from '../../../src/agent/types.ts'
 import type { Clock } from '../../../src/base/ports.ts'
+import type { WatchedRequest } from '../../../src/gateways/a2a/remote/connect.ts'
 import { RemoteCalls } from '../../../src/gateways/a2a/remote/remote-calls.ts'
 
 interface Request {
@@ -12,6 +13,8 @@ interface Request {
   /** In seconds since the test began. */
   readonly time: number
   reply(result: object): Response
+  /** Lets bytes arrive at 256 kbit/s. */
+  download(seconds: number): Promise<void>
   /** Opens an event stream. Each event is due at its time in seconds, and an error breaks the stream. */
   stream(...events: [number, object][]): Response
 }
@@ -87,7 +90,14 @@ async function call(
       signal: init!.signal!,
       time: time.now / 1_000,
       reply: (result: object) => new Response(wrap(result)),
-      stream
+      stream,
+      async download(seconds: number) {
+        for (let left = seconds; left > 0; left -= 5) {
+          await new Promise<void>((resolve) => clock.after(5_000, resolve))
+          init!.signal!.throwIfAborted()
+          ;(init as WatchedRequest).arrived?.(160_000)
+        }
+      }
     }
     return (kind === 'cancel' ? finished : (script[kind] ?? finished))(request)
   }
@@ -170,6 +180,18 @@ describe('a remote A2A agent during an outage', () => {
     assert.deepEqual((await call({ send: hang }, { taskId: 't' })).values, ['report'])
     const get: Script = ({ reply }) => reply(taskOf('INPUT_REQUIRED'))
     assert.match((await call({ send: http(504), get }, { taskId: 't' })).error.message, /504/)
+  })
+
+  it('sends a large task or event once over a slow link', async () => {
+    const get: Script = (request) => request.download(500).then(() => finished(request))
+    const polled = await call({ send: working, get })
+    assert.deepEqual([polled.values, polled.get.length], [['report'], 1])
+    const send: Script = ({ stream, download }) => {
+      void download(95)
+      return stream([0, { task: taskOf('WORKING') }], [100, chunk('a')], [100, DONE])
+    }
+    const streamed = await call({ send }, { streaming: true })
+    assert.deepEqual([streamed.values, streamed.get], [['a'], []])
   })
 
   describe('whose stream is silent', () => {

@@ -15,6 +15,7 @@ import { gatedFetch } from '../../../system/gated-fetch.ts'
 import { boundedBody } from '../../bounded-body.ts'
 import { type Fetch, withCookies } from '../../cookies.ts'
 import { isLoopback } from '../../listener-config.ts'
+import { slicedFetch } from '../../sliced-fetch.ts'
 import { tagResponse } from '../wire-json.ts'
 
 const legacyCompat = { enabled: true }
@@ -28,6 +29,11 @@ export interface RemoteEndpoint {
   readonly maxBytes: number
   /** Applies to a response, or to each event of a streamed one. */
   readonly limit: DecodeLimit
+}
+
+export interface WatchedRequest extends RequestInit {
+  /** Gets the size of each chunk of the response, whose body holds back an incomplete event. */
+  arrived?(bytes: number): void
 }
 
 /** The configured URL is a base, or else the card's own. Errors leave out its query, which may hold a key. */
@@ -64,9 +70,9 @@ export function createFetch(
   { url, token, maxBytes, limit }: RemoteEndpoint,
   gate: Gatekeeper | undefined
 ): typeof fetch {
-  const send = withCookies(gatedFetch(gate), new URL(url))
+  const send = withCookies(slicedFetch(gatedFetch(gate)), new URL(url))
   const { origin } = new URL(url)
-  return async (input, init) => {
+  return async (input, init?: WatchedRequest) => {
     const headers = new Headers(init?.headers)
     if (token !== undefined) headers.set('authorization', `Bearer ${token}`)
     const response = await fetchWithin(new URL(url), new URL(String(input)), { ...init, headers }, send)
@@ -74,6 +80,7 @@ export function createFetch(
     const limiter = new TransformStream<Uint8Array, Uint8Array>({
       transform(chunk, controller) {
         bytes += chunk.length
+        init?.arrived?.(chunk.length)
         if (bytes <= maxBytes) return controller.enqueue(chunk)
         throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response from ${origin} exceeds ${maxBytes} bytes.`)
       }

@@ -3,14 +3,16 @@
 import type { AgentCard, SendMessageRequest, StreamResponse, Task } from '@a2a-js/sdk'
 import type { Client, RequestOptions } from '@a2a-js/sdk/client'
 import { propertyOf } from '../../../../protocols/errors.ts'
+import { creditedUntil } from '../../../base/core/flow/least-rate.ts'
 import { backoff, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
+import { afterStall } from '../../../base/deadline.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { pause } from '../../timers.ts'
 import { endsTask, refusalOf } from '../refusal.ts'
-import { createClient } from './connect.ts'
+import { createClient, type WatchedRequest } from './connect.ts'
 
 const CANCEL_TIMEOUT_MS = 2_000
-/** It doubles when it expires, because a large task may need longer. */
+/** The time without progress. It doubles when it expires, because the agent may need longer to load a large task. */
 const FIRST_GET_TIMEOUT_MS = 10_000
 const MAX_GET_TIMEOUT_MS = 160_000
 const MAX_RETRY_AFTER_MS = 600_000
@@ -18,7 +20,7 @@ const MAX_RETRY_AFTER_MS = 600_000
 const NOT_CONNECTED: readonly unknown[] = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT']
 
 /** Keeps a request's response, because the SDK's errors lack its status and headers. */
-type Exchange = { response?: Response }
+type Exchange = { response?: Response; movedAt?: number }
 type Options = RequestOptions & { readonly signal: AbortSignal }
 
 /** Each request uses the latest card, because a deployment may move the agent's endpoint. */
@@ -26,12 +28,22 @@ export class RemoteClient {
   readonly #connect: (exchange: Exchange) => Promise<Client>
   readonly #clock: Clock
   #lastGet: Exchange = {}
+  #lastSend: Exchange = {}
   #getTimeouts = 0
 
   constructor(card: () => AgentCard, send: typeof fetch, clock: Clock) {
-    this.#connect = (exchange) => createClient(card(), async (...args) => (exchange.response = await send(...args)))
+    this.#connect = (exchange) =>
+      createClient(card(), async (input, init) => {
+        const arrived = (bytes: number): void => {
+          exchange.movedAt = creditedUntil(exchange.movedAt ?? clock.monotonic(), bytes, clock.monotonic())
+        }
+        return (exchange.response = await send(input, { ...init, arrived } as WatchedRequest))
+      })
     this.#clock = clock
   }
+
+  /** When the response to `send` last advanced, in monotonic ms. Heartbeats are too small to keep it current. */
+  readonly streamMovedAt = (): number => this.#lastSend.movedAt ?? Number.NEGATIVE_INFINITY
 
   /** Repeats the request for up to `wait` ms, but only while it is certain that the agent has not run it. */
   async *send(
@@ -42,7 +54,7 @@ export class RemoteClient {
   ): AsyncGenerator<StreamResponse> {
     const end = this.#clock.monotonic() + wait
     for (let retries = 0; ; retries++) {
-      const exchange: Exchange = {}
+      const exchange: Exchange = (this.#lastSend = {})
       try {
         return yield* (await this.#connect(exchange)).sendMessageStream(request, options)
       } catch (error) {
@@ -54,9 +66,12 @@ export class RemoteClient {
   }
 
   async get(id: string, options: Options): Promise<Task> {
-    const client = await this.#connect((this.#lastGet = {}))
+    const exchange: Exchange = (this.#lastGet = {})
+    const client = await this.#connect(exchange)
     const late = new AbortController()
-    const timer = this.#clock.after(backoff(FIRST_GET_TIMEOUT_MS, this.#getTimeouts, MAX_GET_TIMEOUT_MS), () => {
+    const timeout = backoff(FIRST_GET_TIMEOUT_MS, this.#getTimeouts, MAX_GET_TIMEOUT_MS)
+    const movedAt = (): number => exchange.movedAt ?? Number.NEGATIVE_INFINITY
+    const timer = afterStall(this.#clock, timeout, movedAt, () => {
       this.#getTimeouts++
       late.abort()
     })

@@ -120,7 +120,10 @@ export class RemoteTask {
     let previous: TaskStatus | undefined
     try {
       for (let next = events.next(), isFirst = true; ; ) {
-        const arrived = withDeadline(Promise.allSettled([next]), clock, { timeout: SILENCE_MS })
+        const arrived = withDeadline(Promise.allSettled([next]), clock, {
+          timeout: SILENCE_MS,
+          movedAt: this.#client.streamMovedAt
+        })
         const result = (await arrived.catch(() => undefined)) && (await next)
         if (result?.done) break
         if (result === undefined) {

@@ -30,7 +30,6 @@ import {
 import { SessionPins } from './session-pins.ts'
 
 const RESUME_MS = 1_000
-const ANSWER_TIMEOUT_MS = 30_000
 const RESUBSCRIBE_BASE_MS = 250
 const RESUBSCRIBE_MAX_MS = 10_000
 const MAX_LINKS = 1_024
@@ -120,7 +119,8 @@ export class HostedCalls {
       if (!this.#catalog.exposes(agent)) throw new MeshError('ERR_FORBIDDEN', 'The response has an unknown id.')
       const caller = this.#catalog.agent()
       const frame = encodeFrame({ op: 'answer', handle: id as string, outcome })
-      await caller.request(targetForContinuing(caller, agent, peer), frame, { type, timeout: ANSWER_TIMEOUT_MS })
+      // The answer may be large. Like the call that waits for it, it ends if its host is lost.
+      await caller.request(targetForContinuing(caller, agent, peer), frame, { type, timeout: Infinity })
     }
     return deliver()
   }

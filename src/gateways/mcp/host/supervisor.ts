@@ -8,6 +8,7 @@ import { withDeadline } from '../../../base/deadline.ts'
 import type { RandomSource } from '../../../base/ports.ts'
 import { gatedFetch } from '../../../system/gated-fetch.ts'
 import type { GatewayComponents } from '../../gateway.ts'
+import { slicedFetch } from '../../sliced-fetch.ts'
 import { APPS } from '../apps.ts'
 import type { McpCommandServer, McpUrlServer } from '../config.ts'
 import { LISTS, type ListName } from '../conventions.ts'
@@ -159,7 +160,7 @@ export class Supervisor {
       maxBytes,
       clock,
       limit: decoding,
-      fetch: gatedFetch(gate),
+      fetch: slicedFetch(gatedFetch(gate)),
       capabilities: Object.fromEntries(
         declared.map((name) => (name === 'apps' ? ['extensions', APPS] : [name, RELAYED_CAPABILITIES[name]]))
       ),

@@ -65,6 +65,7 @@ export class HttpTransport implements Transport {
   #initialize: JSONRPCRequest | undefined
   #renewal: Promise<void> | undefined
   #closed = false
+  readonly #closing = new AbortController()
 
   constructor(endpoint: HttpEndpoint, events: SessionEvents) {
     this.#endpoint = endpoint
@@ -94,6 +95,7 @@ export class HttpTransport implements Transport {
   async close(): Promise<void> {
     if (!this.#closed) {
       this.#closed = true
+      this.#closing.abort()
       this.onclose?.()
       for (const session of this.#sessions) this.#end(session)
     }
@@ -163,7 +165,10 @@ export class HttpTransport implements Transport {
 
   async #post(session: Session, message: JSONRPCMessage): Promise<void> {
     const transport = sdkTransport(session.endpoint, session)
-    await transport.send(message, { requestSignal: AbortSignal.timeout(SEND_TIMEOUT_MS) })
+    // A result may be large, so it has only the timeout of `fetch`, which follows its progress.
+    const requestSignal =
+      'result' in message ? AbortSignal.any([this.#closing.signal]) : AbortSignal.timeout(SEND_TIMEOUT_MS)
+    await transport.send(message, { requestSignal })
   }
 
   /** Completes the handshake. The SDK then opens the notification stream, and reopens it whenever it ends. */
