@@ -14,6 +14,7 @@ from ._data import to_plain
 from ._drivers import Open, Operation, Pause, Read
 from ._http import Duration, milliseconds
 from ._thrown import has_permanent_cause
+from ._uploads import DEADLINE, UploadTimeout
 from .errors import MeshError, MeshTimeout, error_of
 
 T = TypeVar("T")
@@ -147,8 +148,9 @@ class Call:
         """Makes one request, and returns a successful response whose body is unread."""
         silence = min(request.silence, self.left + GRACE_SECONDS)
         timeout = httpx.Timeout(silence, connect=min(silence, CONNECT_SECONDS))
+        extensions = {DEADLINE: self._deadline + GRACE_SECONDS}
         response: httpx.Response = yield from self._perform(
-            Open(request.method, request.url, request.headers, request.content, timeout)
+            Open(request.method, request.url, request.headers, request.content, timeout, extensions)
         )
         if response.is_success:
             return response
@@ -177,6 +179,8 @@ class Call:
             failure = MeshError("ERR_PEER_UNREACHABLE", f"{self._action} {problem}.")
             failure.retryable = not has_permanent_cause(error)
             raise failure from error
+        except UploadTimeout as error:
+            raise self.timed_out(str(error)) from error
         except httpx.TimeoutException as error:
             raise MeshTimeout("ERR_TIMEOUT", f"{self._action} got no answer in time. It may have run.") from error
         except httpx.RequestError as error:

@@ -13,6 +13,7 @@ import httpx
 
 from ._connections import Connections
 from ._http import error_in
+from ._uploads import SLICE_BYTES
 from .errors import MeshError
 
 log = logging.getLogger("phoenix_mesh")
@@ -20,7 +21,6 @@ log = logging.getLogger("phoenix_mesh")
 JSON = {"content-type": "application/json"}
 # A proxy may refuse a larger body.
 _BATCH_BYTES = 512 * 1024
-_SLOW_BYTES_PER_SECOND = 1_000_000
 # A job outlasts an outage of all gateways for this long, if its voters wait for it too.
 _PATIENCE_SECONDS = 600
 
@@ -89,6 +89,8 @@ class Channel:
         self._is_closed = False
         self._has_news = asyncio.Event()
         self._has_room = asyncio.Event()
+        self._has_uploaded = asyncio.Event()
+        self._has_uploaded.set()
         self._most_commands: int | None = None
 
     def send(self, command: Command) -> None:
@@ -164,7 +166,12 @@ class Channel:
         """Repeats the request until a gateway has taken a batch of commands, or has said that the attempt is over."""
         delay = 0.01
         wait = min(5, self.lease / 6)
+        # A silent gateway is given up early enough to reach another one within the lease.
+        silence = max(self.lease / 3, wait + 1)
         while True:
+            # This request would repeat the commands that the other one is still uploading.
+            while not self._has_uploaded.is_set():
+                await self._has_uploaded.wait()
             if is_push and self._is_reacting:
                 return 0, {}
             moves, first, batch = self._moves, self._received, self._next_batch()
@@ -175,15 +182,23 @@ class Channel:
             }
             members |= self._listener.state() | ({"cursor": self._cursor} if self._cursor else {})
             body = b'%s,"commands":[%s]}' % (to_json(members)[:-1], b",".join(command.json for command in batch))
-            # A silent gateway is given up early enough to reach another one within the lease.
-            timeout = max(self.lease / 3, wait + 1) + len(body) / _SLOW_BYTES_PER_SECOND
-            headers = {**JSON, "prefer": f"wait={wait:.3f}"}
+            is_large = len(body) > SLICE_BYTES
+            if is_large:
+                self._has_uploaded.clear()
+            # A large request keeps the other one waiting, so it must not wait for events.
+            headers = {**JSON, "prefer": f"wait={0 if is_large and not is_push and not members['more'] else wait:.3f}"}
             try:
-                response = await self._connections.post(self._url, content=body, headers=headers, timeout=timeout)
+                response = await self._connections.post(self._url, content=body, headers=headers, timeout=silence)
                 status, problem = response.status_code, None
                 answer = response.json() if status == 200 else {}
             except (httpx.TransportError, ValueError) as error:
                 status, problem = 503, repr(error)
+                # A proxy or a second gateway may still be passing the body on, which the worker cannot see.
+                if is_large and isinstance(error, httpx.ReadTimeout | httpx.WriteTimeout):
+                    silence = min(2 * silence, _PATIENCE_SECONDS)
+            finally:
+                if is_large:
+                    self._has_uploaded.set()
             if moves != self._moves:
                 return 0, {}
             if status == 200:

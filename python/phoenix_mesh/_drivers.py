@@ -28,6 +28,7 @@ class Open:
     headers: dict[str, str]
     content: bytes
     timeout: httpx.Timeout
+    extensions: dict[str, Any]
 
 
 class Read:

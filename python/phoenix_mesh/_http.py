@@ -13,6 +13,7 @@ from urllib.parse import quote, urlencode
 
 import httpx
 
+from ._uploads import prepare, prepare_async
 from .errors import MeshError, error_of
 
 Duration: TypeAlias = float | timedelta
@@ -89,11 +90,11 @@ class Gateway:
 
     def client(self) -> httpx.Client:
         """A new client, which the caller closes."""
-        return httpx.Client(**self._settings)
+        return httpx.Client(**self._settings, event_hooks={"request": [prepare]})
 
     def async_client(self, cookies: CookieJar) -> httpx.AsyncClient:
         """A new client for one event loop, which the caller closes."""
-        return httpx.AsyncClient(**self._settings, cookies=cookies)
+        return httpx.AsyncClient(**self._settings, cookies=cookies, event_hooks={"request": [prepare_async]})
 
 
 def error_in(response: httpx.Response) -> MeshError:

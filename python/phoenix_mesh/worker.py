@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import json
+import re
 import threading
 import time
 from collections.abc import Callable
@@ -26,6 +28,10 @@ F = TypeVar("F", bound=Callable[[Any, Any], Any])
 _MAX_PULLS = 4
 # Breaking off a pull could drop a job that is on its way, so a short wait bounds the time to stop.
 _PULL = {"prefer": "wait=2"}
+_PULL_TIMEOUT = httpx.Timeout(15, connect=2)
+_JOB_ID = re.compile(rb'\{"id":"([^"]+)"')
+# The least time between two notices that a job is still arriving.
+_NOTICE_SECONDS = 0.5
 # After the drain, the time for telling the gateways and for the handlers' `finally` blocks.
 _LAST_SECONDS = 2
 # A broken worker fails quickly, and would take most jobs from the healthy ones if it did not pause.
@@ -213,9 +219,13 @@ class _Serving:
 
     async def _pull(self) -> Event | None:
         try:
-            response = await self._connections.post(self._url, headers=_PULL, timeout=httpx.Timeout(15, connect=2))
+            async with (
+                self._connections.lend() as client,
+                client.stream("POST", self._url, headers=_PULL, timeout=_PULL_TIMEOUT) as response,
+            ):
+                body = await (self._download(response) if response.status_code == 200 else response.aread())
             if response.status_code in (200, 204):
-                pulled: Event | None = response.json() if response.status_code == 200 else None
+                pulled: Event | None = json.loads(body) if response.status_code == 200 else None
                 if not self._has_pulled and not self._stopping.done():
                     announce(f"Serving agent {self._agent!r} with the types {', '.join(map(repr, self._handlers))}.")
                 self._has_pulled, self._problem = True, None
@@ -237,6 +247,27 @@ class _Serving:
         self._problem = problem if is_repeated else ""
         await self._pause(0.5 if is_repeated else 0.01)
         return None
+
+    async def _download(self, response: httpx.Response) -> bytearray:
+        """Keeps the lease while a job arrives. The gateway cannot see that behind a proxy that buffers the response."""
+        body = bytearray()
+        due = time.monotonic() + _NOTICE_SECONDS
+        notice: asyncio.Task[None] | None = None
+        try:
+            async for chunk in response.aiter_bytes():
+                body += chunk
+                if time.monotonic() >= due and (notice is None or notice.done()) and (found := _JOB_ID.match(body)):
+                    due = time.monotonic() + _NOTICE_SECONDS
+                    notice = asyncio.create_task(self._report_transfer(found[1].decode()))
+        finally:
+            if notice is not None:
+                notice.cancel()
+        return body
+
+    async def _report_transfer(self, id: str) -> None:
+        url = self._connections.url_of(f"/jobs/{segment(id)}/extend?transfer=true")
+        with contextlib.suppress(httpx.TransportError):
+            await self._connections.post(url, timeout=_PULL_TIMEOUT)
 
     def _start(self, pulled: Event) -> None:
         handler = self._handlers.get(pulled["event"]["type"]) or self._handlers["*"]
