@@ -21,8 +21,8 @@ const shape = {
   // `node.jobs` checks the budget. `v.record()` would drop a resource with a name such as "constructor".
   retry: v.object({ ...job, discardSteps: v.optional(v.boolean()), budget: v.optional(v.any()) }),
   watch: v.object({ ...job, after: v.number() }),
-  // `node.jobs` checks the other members. Without a timeout, `schedule()` would wait for voters indefinitely.
-  call: v.looseObject({ name: v.optional(v.string(), ''), timeout: v.optional(timeout, DEFAULT_TIMEOUT_MS) })
+  // `node.jobs` checks the other members.
+  call: v.looseObject({ name: v.optional(v.string(), ''), timeout })
 }
 
 /** Operations on one job reject with `ERR_NO_JOB` if it is unknown. */
@@ -99,7 +99,10 @@ export function jobOperations(node: Node): Operations {
     'jobs.limit': changeLimit('limit'),
     'jobs.unlimit': changeLimit('unlimit'),
     'jobs.limits': call((options) => node.jobs.limits(options)),
-    'jobs.schedule': call((options, name) => node.jobs.schedule(name, options as ScheduleOptions)),
+    // Without a timeout, `schedule()` would wait for voters indefinitely.
+    'jobs.schedule': call((options: { timeout?: number }, name) =>
+      node.jobs.schedule(name, { ...options, timeout: options.timeout ?? DEFAULT_TIMEOUT_MS } as ScheduleOptions)
+    ),
     'jobs.runSchedule': call((options, name) => node.jobs.runSchedule(name, options))
   }
 }
