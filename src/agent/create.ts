@@ -22,7 +22,7 @@ import { CycleMonitor } from './cycles/cycle-monitor.ts'
 import type { AgentEvent } from './events.ts'
 import { ActiveHandlers } from './handlers/active-handlers.ts'
 import type { ReceiveContext } from './handlers/context.ts'
-import { SlotOffers } from './handlers/slot-offers.ts'
+import { SlotOffers, type SlotOffersComponents } from './handlers/slot-offers.ts'
 import { AgentManager, type AgentManagerComponents } from './host/agent-manager.ts'
 import { type AgentNodeComponents, agentNode } from './host/agent-node.ts'
 import { LoadShedder } from './host/load-shedder.ts'
@@ -49,13 +49,18 @@ interface RegistryServices {
 /** Creates the registry of local agents, with its admission checks and the state that all handlers share. */
 export function createRegistry(
   { limits }: { limits: Limits },
-  components: Components & { keys: () => KeysDriver; membership: MembershipDriver }
+  components: Components & {
+    keys: () => KeysDriver
+    membership: MembershipDriver
+    links: SlotOffersComponents['links']
+  }
 ): RegistryServices {
   const { host, clock, counters, coalescer, emit, router, authority, policy, keys } = components
   const reporting = { counters, coalescer, emit }
   const shedder = new LoadShedder({ clock, failureTimeout: limits.failureTimeout, ...reporting })
   const offers = new SlotOffers({
     clock,
+    links: components.links,
     crowded: () => components.membership.crowded,
     instances: (agent) => {
       const group = router.group(agent)

@@ -46,14 +46,6 @@ export function isMovable(item: WorkItem): boolean {
   return isReturnable(item) && !isAddressed(item) && (affinityKeyOf(item) === undefined || item.job?.mayLeave === true)
 }
 
-/** How long offered slots are kept for their sender. */
-export const OFFER_TIMEOUT_MS = 1_000
-
-/** Whether to balance a pool with the item. One that travels about as long as an offer lasts could be returned without end. */
-export function isWorthMoving(item: WorkItem): boolean {
-  return isMovable(item) && (item.arrivalTime ?? 0) < OFFER_TIMEOUT_MS / 2
-}
-
 /** Whether the item would go to another instance if its key did. */
 export function isKeyed(item: WorkItem): boolean {
   return isReturnable(item) && !isAddressed(item) && affinityKeyOf(item) !== undefined

@@ -148,6 +148,8 @@ export interface Host {
   /** The transports of the peer's known addresses, in order of preference. */
   offers(peer: string): readonly ConnectionTransport[]
   connections(peer: string): OpenConnection[]
+  /** A counter that grows while bytes from the peer arrive, even if no channel can deliver them yet. */
+  receivedFrom?(peer: string): number
   onConnect: (peer: string) => void
   onDisconnect: (peer: string) => void
   /** Called when a relayed connection has been upgraded to a direct one. */
@@ -192,6 +194,8 @@ export interface Broadcast {
   subscribers(channel: string): string[]
   /** Signals that a message arrived by another path, and that peers will still deliver it through this medium. */
   expect?(): void
+  /** The bytes that wait to be sent to a connected peer. */
+  backlog?(peer: string): number
   /** `hops` is the number of connections traversed, at least 1. */
   onMessage: (channel: string, bytes: Uint8Array, hops: number) => Verdict | Promise<Verdict>
 }

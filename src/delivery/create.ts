@@ -64,7 +64,7 @@ interface ReceivingServices {
 export function createReceiving({ limits }: { limits: Limits }, components: ReceivingComponents): ReceivingServices {
   const { clock, rng, counters, emit, links, order, messageBuilder, registry, handling, decoding } = components
   const { iteration } = links
-  const sequencer = new Sequencer({ clock, gapTimeout: limits.totalGapTimeout, emit, deliver: registry.deliver })
+  const sequencer = new Sequencer({ clock, links, gapTimeout: limits.totalGapTimeout, emit, deliver: registry.deliver })
   const entropy = Buffer.from(rng.bytes(4)).readInt32LE()
   const receiver = new IdempotentReceiver({ ...components, iteration, deliver: sequencer.deliver, entropy })
   const losses = lossesOf(counters, emit)

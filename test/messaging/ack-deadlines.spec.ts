@@ -10,7 +10,7 @@ describe('an acknowledgement timeout', () => {
     const time = new VirtualTime()
     const clock = time.clock()
     const life = new AckDeadlines(clock)
-    const link = { closed: false } as StreamLink
+    const link = { closed: false, progress: { timeLeft: () => 0 } } as StreamLink
     const conversation = new LinkState(link, {} as FlushScheduler)
     link.state = conversation
     const failures: unknown[] = []

@@ -152,7 +152,11 @@ describe('a stream of parts', () => {
 describe('a message that arrives at a full queue', () => {
   it('pauses its flow once per link, and again after another queue resumes it', () => {
     const sent: string[] = []
-    const link = { closed: false, send: (kind: number) => void sent.push(kind === Kind.pause ? 'pause' : 'resume') }
+    const link = {
+      closed: false,
+      progress: { frameTime: () => 0 },
+      send: (kind: number) => void sent.push(kind === Kind.pause ? 'pause' : 'resume')
+    }
     const come = (type: string, queue: PausedSenders, priority?: string): void => {
       const message = { attributes: { type, routing: { target: 'worker', priority } } }
       new RemoteInbound(link as never, undefined, message as never, 0, 1, 0).pause(queue)

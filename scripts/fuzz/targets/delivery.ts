@@ -123,6 +123,12 @@ export const delivery: readonly Target[] = [
     ]
   }),
   target({
+    name: 'progress',
+    read: framing.decodeProgress,
+    write: framing.encodeProgress,
+    values: [{ received: 100_000, backlogged: true }]
+  }),
+  target({
     name: 'credit',
     read: framing.decodeCredit,
     write: framing.encodeCredit,

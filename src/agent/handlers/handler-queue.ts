@@ -20,7 +20,6 @@ import {
   isKeyed,
   isMovable,
   isReturnable,
-  isWorthMoving,
   needsConfirmation,
   refuse,
   type WorkItem
@@ -28,7 +27,7 @@ import {
 import type { ActiveHandlers } from './active-handlers.ts'
 import { streamOf } from './reply-stream.ts'
 import { ReturningRuns, Slot, type SlotQueue, type SlotRun } from './slot.ts'
-import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
+import { flowOf, MAX_OFFER_MS, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
 /** The default of the handler option `maxDuration`. */
 export const DEFAULT_MAX_DURATION_MS = 30 * 60_000
@@ -342,13 +341,19 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   #isSurplus(item: J): boolean {
     if (!this.prefetch.slow && this.offered + this.reservations.length === 0) return false
     if (!this.returnsItems || this.full || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
-    return isWorthMoving(item) && (this.length === 0 || urgencyOf(item.message) === undefined)
+    return this.#isWorthMoving(item) && (this.length === 0 || urgencyOf(item.message) === undefined)
+  }
+
+  /** An item stays if sending it again would take longer than its wait here, or could outlast an offer. */
+  #isWorthMoving(item: J): boolean {
+    const wait = ((this.prefetch.meanRunMs || Number.POSITIVE_INFINITY) * (this.length + 1)) / this.concurrency
+    return isMovable(item) && !((item.arrivalTime ?? 0) > Math.min(wait, MAX_OFFER_MS / 2))
   }
 
   /** Whether a request would wait long here and keep its client's requests for other handlers from arriving. */
   #wouldBlockLink(item: J): boolean {
     if (!isCall(item) || item.blocksLink !== true) return false
-    return this.length >= TRIM_FACTOR * this.prefetch.limit && !this.full && isWorthMoving(item)
+    return this.length >= TRIM_FACTOR * this.prefetch.limit && !this.full && this.#isWorthMoving(item)
   }
 
   /** Returns the movable items beyond the prefetch limit. */
@@ -362,7 +367,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
     let keep = this.#freeSlots + limit
     const surplus = this.extract((item) => {
       if (keep-- > 0) return false
-      const movable = (joined ? isMovable(item) : isWorthMoving(item)) && !this.#kept?.has(item)
+      const movable = this.#isWorthMoving(item) && !this.#kept?.has(item)
       // A new instance takes over some keys. Only the sender knows which, so all keyed items go back.
       if (!isCausal(item)) return movable || (joined && isKeyed(item))
       if (movable && returnsCausal) returnedFlows.add(flowOf(item))

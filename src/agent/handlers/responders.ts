@@ -41,8 +41,6 @@ const DEFAULT_CONCURRENCY = 256
 
 /** How long an unread reply may hold a slot while other requests wait. Far longer than a round trip. */
 const UNREAD_TIMEOUT_MS = 1_000
-/** Replies that may wait for a slow network without a slot, so that other nodes are still served. */
-const MAX_WITHOUT_SLOT = 64
 
 /**
  * A few large requests would fill the queue of an agent that is not overloaded. Those that use up the credit of their
@@ -83,7 +81,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #queue: UrgencyQueue<Queued, CallerQueue<Queued>>
   /** The replies that are blocked because their callers are not reading, oldest first. */
   readonly #unread = new Set<Waiting>()
-  readonly #withoutSlot = new Set<ServedCall>()
+  /** The latest request that found a slot held by another node's unread reply. */
+  #contender: WeakRef<ServedCall> | undefined
   #delays: QueueDelays | undefined
   #asynchronous: boolean
   /** Queued calls that were cancelled and are not removed yet. */
@@ -149,12 +148,12 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   #enqueue(call: ServedCall): void {
     const now = this.#host.clock.monotonic()
-    this.#evictUnread(call.peer, now)
+    this.#evictUnread(call, now)
     if (this.#hasSlot) {
       this.#run(call)
       return
     }
-    if (this.#delays?.sheds(call, now) && call.job === undefined) {
+    if (this.#delays?.sheds(call, now) && call.job === undefined && !this.#isHeldUp()) {
       call.fail(this.#host.shed(call.peer, call.message.routing?.priority))
       return
     }
@@ -352,42 +351,48 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     run.phase = 'reply'
     // Replies to a slow reader stay unwritten and keep their slots, which slows its requests.
     const wait = call.whenWritable()
-    if (wait !== undefined) return this.#replyLater(call, value, wait)
+    wait?.catch(() => {})
+    if (wait !== undefined && !this.#givesWay(call)) return this.#replyLater(call, value, wait)
     this.#reply(call, value)
     return undefined
   }
 
   async #replyLater(call: ServedCall, value: unknown, whenWritable: Promise<void>): Promise<void> {
-    const unread = { call, since: this.#host.clock.monotonic() }
+    const unread = { call, value, since: this.#host.clock.monotonic() }
     this.#unread.add(unread)
     try {
       for (let wait: Promise<void> | undefined = whenWritable; wait !== undefined; wait = call.whenWritable())
         await wait
     } finally {
       this.#unread.delete(unread)
-      this.#withoutSlot.delete(call)
     }
     this.#reply(call, value)
   }
 
   /**
    * Each request that finds no slot evicts the oldest unread reply. Otherwise a caller that never reads could hold
-   * every slot. A reply that waits for a slow network is kept, and gives up its slot only to another node.
+   * every slot. A reply that waits for a slow network gives way only to another node, and is set aside if it fits.
    */
-  #evictUnread(peer: string, now: number): void {
+  #evictUnread(arriving: ServedCall, now: number): void {
     const [oldest] = this.#unread
-    if (oldest === undefined || now - oldest.since < UNREAD_TIMEOUT_MS) return
-    const { call } = oldest
-    const { awaitsNetwork } = call
-    if (awaitsNetwork && call.peer === peer) return
-    this.#unread.delete(oldest)
-    if (awaitsNetwork && this.#withoutSlot.size < MAX_WITHOUT_SLOT) this.#withoutSlot.add(call)
+    if (oldest === undefined) return
+    const { call, value, since } = oldest
+    if (call.peer !== arriving.peer) this.#contender = new WeakRef(arriving)
+    else if (call.awaitsNetwork) return
+    if (this.#givesWay(call)) this.#reply(call, value)
+    else if (now - since < UNREAD_TIMEOUT_MS) return
     else {
       const message = 'The reply was dropped because the caller did not read it and other requests were waiting.'
       // The handler has run, so the request must not be retried elsewhere.
       call.fail(new MeshError('ERR_QUEUE_FULL', message), true)
     }
+    this.#unread.delete(oldest)
     call.onCancel?.()
+  }
+
+  #givesWay(call: ServedCall): boolean {
+    const contender = this.#contender?.deref()
+    return contender?.finished === false && contender.peer !== call.peer && call.setAside?.() === true
   }
 
   readonly #isHeldUp = (): boolean => this.#unread.values().some(({ call }) => call.awaitsNetwork)

@@ -4,8 +4,10 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import { MeshError } from '../../../protocols/errors.ts'
 import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import { senderOf, urgencyOf } from '../../../protocols/point-to-point/messages.ts'
+import { afterStall } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Prefetch } from '../../delivery/core/prefetch.ts'
+import type { Links, WindowSizing } from '../../links/types.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
 import {
   isAddressed,
@@ -13,12 +15,14 @@ import {
   isCausal,
   isMovable,
   isReturnable,
-  OFFER_TIMEOUT_MS,
   RETURNED,
   refuse,
   type WorkItem
 } from '../work-item.ts'
 
+/** How long offered slots are kept for their sender, and how long at most while its bytes are still travelling. */
+const OFFER_TIMEOUT_MS = 1_000
+export const MAX_OFFER_MS = 30_000
 /** How long a sender's causally ordered items are returned if it makes no reservation. */
 const BLOCK_TIMEOUT_MS = 5_000
 /** How many later items that cannot move may start before a reservation is served regardless. */
@@ -66,6 +70,7 @@ interface Offer {
 
 export interface SlotOffersComponents {
   readonly clock: Clock
+  readonly links: Pick<Links & WindowSizing, 'movedAt' | 'roundTripTo'>
   /** Whether the mesh may have nodes that this one does not know. */
   crowded(): boolean
   /** How many instances of the agent this node knows, here and on other nodes. */
@@ -82,14 +87,16 @@ export interface SlotOffersComponents {
 export class SlotOffers {
   readonly instances: SlotOffersComponents['instances']
   readonly #clock: Clock
+  readonly #links: SlotOffersComponents['links']
   readonly #crowded: () => boolean
   /** By flow, oldest first. */
   readonly #offers = new Map<string, Offer[]>()
   readonly #blocked = new Map<string, Timer>()
 
-  constructor({ clock, instances, crowded }: SlotOffersComponents) {
+  constructor({ clock, links, instances, crowded }: SlotOffersComponents) {
     this.#crowded = crowded
     this.#clock = clock
+    this.#links = links
     this.instances = instances
   }
 
@@ -204,8 +211,11 @@ export class SlotOffers {
     if (call.finished) return
     const flow = flowOf(call)
     const withdraw = (): void => this.#withdraw(flow, offer)
-    const timer = this.#clock.after(OFFER_TIMEOUT_MS, withdraw)
-    const offer: Offer = { call, queue, slots, kept, timer, offeredAt: this.#clock.monotonic() }
+    const offeredAt = this.#clock.monotonic()
+    const movedAt = (): number => Math.min(offeredAt + MAX_OFFER_MS, this.#links.movedAt(call.peer))
+    const timeout = OFFER_TIMEOUT_MS + (this.#links.roundTripTo(call.peer) ?? 0)
+    const timer = afterStall(this.#clock, timeout, movedAt, withdraw)
+    const offer: Offer = { call, queue, slots, kept, timer, offeredAt }
     call.onCancel = withdraw
     queue.offered += slots
     this.#offers.set(flow, [...(this.#offers.get(flow) ?? []), offer])

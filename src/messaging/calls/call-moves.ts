@@ -83,10 +83,15 @@ export class CallMoves {
     if (moves === undefined) return undefined
     const priority = priorityOf(link)
     if (moves.bytes[priority] < MAX_HELD_BYTES) return undefined
-    const operation = moves.bytes[priority] < MAX_TOTAL_BYTES ? call?.operation : undefined
+    const operation = this.hasRoom(link) ? call?.operation : undefined
     const blocks = (move: CallMove): boolean =>
       move.priority === priority && (operation === undefined || move.call.operation === operation)
     return moves.byTicket.values().find(blocks)?.ended.promise
+  }
+
+  /** Whether the link's calls are below the second limit. */
+  hasRoom(link: StreamLink): boolean {
+    return (this.#peers.get(link.peer)?.bytes[priorityOf(link)] ?? 0) < MAX_TOTAL_BYTES
   }
 
   /** Holds a frame of `bytes`. The first one asks the client to move the call. */

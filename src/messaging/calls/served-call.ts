@@ -53,6 +53,8 @@ export interface ServedCall {
    * calls share the link. It rejects if the reader is gone.
    */
   whenWritable(): Promise<void> | undefined
+  /** Lets `reply` be called although the call `awaitsNetwork`. Returns false if its client has no memory left for that. */
+  setAside?(): boolean
   reply(attributes: AttributeSet, data: unknown): void
   part(attributes: AttributeSet, data: unknown): void
   end(): void

@@ -107,6 +107,13 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
     return this.link.siblings().some(({ progress }) => progress.isSending)
   }
 
+  setAside(): boolean {
+    if (this.moves?.hasRoom(this.link) !== true || !this.awaitsNetwork) return false
+    this.isMovable = true
+    this.#answerBytes = Number.POSITIVE_INFINITY
+    return true
+  }
+
   bodyEnded(): void {
     this.#hasBody = true
     this.reader?.end()

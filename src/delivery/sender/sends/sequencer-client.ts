@@ -43,7 +43,7 @@ export class SequencerClient {
     const { extra = {} } = draft
     // The id is stable, so a restored message gets the same number.
     const id = `${attributes.source}\n${draft.idText}${voids === 0 ? '' : `\n${voids}`}`
-    const sequence = await this.#next(template.group!, messageSequence(attributes, extra), id, template.timeout)
+    const sequence = await this.#next(template.group!, messageSequence(attributes, extra), id, template.timeout, true)
     draft.extra = { ...extra, sequence }
   }
 
@@ -63,8 +63,8 @@ export class SequencerClient {
   }
 
   /** Idempotent for a given id. */
-  async #next(group: string, sequence: string, id: string, timeout: number): Promise<number> {
-    const { value } = await this.#groups.withClient(group, { timeout }, (client, wait) =>
+  async #next(group: string, sequence: string, id: string, timeout: number, followsProgress = false): Promise<number> {
+    const { value } = await this.#groups.withClient(group, { timeout, followsProgress }, (client, wait) =>
       client.propose('sequences', { next: sequence, id, data: undefined }, wait)
     )
     const number = numberIn(value)
