@@ -1,6 +1,7 @@
-/** Injects random partitions, link cuts, crashes and restarts while a workload runs. */
+/** Injects random partitions, link cuts, slow links, forgotten connections, crashes and restarts while a workload runs. */
 
 import type { Mesh } from '../../src/testing/index.ts'
+import { LinkFaults } from './link-faults.ts'
 import type { SimulationRun } from './simulation-run.ts'
 import type { TrackedPromise } from './tracked-promise.ts'
 
@@ -27,6 +28,7 @@ export class FaultInjector {
   readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #options: FaultInjectorOptions
+  readonly #links: LinkFaults<number>
   readonly #down = new Set<number>()
   readonly #revivals = new Map<number, TrackedPromise<unknown>>()
 
@@ -34,6 +36,7 @@ export class FaultInjector {
     this.#sim = sim
     this.#mesh = mesh
     this.#options = options
+    this.#links = new LinkFaults(mesh, sim.seed)
   }
 
   isUp(i: number): boolean {
@@ -66,14 +69,21 @@ export class FaultInjector {
     else {
       this.#sim.faults++
       chance.pick(faults)()
+      this.#links.inject(this.#exposed())
     }
+  }
+
+  /** The nodes whose connections may all fail. */
+  #exposed(): number[] {
+    const { nodes, together } = this.#options
+    return Array.from({ length: nodes }, (_, i) => i).filter((i) => !together.includes(i))
   }
 
   /** Splits the nodes into two groups. One partition in three leaves some nodes outside both. */
   #partition(): void {
     const { chance } = this.#sim
-    const { nodes, together } = this.#options
-    const others = chance.shuffled(Array.from({ length: nodes }, (_, i) => i).filter((i) => !together.includes(i)))
+    const { together } = this.#options
+    const others = chance.shuffled(this.#exposed())
     const size = chance.below(others.length) + 1
     const rest = others.slice(size)
     this.#mesh.partition([...together, ...(chance.happens(0.33) ? [] : rest)], others.slice(0, size))
@@ -102,6 +112,7 @@ export class FaultInjector {
 
   async #calm(): Promise<void> {
     this.#mesh.heal()
+    this.#links.heal()
     this.#sim.note(this.#mesh, 'the faults end')
     for (const i of [...this.#down]) await this.restart(i)
     const revivals = [...this.#revivals.values()]

@@ -45,7 +45,9 @@ export interface Hosts {
   pause(host: number): void
   /** Drops the traffic from one host to another. */
   block(from: number, to: number): Promise<void>
-  /** Ends all pauses and partitions. */
+  /** May slow the link of one of the hosts, or make its router forget its connections. Only simulations offer it. */
+  disturbLink?(hosts: readonly number[]): void
+  /** Ends all pauses, partitions and slow links. */
   heal(): Promise<void>
   /** Asks a member to change the control plane's voters, and does not wait for the outcome. */
   changeVoters(member: number, voters: readonly number[]): void

@@ -13,6 +13,7 @@ import type { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { resolveSimulatedConfig } from '../../../../src/testing/node-config.ts'
 import { seededRng } from '../../../../src/testing/random.ts'
 import { type HostSlot, World, type WorldOptions } from '../../../../src/testing/world.ts'
+import { LinkFaults } from '../../link-faults.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { Violation } from '../../violation.ts'
@@ -60,6 +61,7 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
   readonly #peers = new Map<number, string>()
   readonly #paused = new Set<number>()
   readonly #blocked: [from: string, to: string][] = []
+  readonly #links: LinkFaults<string>
   #starts = 0
 
   constructor(sim: SimulationRun, setup: HostSetup) {
@@ -70,6 +72,7 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
     const disks = { syncLatency: [0.2, chance.pick([2, 10, 60])] as const }
     const network = { ...sim.network(0.01), latency: [0.2, chance.pick([2, 10, 30])] as const }
     this.world = new World({ ...network, seed, disks, ...setup.conditions })
+    this.#links = new LinkFaults(this.world, seed)
   }
 
   protected abstract launch(host: number, running: RunningHost<Applications>): Promise<void>
@@ -182,7 +185,12 @@ export abstract class SimulatedHosts<Applications> implements Hosts {
     this.world.block(...this.#blocked.at(-1)!)
   }
 
+  disturbLink(hosts: readonly number[]): void {
+    this.#links.inject(hosts.flatMap((host) => this.#labels.get(host) ?? []))
+  }
+
   async heal(): Promise<void> {
+    this.#links.heal()
     for (const pair of this.#blocked.splice(0)) this.world.heal(...pair)
     for (const host of this.#paused) this.world.resume(this.#labels.get(host)!)
     this.#paused.clear()

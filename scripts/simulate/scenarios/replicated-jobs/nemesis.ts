@@ -111,6 +111,7 @@ export class Nemesis extends VoterNemesis {
       this.faults++
       await fault()
     }
+    cluster.disturbLink?.(HOSTS)
     await cluster.wait(ms)
   }
 

@@ -157,6 +157,7 @@ export class Nemesis extends VoterNemesis {
       this.faults++
       await fault()
     }
+    cluster.disturbLink([...this.voters, ...CLIENTS])
     await cluster.wait(ms)
   }
 
