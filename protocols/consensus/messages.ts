@@ -128,3 +128,11 @@ export const VOTER_REPORT = f.map({
 })
 
 export type VoterReport = Readonly<f.Infer<typeof VOTER_REPORT>>
+
+/** The transfers that a leader's pending calls wait for. */
+export interface GroupProgress {
+  /** Uncommitted entries are on their way to a quorum. */
+  readonly committing: boolean
+  /** A change of members waits for voters that are catching up. */
+  readonly catchingUp: boolean
+}

@@ -31,10 +31,18 @@ export class CatchUp {
   readonly #group: string
   readonly #electionTicks: number
   readonly #voters: ReadonlyMap<string, Voter>
+  readonly #movedAt: (peer: string) => number
   readonly #result = Promise.withResolvers<void>()
 
-  /** The last argument is the election timeout in ticks. */
-  constructor(group: string, { id, last, configuration }: Status, target: readonly string[], electionTicks: number) {
+  /** `movedAt` shows the progress within one append or chunk, which can take longer than `SILENCE_TICKS`. */
+  constructor(
+    group: string,
+    { id, last, configuration }: Status,
+    target: readonly string[],
+    electionTicks: number,
+    movedAt: (peer: string) => number
+  ) {
+    this.#movedAt = movedAt
     this.#group = group
     this.#electionTicks = electionTicks
     const voterOf = (peer: string): Voter => {
@@ -63,10 +71,10 @@ export class CatchUp {
   }
 
   #check(status: Status, ticks: number): void {
-    for (const { peer, state, match, received, hasAll } of status.followers) {
+    for (const { peer, match, received, hasAll } of status.followers) {
       const voter = this.#voters.get(peer)
       if (voter?.state !== 'behind') continue
-      const sign = `${state} ${match} ${received}`
+      const sign = `${match} ${received} ${this.#movedAt(peer)}`
       voter.silence = sign === voter.sign ? voter.silence + ticks : 0
       voter.sign = sign
       if (match >= voter.goal) this.#round(voter, status.last)

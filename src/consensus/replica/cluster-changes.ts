@@ -13,6 +13,10 @@ export class ClusterChanges {
   /** The log index of the latest configuration. */
   #configured = 0
 
+  get isCatchingUp(): boolean {
+    return this.#catchingUp !== undefined
+  }
+
   /** Resolves once the target voters have caught up. */
   async caughtUp(catchUp: CatchUp, status: Status): Promise<void> {
     this.#catchingUp = catchUp

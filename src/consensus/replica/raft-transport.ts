@@ -96,7 +96,8 @@ export class RaftTransport {
       this.#links.to(peer, RAFT, lane).send(kind, body, lane !== 'control')
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      // The link is full or closed. Raft must not count the message as in flight.
+      // A full link still delivers the earlier messages. The reply to the next one reveals this gap.
+      if (error.code === 'ERR_QUEUE_FULL') return
       for (const group of groups) this.#lost(peer, group)
     }
   }

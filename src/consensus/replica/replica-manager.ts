@@ -114,6 +114,7 @@ export class ReplicaManager implements LinkHandler {
         ...parts,
         options: this.#optionsOf({ ...options, ...this.#components.replicaOptions }),
         maxCommand: this.#maxCommand,
+        movedAt: (peer) => this.#components.links.movedAt(peer, RAFT),
         founders: voters,
         sendStores: (to, list) => this.#outgoing.sendStores(to, { ...list, group }),
         isAlive: this.#components.isAlive ?? (() => true)
@@ -217,6 +218,6 @@ export class ReplicaManager implements LinkHandler {
 
   closed(link: Link): void {
     if (link.direction === 'inbound') return
-    for (const replica of this.#groups.values()) replica?.unreachable(link.peer)
+    for (const replica of this.#groups.values()) replica?.unreachable(link.peer, link.lane !== 'normal')
   }
 }

@@ -1,9 +1,11 @@
 /** This node's replica of one Raft group. */
 
+import type { GroupProgress } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { StoreList } from '../../../protocols/raft/messages.ts'
 import type { WaitBounds } from '../../base/deadline.ts'
 import { isJoint, isSameSet, type TargetConfiguration } from '../core/raft/configuration.ts'
+import { quorumReached } from '../core/raft/quorum.ts'
 import { bestSuccessor } from '../core/raft/transfer.ts'
 import type { Configuration, Message, SnapshotMeta } from '../core/raft/types.ts'
 import { oversizeError } from './apply/snapshotter.ts'
@@ -18,10 +20,14 @@ import type { Committed, Followed, RecoveryStatus, ReplicaStatus } from './types
 export interface ReplicaComponents extends RecoveryComponents {
   /** The maximum command size in bytes. */
   readonly maxCommand: number
+  /** When a backlog of Raft messages last advanced on the links with a peer, in monotonic ms. */
+  movedAt(peer: string): number
 }
 
 /** The default of `RaftOptions.electionTicks`. */
 const ELECTION_TICKS = 10
+/** A transfer counts as under way for this long after an advance. It is the longest election timeout. */
+const MOVING_MS = 2_000
 
 export class Replica {
   readonly group: string
@@ -106,6 +112,37 @@ export class Replica {
     return index <= this.#engine.applier.index ? Promise.resolve() : this.#engine.applier.waiters.wait(index, wait)
   }
 
+  /**
+   * On a leader, when the next entry to commit last advanced towards a quorum over slow links, in monotonic ms.
+   * Otherwise -Infinity. Entries commit in order, so this prolongs no proposal's wait forever.
+   */
+  get commitMovedAt(): number {
+    const { id, role, commit, log, configuration, progress } = this.#engine.view
+    if (role !== 'leader' || commit === log.last) return Number.NEGATIVE_INFINITY
+    const at = quorumReached(configuration, (peer) =>
+      peer === id || progress.get(peer)!.match > commit ? Number.POSITIVE_INFINITY : this.#movedAt(peer)
+    )
+    return Number.isFinite(at) ? at : Number.NEGATIVE_INFINITY
+  }
+
+  /** Undefined unless this node leads and waits for a transfer. */
+  get progress(): GroupProgress | undefined {
+    const committing = this.#components.clock.monotonic() - this.commitMovedAt < MOVING_MS
+    const catchingUp = this.#engine.changes.isCatchingUp
+    return committing || catchingUp ? { committing, catchingUp } : undefined
+  }
+
+  /** The size of the proposals that this leader has not applied yet. */
+  get pendingBytes(): number {
+    return this.#engine.proposals.bytes
+  }
+
+  /** Bytes are no progress for a follower that has never answered, or that keeps dropping entries. */
+  #movedAt(peer: string): number {
+    const { round = 0, losses = 0 } = this.#engine.view.progress.get(peer) ?? {}
+    return round === 0 || losses > 1 ? Number.NEGATIVE_INFINITY : this.#components.movedAt(peer)
+  }
+
   /** Queries the locally applied state. */
   query(part: string, question: unknown): unknown {
     this.#engine.checkAlive()
@@ -148,7 +185,10 @@ export class Replica {
     const { status, changes } = this.#engine
     const electionTicks = this.#components.options.raft.electionTicks ?? ELECTION_TICKS
     try {
-      await changes.caughtUp(new CatchUp(this.group, status, target.voters, electionTicks), status)
+      await changes.caughtUp(
+        new CatchUp(this.group, status, target.voters, electionTicks, (peer) => this.#movedAt(peer)),
+        status
+      )
     } catch (error) {
       // Remove the learners again, if this node still leads.
       if (newcomers.length > 0) await this.#reconfigure({ voters, learners }).catch(() => {})
@@ -285,9 +325,9 @@ export class Replica {
     this.hasFollowed ||= this.followsLeader
   }
 
-  /** Reports that a message was lost because the peer's link is closed or full. */
-  unreachable(peer: string): void {
-    this.#engine.input({ kind: 'unreachable', peer })
+  /** Reports that a link to the peer has closed. See `RaftInput`. */
+  unreachable(peer: string, keepsAppends = false): void {
+    this.#engine.input({ kind: 'unreachable', peer, keepsAppends })
   }
 
   stop(): void {

@@ -56,7 +56,11 @@ export class Host {
       self: host.peer,
       clock: place.clock,
       random: () => place.rng.random(),
-      links: { register: (handler) => this.links.register(watched(handler, host.peer, cluster)), to: this.#to },
+      links: {
+        register: (handler) => this.links.register(watched(handler, host.peer, cluster)),
+        to: this.#to,
+        movedAt: (peer, protocol) => this.links.movedAt(peer, protocol)
+      },
       store: () => store,
       marks: place.marks,
       maxFrame: cluster.setting.maxFrame ?? LIMITS.maxFrame,

@@ -74,6 +74,7 @@ async function lone() {
   const sent: { to: string; kind: number }[] = []
   const links: Links = {
     register: nothing,
+    movedAt: () => Number.NEGATIVE_INFINITY,
     to: (to) => ({ send: (kind) => sent.push({ to, kind }) > 0 }) as Partial<Link> as Link
   }
   const parts = { self: 'a', clock, links, store: () => store, maxFrame: 2 ** 24, emit: nothing }
@@ -159,19 +160,25 @@ describe('an outgoing message', () => {
   }
   const beat: Message = { kind: 'heartbeat', from: 'a', to: 'b', term: 1, commit: 0, round: 1 }
 
-  for (const code of ['ERR_QUEUE_FULL', 'ERR_LINK_CLOSED'] as const) {
-    it(`is reported as lost on ${code}`, async () => {
-      const { outgoing, lost } = fixture(() => {
-        throw new MeshError(code, 'no')
-      })
-      outgoing.send('one', append)
-      assert.deepEqual(lost, ['b in one'])
-      outgoing.send('one', beat)
-      outgoing.send('two', beat)
-      await settled()
-      assert.deepEqual(lost.slice(1), ['b in one', 'b in two'])
+  it('is reported as lost on ERR_LINK_CLOSED', async () => {
+    const { outgoing, lost } = fixture(() => {
+      throw new MeshError('ERR_LINK_CLOSED', 'no')
     })
-  }
+    outgoing.send('one', append)
+    assert.deepEqual(lost, ['b in one'])
+    outgoing.send('one', beat)
+    outgoing.send('two', beat)
+    await settled()
+    assert.deepEqual(lost.slice(1), ['b in one', 'b in two'])
+  })
+
+  it('causes no retransmission of earlier messages on ERR_QUEUE_FULL', () => {
+    const { outgoing, lost } = fixture(() => {
+      throw new MeshError('ERR_QUEUE_FULL', 'no')
+    })
+    outgoing.send('one', append)
+    assert.deepEqual(lost, [])
+  })
 
   it("uses its kind's lane and is batched within the frame limit", async () => {
     const sent: number[] = []

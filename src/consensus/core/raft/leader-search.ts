@@ -63,6 +63,11 @@ export class LeaderSearch {
     return this.#found ? this.#target : undefined
   }
 
+  /** Whether the search has left the peer because it did not answer. */
+  suspects(peer: string): boolean {
+    return this.#silent.has(peer)
+  }
+
   /** Updates the member list. */
   changed(members: readonly string[]): void {
     if (members.length === 0) return

@@ -6,7 +6,7 @@ import type { Progress } from './progress.ts'
 import { voteResult } from './quorum.ts'
 import { confirmReads } from './read-index.ts'
 import { append, broadcast, replicate } from './replication.ts'
-import { resumeSnapshot } from './snapshot.ts'
+import { probeSnapshot } from './snapshot.ts'
 import type { RaftState } from './state.ts'
 import { handOver, transferIfDiskStalled } from './transfer.ts'
 import type { MessageOf } from './types.ts'
@@ -69,8 +69,8 @@ export function onAppendReply(state: RaftState, { from, index, rejected }: Messa
 
 /** Whether the probe has found the match point or the snapshot has arrived, even if the log was compacted meanwhile. */
 function agrees(state: RaftState, progress: Progress, index: number): boolean {
-  const { match, snapshot } = progress
-  if (snapshot !== undefined) return match >= snapshot.index || state.log.term(match) !== undefined
+  const { match, sending } = progress
+  if (sending !== undefined) return match >= sending.snapshot.index || state.log.term(match) !== undefined
   return progress.state === 'probe' && index === progress.match
 }
 
@@ -85,6 +85,6 @@ export function onHeartbeatReply(state: RaftState, { from, round }: MessageOf<'h
   if (!progress.due) return
   progress.due = false
   progress.paused = false
-  resumeSnapshot(state, from, progress)
+  probeSnapshot(state, from, progress)
   if (progress.match < state.log.last) replicate(state, from, progress, true)
 }

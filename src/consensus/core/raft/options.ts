@@ -9,7 +9,7 @@ export interface RaftOptions {
   maxAppendBytes: number
   /** Maximum appends in flight per follower. Default 256, as in etcd's example. */
   maxInflight: number
-  /** Bytes in flight per follower at which appends pause. Default 4 MiB. */
+  /** Bytes in flight per follower at which appends and snapshot chunks pause. Default 4 MiB. */
   maxInflightBytes: number
   /** The size of a snapshot chunk. Default 256 KiB. */
   chunkBytes: number

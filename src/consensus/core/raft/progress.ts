@@ -1,6 +1,5 @@
 import { Inflights } from './inflights.ts'
-import { SnapshotBackoff } from './snapshot-backoff.ts'
-import type { Snapshot } from './types.ts'
+import type { SnapshotTransfer } from './snapshot-transfer.ts'
 
 /**
  * The leader's replication state for one follower, modelled on etcd's `tracker.Progress`.
@@ -19,6 +18,12 @@ export class Progress {
   next: number
   /** No append is sent until the follower replies. */
   paused = false
+  /** The current probe has been sent. Its entries may still be in transit, so a repetition carries none. */
+  probed = false
+  /** Losses of appends since `match` last advanced. A follower without disk space drops every entry. */
+  losses = 0
+  /** From the start of a snapshot until the follower has reached the entries that a compaction keeps anyway. */
+  catchingUp = false
   /** Whether it replied since the last quorum check (thesis 6.2). A new follower starts as active. */
   active = true
   /** The latest heartbeat round that it answered. */
@@ -27,11 +32,8 @@ export class Progress {
   due = true
   /** The last commit index sent, capped by the entries sent. */
   sentCommit = 0
-  /** The snapshot being sent. `received` counts its acknowledged bytes. */
-  snapshot: Snapshot | undefined
-  received = 0
-  /** Retransmission timeout of the chunk in flight. */
-  readonly backoff = new SnapshotBackoff()
+  /** Set in the state `snapshot`. */
+  sending: SnapshotTransfer | undefined
   readonly inflights: Inflights
 
   constructor(next: number, messages: number, bytes: number) {
@@ -50,18 +52,18 @@ export class Progress {
     this.next = this.match + 1
   }
 
-  toSnapshot(snapshot: Snapshot): void {
+  toSnapshot(sending: SnapshotTransfer): void {
     this.#enter('snapshot')
-    this.snapshot = snapshot
-    this.next = snapshot.index + 1
+    this.sending = sending
+    this.catchingUp = true
+    this.next = sending.snapshot.index + 1
   }
 
   #enter(state: Progress['state']): void {
     this.state = state
     this.paused = false
-    this.snapshot = undefined
-    this.received = 0
-    this.backoff.sent()
+    this.probed = false
+    this.sending = undefined
     this.inflights.clear()
   }
 
@@ -69,7 +71,7 @@ export class Progress {
   sent(last: number, bytes: number, commit: number): void {
     this.sentCommit = Math.max(this.sentCommit, Math.min(commit, last))
     if (this.state === 'probe') {
-      this.paused = true
+      this.paused = this.probed = true
       return
     }
     if (last < this.next) return
@@ -82,6 +84,7 @@ export class Progress {
     this.inflights.free(index)
     if (index <= this.match) return false
     this.match = index
+    this.losses = 0
     this.next = Math.max(this.next, index + 1)
     return true
   }
@@ -91,7 +94,10 @@ export class Progress {
     if (this.state === 'snapshot' || prevIndex <= this.match || prevIndex >= this.next) return false
     if (this.state === 'probe' && prevIndex !== this.next - 1) return false
     // Loss or reordering wastes the rest of the window, so use a smaller one.
-    if (this.state === 'replicate') this.inflights.shrink()
+    if (this.state === 'replicate') {
+      this.inflights.shrink()
+      this.losses++
+    }
     this.toProbe(Math.min(prevIndex, candidate + 1))
     return true
   }

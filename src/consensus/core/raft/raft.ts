@@ -22,7 +22,7 @@ import type { RaftOptions } from './options.ts'
 import { knowsCommit, readIndex } from './read-index.ts'
 import { type Ready, ReadyBuilder } from './ready.ts'
 import { append, broadcast, onAppend } from './replication.ts'
-import { install, onSnapshot, onSnapshotReply } from './snapshot.ts'
+import { compactionIndex, install, onSnapshot, onSnapshotReply } from './snapshot.ts'
 import { RaftState, type Start } from './state.ts'
 import { isHandingOver, transferTo } from './transfer.ts'
 import type { EntryContent, HardState, Message, Role, Snapshot, SnapshotMeta } from './types.ts'
@@ -35,8 +35,8 @@ export type RaftInput =
   | { kind: 'reconfigure'; target: TargetConfiguration }
   | { kind: 'read'; context: number }
   | { kind: 'transfer'; to: string }
-  /** A message to the peer is known to be lost. */
-  | { kind: 'unreachable'; peer: string }
+  /** A link to the peer has closed. `keepsAppends` is set if the appends in flight travel on another link. */
+  | { kind: 'unreachable'; peer: string; keepsAppends?: boolean }
   /** The snapshot is on disk. Discards entries up to `index`, which must not exceed the snapshot's index. */
   | { kind: 'compact'; index: number; snapshot: Snapshot }
   /** This write and all earlier ones are on disk. */
@@ -122,7 +122,7 @@ export class Raft {
         else if (!transferTo(state, input.to)) this.#refuse('invalid', sink)
         break
       case 'unreachable':
-        this.#unreachable(input.peer)
+        this.#unreachable(input.peer, input.keepsAppends)
         break
       case 'compact':
         this.#compact(input.index, input.snapshot)
@@ -177,8 +177,9 @@ export class Raft {
 
   status(): Status {
     const { id, role, leader, term, vote, commit, applied, log, configuration, progress, options } = this.#state
-    const followers = [...progress].map(([peer, { state, match, received, snapshot }]) => {
-      const hasAll = snapshot !== undefined && received + options.chunkBytes >= snapshot.data.byteLength
+    const followers = [...progress].map(([peer, { state, match, sending }]) => {
+      const received = sending?.received ?? 0
+      const hasAll = sending !== undefined && received + options.chunkBytes >= sending.snapshot.data.byteLength
       return { peer, state, match, received, hasAll }
     })
     return { id, role, leader, term, vote, commit, applied, last: log.last, configuration, followers }
@@ -262,12 +263,11 @@ export class Raft {
     sink.push({ kind: 'refused', reason, leader: this.#state.leader })
   }
 
-  #unreachable(peer: string): void {
+  #unreachable(peer: string, keepsAppends = false): void {
     const state = this.#state
     if (state.role === 'follower' && state.leader === peer) suspectLeader(state)
     const progress = state.progress.get(peer)
-    if (progress?.state === 'replicate') progress.toProbe()
-    progress?.backoff.lost()
+    if (progress?.state === 'replicate' && !keepsAppends) progress.toProbe()
   }
 
   #compact(index: number, snapshot: Snapshot): void {
@@ -275,7 +275,7 @@ export class Raft {
     if (index > snapshot.index || snapshot.index > applied)
       throw new RangeError(`Invalid compaction up to entry ${index} with applied index ${applied}.`)
     // A newer snapshot may have arrived from the leader meanwhile.
-    if (snapshot.index > log.snapshot.index) log.compact(index, snapshot)
+    if (snapshot.index > log.snapshot.index) log.compact(compactionIndex(this.#state, index, snapshot), snapshot)
   }
 }
 
@@ -293,7 +293,7 @@ export interface Status extends Pick<HardState, 'term' | 'vote' | 'commit'> {
     match: number
     /** The acknowledged bytes of the snapshot being sent. */
     received: number
-    /** The last chunk has been sent. The follower stays silent until the snapshot is on its disk. */
+    /** Only the last chunk is unanswered. The follower stays silent until the snapshot is on its disk. */
     hasAll: boolean
   }[]
 }

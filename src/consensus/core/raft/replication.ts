@@ -21,7 +21,7 @@ export function broadcast(state: RaftState): void {
   for (const [to, progress] of state.progress) replicate(state, to, progress)
 }
 
-/** Fills the follower's window. `ask` forces an append, whose reply reveals any loss. */
+/** Fills the follower's window. `ask` forces an append, which follows those in flight, so its reply reveals any loss. */
 export function replicate(state: RaftState, to: string, progress: Progress, ask = false): void {
   let must = ask
   while (sendAppend(state, to, progress, must)) must = false
@@ -37,7 +37,8 @@ function sendAppend(state: RaftState, to: string, progress: Progress, must: bool
     sendSnapshot(state, to, progress)
     return false
   }
-  const entries = progress.inflights.full ? [] : log.slice(progress.next, log.last, options.maxAppendBytes)
+  const entries =
+    progress.inflights.full || progress.probed ? [] : log.slice(progress.next, log.last, options.maxAppendBytes)
   const news = entries.length > 0 || progress.state === 'probe' || progress.sentCommit < Math.min(commit, prevIndex)
   if (!news && !must) return false
   const append = { kind: 'append', prevIndex, prevTerm, entries, commit } as const

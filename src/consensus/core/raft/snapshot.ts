@@ -1,44 +1,64 @@
 /** Chunked snapshot transfer (InstallSnapshot), on both leader and follower. */
 
 import type { Progress } from './progress.ts'
+import { type Chunk, SnapshotTransfer } from './snapshot-transfer.ts'
 import type { RaftState } from './state.ts'
 import type { MessageOf, Snapshot } from './types.ts'
 
 /** Starts a transfer to a follower that needs compacted entries (thesis 5.3). */
 export function sendSnapshot(state: RaftState, to: string, progress: Progress): void {
-  const { snapshot } = state.log
   // Wait until an inactive follower answers a heartbeat.
   if (!progress.active) return
-  progress.toSnapshot(snapshot)
-  sendPart(state, to, progress, snapshot)
+  const sending = new SnapshotTransfer(state.log.snapshot, state.options)
+  progress.toSnapshot(sending)
+  fillWindow(state, to, sending)
 }
 
-/** Only one chunk is in flight at a time. */
-function sendPart(state: RaftState, to: string, progress: Progress, snapshot: Snapshot): void {
+function fillWindow(state: RaftState, to: string, sending: SnapshotTransfer): void {
+  for (let chunk = sending.next(); chunk !== undefined; chunk = sending.next()) sendChunk(state, to, sending, chunk)
+}
+
+function sendChunk(state: RaftState, to: string, { snapshot }: SnapshotTransfer, { offset, end }: Chunk): void {
   const { index, term, configuration, data } = snapshot
-  const offset = progress.received
   state.sendAtOnce(to, {
     kind: 'snapshot',
     meta: { index, term, configuration },
     offset,
     total: data.byteLength,
-    data: data.subarray(offset, offset + state.options.chunkBytes)
+    data: data.subarray(offset, end)
   })
 }
 
-/** Sends the next chunk. A lower `received` means that the follower has started again. */
+/** A newer snapshot replaces the one being sent only if the follower has none of its bytes. */
 export function onSnapshotReply(state: RaftState, { from, index, received }: MessageOf<'snapshot-reply'>): void {
   const progress = state.progress.get(from)
-  if (progress?.snapshot?.index !== index || received === progress.received) return
-  progress.received = Math.min(received, progress.snapshot.data.byteLength)
-  progress.backoff.arrived()
-  sendPart(state, from, progress, progress.snapshot)
+  if (progress?.sending?.snapshot.index !== index) return
+  const { sending } = progress
+  progress.active = true
+  const isLoss = sending.acknowledge(Math.min(received, sending.snapshot.data.byteLength))
+  if (isLoss && received === 0 && index < state.log.snapshot.index) sendSnapshot(state, from, progress)
+  else fillWindow(state, from, sending)
 }
 
-/** Resends the current chunk if this heartbeat reply ends its timeout. */
-export function resumeSnapshot(state: RaftState, to: string, progress: Progress): void {
-  if (progress.snapshot !== undefined && progress.backoff.shouldResend())
-    sendPart(state, to, progress, progress.snapshot)
+/** Call it once per heartbeat interval in which the follower has answered. */
+export function probeSnapshot(state: RaftState, to: string, { sending }: Progress): void {
+  const probe = sending?.probe()
+  if (probe !== undefined) sendChunk(state, to, sending!, probe)
+}
+
+/**
+ * Lowers a compaction's index to keep the entries that follow a snapshot in transit. Otherwise a slow follower of a busy
+ * group would need one snapshot after another. Entries that outweigh the new snapshot are not kept.
+ */
+export function compactionIndex({ log, progress }: RaftState, index: number, snapshot: Snapshot): number {
+  let lowest = index
+  for (const follower of progress.values()) {
+    const has = follower.sending?.snapshot.index ?? follower.match
+    follower.catchingUp &&= has < index || follower.sending !== undefined
+    if (!follower.catchingUp || has >= lowest || log.term(has) === undefined) continue
+    if (log.slice(has + 1, index, snapshot.data.byteLength).length === index - has) lowest = has
+  }
+  return lowest
 }
 
 /** Accepts chunks in order and replies with the offset of the next one. */

@@ -29,6 +29,10 @@ export class LeaderProposals {
     return this.#gathered.length + this.#logged.length - this.#head
   }
 
+  get bytes(): number {
+    return this.#bytes
+  }
+
   /** Rejects with `ERR_QUEUE_FULL`. */
   add(data: Uint8Array): Promise<Committed> {
     if (this.size >= this.#maxCount || this.#bytes + data.byteLength > this.#maxBytes) {

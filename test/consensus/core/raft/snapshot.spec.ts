@@ -18,6 +18,23 @@ function compacted(): { node: LoneNode; snapshot: Snapshot } {
   return { node, snapshot }
 }
 
+/** A leader that has sent its first chunk to `c`. */
+function sending() {
+  const { node } = compacted()
+  node.receive('c', 1, { kind: 'append-reply', index: 3, rejected: { index: 0, term: 0 } })
+  const parts = (): string[] =>
+    node
+      .sent('snapshot')
+      .map(({ to, offset, total, data }) => `${to} ${offset}/${total} ${new TextDecoder().decode(data)}`)
+  const reply = (received: number): void => node.receive('c', 1, { kind: 'snapshot-reply', index: 3, received })
+  const sign = (): void => {
+    node.ticks(1)
+    node.receive('c', 1, { kind: 'heartbeat-reply', round: 1 })
+  }
+  assert.deepEqual(parts(), ['c 0/10 0123'])
+  return { node, parts, reply, sign }
+}
+
 describe('a snapshot (thesis 5)', () => {
   it('records its last entry and configuration', () => {
     const { node, snapshot } = compacted()
@@ -27,31 +44,53 @@ describe('a snapshot (thesis 5)', () => {
     assert.throws(() => node.handle({ kind: 'compact', index: 4, snapshot: { ...snapshot, index: 4 } }), RangeError)
   })
 
-  it('is sent one chunk at a time to a follower that needs compacted entries', () => {
-    const { node } = compacted()
-    node.receive('c', 1, { kind: 'append-reply', index: 3, rejected: { index: 0, term: 0 } })
-    const parts = (): string[] =>
-      node
-        .sent('snapshot')
-        .map(({ to, offset, total, data }) => `${to} ${offset}/${total} ${new TextDecoder().decode(data)}`)
-    assert.deepEqual(parts(), ['c 0/10 0123'])
-    node.receive('c', 1, { kind: 'snapshot-reply', index: 3, received: 4 })
-    assert.deepEqual(parts(), ['c 4/10 4567'])
-    const sign = (): void => {
-      node.ticks(1)
-      node.receive('c', 1, { kind: 'heartbeat-reply', round: 1 })
-    }
+  it('is sent in a growing window, and again only after a reply proves a loss', () => {
+    const { node, parts, reply, sign } = sending()
+    reply(4)
+    assert.deepEqual(parts(), ['c 4/10 4567', 'c 8/10 89'])
     sign()
     assert.deepEqual(parts(), [])
     for (let i = 0; i < 100; i++) node.receive('c', 1, { kind: 'heartbeat-reply', round: 1 })
-    assert.deepEqual(parts(), [], 'read rounds do not count towards the resend timeout')
+    assert.deepEqual(parts(), [], 'read rounds cause no probe')
     sign()
-    assert.deepEqual(parts(), ['c 4/10 4567'], 'nothing came of it for two heartbeats')
-    node.receive('c', 1, { kind: 'snapshot-reply', index: 3, received: 8 })
+    assert.deepEqual(parts(), ['c 9/10 9'], 'a probe follows two silent heartbeats')
+    reply(4)
+    assert.deepEqual(parts(), ['c 4/10 4567'])
+    reply(4)
+    assert.deepEqual(parts(), [], 'the reply to the probe shows the same loss')
+    reply(8)
     assert.deepEqual(parts(), ['c 8/10 89'])
     node.agree('c', 3)
     assert.equal(node.status.followers.find(({ peer }) => peer === 'c')!.state, 'replicate')
   })
+
+  it('repeats no byte while heartbeats overtake a chunk', () => {
+    const { parts, sign } = sending()
+    for (let i = 0; i < 40; i++) sign()
+    assert.deepEqual(
+      parts(),
+      [4, 5, 6, 7, 8].map((at) => `c ${at}/10 ${at}`)
+    )
+  })
+
+  for (const [size, next] of [
+    [1_000, 'append'],
+    [30, 'snapshot']
+  ] as const) {
+    it(`is followed by one ${next} after a compaction to ${size} bytes`, () => {
+      const { node } = sending()
+      node.propose('v', 'w')
+      node.flush()
+      node.agree('b')
+      node.flush()
+      node.handle({ kind: 'compact', index: 5, snapshot: { ...node.raft.describe(5)!, data: new Uint8Array(size) } })
+      node.agree('c', 3)
+      assert.deepEqual(
+        node.flush().map(({ kind }) => kind),
+        [next]
+      )
+    })
+  }
 
   it('replaces a mismatching log once it is complete and on disk', () => {
     const node = new LoneNode({ log: logOf(1, 1, 1) })
