@@ -2,8 +2,10 @@
 
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { PROTOCOL as POINT_TO_POINT } from '../../../protocols/point-to-point/constants.ts'
 import type { Clock } from '../../base/ports.ts'
 import { Wakeup } from '../../base/wakeup.ts'
+import type { LinkTable } from '../../links/link-table.ts'
 import type { Deliver, Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { HoldBack, type HoldBackEffect } from './core/hold-back.ts'
 import { SequencedInbound } from './sequenced-inbound.ts'
@@ -23,6 +25,7 @@ export interface SequencerEvent {
 
 export interface SequencerComponents {
   readonly clock: Clock
+  readonly links: Pick<LinkTable, 'all'>
   readonly gapTimeout: number
   readonly deliver: Deliver
   emit(event: SequencerEvent): void
@@ -47,7 +50,7 @@ export class Sequencer {
       waiting: MAX_HELD_MESSAGES,
       sequences: MAX_SEQUENCES
     })
-    const tick = (now: number) => this.#machine.tick(now, this.#sink)
+    const tick = (now: number) => this.#machine.tick(now, this.#sink, this.#arrivingSince())
     this.#wakeup = new Wakeup(components.clock, () => this.#machine.wakeAt, tick)
   }
 
@@ -81,6 +84,15 @@ export class Sequencer {
     if (this.#stopped !== undefined) return
     this.#machine.ended(inbound, over, this.#components.clock.monotonic(), this.#sink)
     this.#wakeup.arm()
+  }
+
+  #arrivingSince(): number {
+    let since = Number.POSITIVE_INFINITY
+    for (const { protocol, direction, held, progress } of this.#components.links.all()) {
+      if (protocol === POINT_TO_POINT && direction === 'inbound' && held > 0 && progress.isReceiving)
+        since = Math.min(since, progress.frameBeganAt)
+    }
+    return since
   }
 
   #perform(effect: HoldBackEffect<SequencedInbound>): void {

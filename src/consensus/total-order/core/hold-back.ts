@@ -35,6 +35,9 @@ export interface HoldBackLimits {
   sequences: number
 }
 
+/** Time between checks of a gap that waits for an arriving message. */
+const RECHECK_MS = 250
+
 /** The state of one sequence. All numbers below `next` are settled or void. */
 class SequenceQueue<T extends SequencedItem> implements Due {
   readonly name: string
@@ -44,6 +47,8 @@ class SequenceQueue<T extends SequencedItem> implements Due {
   /** Sorted by number, with none below `next`. */
   readonly held: T[] = []
   advancing = false
+  /** When the current gap first timed out or will do so. */
+  timeoutAt = 0
   at = 0
   slot = -1
 
@@ -106,9 +111,17 @@ export class HoldBack<T extends SequencedItem> {
     this.#advance(queue, now, sink)
   }
 
-  /** Skips the gaps that have timed out. */
-  tick(now: number, sink: HoldBackSink<T>): void {
+  /**
+   * Skips the gaps that have timed out. `arrivingSince` is when the oldest incomplete message began to arrive. Its
+   * number is not known yet, so a gap waits for it if it began in time. Later messages prolong no gap.
+   */
+  tick(now: number, sink: HoldBackSink<T>, arrivingSince = Number.POSITIVE_INFINITY): void {
     for (let queue = this.#deadlines.take(now); queue !== undefined; queue = this.#deadlines.take(now)) {
+      if (arrivingSince <= queue.timeoutAt) {
+        queue.at = now + RECHECK_MS
+        this.#deadlines.add(queue)
+        continue
+      }
       const to = queue.held[0]!.number - 1
       sink.push({ kind: 'void', sequence: queue.name, from: queue.next, to })
       queue.next = to + 1
@@ -185,7 +198,7 @@ export class HoldBack<T extends SequencedItem> {
     const waits = queue.running === 0 && queue.held.length > 0
     if (!waits) this.#deadlines.remove(queue)
     else if (queue.slot < 0) {
-      queue.at = now + this.#limits.gapTimeout
+      queue.at = queue.timeoutAt = now + this.#limits.gapTimeout
       this.#deadlines.add(queue)
     }
   }

@@ -46,6 +46,18 @@ function fixture(waiting = 10, sequences = 10) {
   }
 }
 
+describe('a gap in a total order', () => {
+  it('waits only for a message that began to arrive before its timeout', () => {
+    const machine = new HoldBack({ gapTimeout: GAP, waiting: 5, sequences: 5 })
+    const sink = { push() {} }
+    machine.arrive({ sequence: 's', number: 2, settled: 0 }, 0, sink)
+    machine.tick(3 * GAP, sink, GAP)
+    assert.equal(machine.waiting, 1)
+    machine.tick(machine.wakeAt, sink, GAP + 1)
+    assert.equal(machine.waiting, 0)
+  })
+})
+
 describe('a hold-back queue', () => {
   it('delivers a number once the previous one is settled', () => {
     const { machine, arrive, ended, item } = fixture()
