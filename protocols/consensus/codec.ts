@@ -48,3 +48,13 @@ export function decodeAnswers(body: Uint8Array): Answer[] {
 }
 
 export const { encode: encodeCancel, decode: decodeCancel } = codecOf('consensus cancel', f.array(f.count, MAX_BATCH))
+
+export const { encode: encodeProgressQuery, decode: decodeProgressQuery } = codecOf(
+  'consensus progress query',
+  f.struct({ group: f.name(MAX_GROUP_BYTES) })
+)
+
+export const { encode: encodeGroupProgress, decode: decodeGroupProgress } = codecOf(
+  'consensus progress',
+  f.struct({ group: f.name(MAX_GROUP_BYTES), committing: f.flag, catchingUp: f.flag })
+)

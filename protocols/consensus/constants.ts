@@ -1,6 +1,6 @@
 /** Identifiers and limits of the consensus client protocol. */
 
-/** Protocol id for clients of a consensus group. `follow` uses the `bulk` lane, all other calls `normal`. */
+/** Protocol id for clients of a consensus group. README.md gives the lane of each call. */
 export const CONSENSUS = '/phoenix/consensus/1.0.0'
 
 /** Maximum size of the name of a part (one state machine of a group). */
@@ -25,7 +25,10 @@ export const Kind = {
   /** Answers to any number of calls, in any order. */
   answer: 0x11,
   /** Cancels pending calls. */
-  cancel: 0x12
+  cancel: 0x12,
+  /** Asks whether late calls wait for a transfer between the members. */
+  progressQuery: 0x13,
+  progress: 0x14
 } as const
 
 /** Operation codes. */

@@ -10,7 +10,7 @@ import { acquire, type LockLease } from './lock-lease.ts'
 
 /** Longer than an election, but shorter than a delivery attempt, so that a retry finds a dead host's lock free. */
 const LOCK_TTL_MS = 2_000
-/** Timeout for a step or a read outside a run. Within a run, the wait is reported after this time and continues. */
+/** Time without progress after which a step or a read fails. Within a run, the wait is reported and continues. */
 const TIMEOUT_MS = 5_000
 
 interface CoordinatorComponents extends Pick<GroupComponents, 'client' | 'clock' | 'nonce'> {
@@ -49,16 +49,26 @@ export class GroupCoordinator implements Coordinator {
     const lease =
       this.#run === undefined || wait.timeout === Number.POSITIVE_INFINITY
         ? this.#lock(delivery, wait)
-        : this.#wait('Acquiring the delivery lock', ({ signal }) =>
-            this.#lock(delivery, { signal, timeout: Number.POSITIVE_INFINITY })
-          )
+        : this.#wait('Acquiring the delivery lock', ({ signal, overdue }) => {
+            const timer = this.#components.clock.after(TIMEOUT_MS, overdue!)
+            return this.#lock(delivery, { signal, timeout: Number.POSITIVE_INFINITY }).finally(() => timer.cancel())
+          })
     return new HeldDelivery(await lease, aliases)
   }
 
   #lock(delivery: string, { signal, timeout }: LockWait): Promise<LockLease> {
     const { client, clock, nonce } = this.#components
     return mapTimeout(
-      acquire({ client, clock, name: lockOf(delivery), waiter: nonce(), ttl: LOCK_TTL_MS, signal, timeout }),
+      acquire({
+        client,
+        clock,
+        name: lockOf(delivery),
+        waiter: nonce(),
+        ttl: LOCK_TTL_MS,
+        isFenced: true,
+        signal,
+        timeout
+      }),
       'Acquiring the delivery lock'
     )
   }
@@ -120,23 +130,22 @@ export class GroupCoordinator implements Coordinator {
   /** Gives a call `TIMEOUT_MS`, and then the rest of the run. A run that was aborted can so still store its work. */
   async #wait<T>(what: string, call: (wait: Wait) => Promise<T>): Promise<T> {
     const run = this.#run
-    if (run === undefined) return mapTimeout(call({ timeout: TIMEOUT_MS }), what)
-    const { clock, stalled } = this.#components
+    if (run === undefined) return mapTimeout(call({ timeout: TIMEOUT_MS, followsProgress: true }), what)
+    const { stalled } = this.#components
     const over = new AbortController()
     const giveUp = (): void => over.abort()
     let signal: AbortSignal | undefined
-    const timer = clock.after(TIMEOUT_MS, () => {
+    const overdue = (): void => {
       signal = run.signal
       if (signal.aborted) return giveUp()
       signal.addEventListener('abort', giveUp)
       stalled()
-    })
+    }
     try {
-      return await mapTimeout(call({ signal: over.signal, timeout: Number.POSITIVE_INFINITY }), what)
+      return await mapTimeout(call({ signal: over.signal, timeout: TIMEOUT_MS, followsProgress: true, overdue }), what)
     } catch (error) {
       throw over.signal.aborted ? timedOut(what, signal!.reason) : error
     } finally {
-      timer.cancel()
       signal?.removeEventListener('abort', giveUp)
     }
   }

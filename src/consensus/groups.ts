@@ -47,6 +47,7 @@ import { type HeldGroup, VoterSurvey } from './voter-survey.ts'
 export interface GroupsComponents
   extends Omit<ControlPlaneComponents, 'replicas' | 'open' | 'failed'>,
     Pick<ReplicaManagerComponents, 'maxFrame' | 'replicaOptions'> {
+  readonly links: ControlPlaneComponents['links'] & ConsensusDriverComponents['links']
   /** Whether the host may be a member of a group. */
   admits(peer: string, group: string): boolean
   refusal: ConsensusDriverComponents['refusal']
@@ -282,11 +283,12 @@ export class ConsensusGroups implements OrderingGroups {
     const isConfigured =
       !opening.clientOnly && (opening.id === CONFIGURED_ID || this.#components.settings.voters.length > 0)
     const unavailable = isConfigured ? undefined : () => this.#controlPlane.unavailable()
-    const client = this.#driver.open(name, { voters, learners }, replica, {
+    const leases = new LeaseExpirer(replica, clock)
+    const client = this.#driver.open(name, { voters, learners }, replica, leases, {
       wire: wireName(name, opening.id),
       unavailable
     })
-    this.#expirers.push(new LeaseExpirer(replica, clock))
+    this.#expirers.push(leases)
     reportChanges(name, replica, this.#components.emit)
     const parts: GroupComponents = {
       name,

@@ -15,6 +15,8 @@ interface Held {
   readonly ttl: number
   /** When the granting request was first sent, in monotonic ms. The local TTL runs from this time. */
   readonly sentAt: number
+  /** The group checks the token of each protected write, so the lease is renewed until the group refuses that. */
+  readonly isFenced?: boolean | undefined
 }
 
 /**
@@ -36,7 +38,7 @@ export class LockLease {
     this.token = token
     this.#until = sentAt + ttl
     this.#ending = clock.after(this.#until - clock.monotonic(), () => this.#expire())
-    this.#renewing = clock.after(ttl / 3, () => this.#renew())
+    this.#renewing = clock.after(Math.max(0, sentAt + ttl / 3 - clock.monotonic()), () => this.#renew())
   }
 
   get lost(): AbortSignal {
@@ -69,13 +71,15 @@ export class LockLease {
   #renew(): void {
     const { client, clock, name, token, ttl } = this.#held
     this.#renewing = clock.after(ttl / 3, () => this.#renew())
-    client.propose('locks', { renew: name, token }, { timeout: ttl / 3 }).then(
+    client.propose('locks', { renew: name, token }, { timeout: ttl }, 'renewal').then(
       ({ value, sentAt }) => {
         if (value === true) this.#renewed(sentAt)
         else this.#lose('this node no longer holds it')
       },
       // The next renewal retries, unless the TTL runs out first.
-      () => {}
+      () => {
+        if (client.closed && !this.isHeld) this.#lose('the group is closed')
+      }
     )
   }
 
@@ -88,7 +92,7 @@ export class LockLease {
   }
 
   #expire(): void {
-    this.#lose(`it was not renewed within ${this.#held.ttl} ms`)
+    if (!this.#held.isFenced) this.#lose(`it was not renewed within ${this.#held.ttl} ms`)
   }
 
   #lose(why: string): void {
@@ -105,7 +109,7 @@ export class LockLease {
   }
 }
 
-interface AcquireRequest {
+interface AcquireRequest extends Pick<Held, 'isFenced'> {
   readonly client: GroupClient
   readonly clock: Clock
   readonly name: string
@@ -125,7 +129,7 @@ const LEAVE_TIMEOUT_MS = 5_000
  * `ERR_NO_QUORUM` on timeout, `ERR_ABORTED` or `ERR_STOPPED`.
  */
 export async function acquire(acquiring: AcquireRequest): Promise<LockLease> {
-  const { client, clock, name, waiter, ttl, signal, timeout } = acquiring
+  const { client, clock, name, waiter, ttl, signal, timeout, isFenced } = acquiring
   const end = clock.monotonic() + timeout
   const left = (): number => Math.max(0, end - clock.monotonic())
   try {
@@ -133,11 +137,12 @@ export async function acquire(acquiring: AcquireRequest): Promise<LockLease> {
       const { value, sentAt } = await client.propose(
         'locks',
         { acquire: name, waiter, ttl },
-        { signal, timeout: left() }
+        { signal, timeout: left() },
+        'unordered'
       )
       // A grant that took a whole TTL may already have expired, so it is requested again.
       if (typeof value === 'number' && clock.monotonic() < sentAt + ttl) {
-        return new LockLease({ client, clock, name, token: value, ttl, sentAt })
+        return new LockLease({ client, clock, name, token: value, ttl, sentAt, isFenced })
       }
       // The response may have arrived just after the deadline.
       if (left() === 0) throw new MeshError('ERR_NO_QUORUM', `${name} was not granted in time`, { details: { name } })

@@ -68,7 +68,7 @@ function checkMachine(machine: unknown): void {
   }
 }
 
-export type Wait = WaitOptions & { timeout: number }
+export type Wait = WaitOptions & { timeout: number; followsProgress?: boolean }
 
 /** Validates `signal` and `timeout`, and applies the default timeout. */
 export function waitOf(options: WaitOptions, call: string): Wait {
@@ -76,7 +76,7 @@ export function waitOf(options: WaitOptions, call: string): Wait {
   const { signal, timeout = DEFAULT_TIMEOUT_MS, ...unknown } = options
   refuseOthers(unknown, call)
   checkWait({ signal, timeout })
-  return { signal, timeout }
+  return { signal, timeout, followsProgress: options.timeout === undefined }
 }
 
 export function readOf(options: ReadOptions): { wait: Wait; consistency: Consistency } {

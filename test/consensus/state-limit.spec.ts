@@ -74,7 +74,13 @@ describe('consensus: a response above the size limit [fast]', () => {
     const route = { answered() {}, failed() {}, drop: () => void steps.push('dropped') }
     const owner = { answered() {}, failed: (_: unknown, error: unknown) => void steps.push(Object(error).code) }
     const request = new PendingRequest(route, 1, { op: 'index' }, owner, () => {})
-    assert.equal(request.part({ id: 1, index: 1, term: 1, value: VALUE, rest: MAX_SNAPSHOT_BYTES }, 0), undefined)
+    assert.equal(
+      request.part({ id: 1, index: 1, term: 1, value: VALUE, rest: MAX_SNAPSHOT_BYTES }, 0, {
+        parts: undefined,
+        bytes: 0
+      }),
+      undefined
+    )
     assert.deepEqual(steps, ['dropped', 'ERR_LIMIT'])
   })
 })

@@ -170,6 +170,18 @@ export const groups: readonly Target[] = [
     ]
   }),
   target({
+    name: 'consensus progress query',
+    read: consensus.decodeProgressQuery,
+    write: consensus.encodeProgressQuery,
+    values: [{ group: 'orders' }]
+  }),
+  target({
+    name: 'consensus progress',
+    read: consensus.decodeGroupProgress,
+    write: consensus.encodeGroupProgress,
+    values: [{ group: 'orders', committing: true, catchingUp: false }]
+  }),
+  target({
     name: 'consensus cancellation',
     read: consensus.decodeCancel,
     write: consensus.encodeCancel,

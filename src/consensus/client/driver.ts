@@ -4,18 +4,24 @@ import {
   decodeAnswers,
   decodeCalls,
   decodeCancel,
+  decodeGroupProgress,
+  decodeProgressQuery,
   encodeCalls,
-  encodeCancel
+  encodeCancel,
+  encodeGroupProgress,
+  encodeProgressQuery
 } from '../../../protocols/consensus/codec.ts'
 import { CONSENSUS, Kind, MAX_WAITING } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Call } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { IdTable } from '../../base/core/collections/id-table.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
-import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
+import type { Lane, Link, LinkHandler, Links, WindowSizing } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { Replica } from '../replica/replica.ts'
+import { CallLanes, hasControlLane } from './call-lanes.ts'
 import { GroupClient, type GroupClientComponents } from './group-client.ts'
+import type { LeaseExpirer } from './lease-expirer.ts'
 import { PeerRequester } from './peer-requester.ts'
 import type { PendingRequest } from './pending-request.ts'
 import { ConsensusServer, type Requester } from './server.ts'
@@ -24,7 +30,7 @@ export interface ConsensusDriverComponents {
   readonly self: string
   readonly clock: Clock
   readonly rng: RandomSource
-  readonly links: Links
+  readonly links: Links & Pick<WindowSizing, 'roundTripTo'>
   readonly membership: Pick<Membership, 'subscribe' | 'member'>
   /** The authorized peers that announce themselves as members of the group. */
   claimants(group: string): readonly string[]
@@ -41,10 +47,12 @@ export interface ClientOptions {
 
 export class ConsensusDriver implements LinkHandler {
   readonly protocol = CONSENSUS
-  readonly lanes: readonly Lane[] = ['normal', 'bulk']
+  readonly lanes: readonly Lane[] = ['control', 'normal', 'bulk']
   readonly counted = new Set<number>([Kind.call, Kind.answer])
   readonly #components: ConsensusDriverComponents
   readonly #server: ConsensusServer
+  readonly #callLanes: CallLanes
+  /** By the group's name in frames. */
   readonly #clients = new Map<string, GroupClient>()
   /** This node's unanswered requests. */
   readonly #asks: IdTable<PendingRequest>
@@ -58,7 +66,8 @@ export class ConsensusDriver implements LinkHandler {
     const { self, clock, rng, links, membership } = components
     this.#server = new ConsensusServer(self, clock, components.refusal)
     this.#asks = new IdTable(Buffer.from(rng.bytes(4)).readInt32LE())
-    this.#own = { peer: self, full: false, answer: (answer) => this.#answered(self, answer), open: new Map() }
+    this.#callLanes = new CallLanes(links, (id) => this.#asks.get(id) !== undefined)
+    this.#own = { peer: self, full: false, answer: (answer) => this.#answered(undefined, answer), open: new Map() }
     this.#leave = membership.subscribe((event) => {
       if (event.kind === 'member-down') this.#lost(event.member.record.peer)
     })
@@ -70,10 +79,11 @@ export class ConsensusDriver implements LinkHandler {
     group: string,
     members: GroupClientComponents['members'],
     replica: Replica,
+    leases: LeaseExpirer,
     { wire = group, unavailable }: ClientOptions = {}
   ): GroupClient {
     const { self, clock, rng, membership, claimants } = this.#components
-    this.#server.open(group, replica, wire)
+    this.#server.open(group, replica, wire, leases)
     const client = new GroupClient({
       group,
       self,
@@ -85,13 +95,17 @@ export class ConsensusDriver implements LinkHandler {
       outdatedPeer: () => this.#components.links.outdatedPeer?.(),
       claimants: () => claimants(group),
       unavailable,
-      send: (peer, _, calls) => this.#send(peer, wire, calls),
-      cancel: (peer, call) => this.#cancel(peer, call),
+      transport: {
+        send: (peer, asks) => this.#send(peer, wire, asks),
+        cancel: (ask) => this.#cancel(ask),
+        queryProgress: (ask) => this.#queryProgress(ask, wire),
+        roundTripTo: (peer) => this.#components.links.roundTripTo(peer) ?? 0
+      },
       number: () => this.#next++,
       register: (ask) => this.#asks.add(ask),
       settled: (ask) => this.#asks.delete(ask.number)
     })
-    this.#clients.set(group, client)
+    this.#clients.set(wire, client)
     return client
   }
 
@@ -105,7 +119,7 @@ export class ConsensusDriver implements LinkHandler {
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
 
   frame(link: Link, kind: number, body: Uint8Array): void {
-    if ((kind === Kind.answer) !== (link.direction === 'outbound')) {
+    if ((kind === Kind.answer || kind === Kind.progress) !== (link.direction === 'outbound')) {
       throw new MeshError('ERR_PROTOCOL', `Consensus frame of kind ${kind} arrived in the wrong direction.`)
     }
     switch (kind) {
@@ -118,12 +132,20 @@ export class ConsensusDriver implements LinkHandler {
         break
       }
       case Kind.answer:
-        for (const answer of decodeAnswers(new Uint8Array(body))) this.#answered(link.peer, answer)
+        for (const answer of decodeAnswers(new Uint8Array(body))) this.#answered(link, answer)
         link.consumed(body.length)
         break
       case Kind.cancel: {
         const asker = this.#askers.get(link)
         for (const id of decodeCancel(body)) if (asker !== undefined && forget(asker, id)) asker.waiting--
+        break
+      }
+      case Kind.progressQuery:
+        this.#reportProgress(link, decodeProgressQuery(body).group)
+        break
+      case Kind.progress: {
+        const progress = decodeGroupProgress(body)
+        this.#clients.get(progress.group)?.progressed(link.peer, progress)
         break
       }
       default:
@@ -135,55 +157,88 @@ export class ConsensusDriver implements LinkHandler {
     const asker = this.#askers.get(link)
     this.#askers.delete(link)
     asker?.close()
-    if (link.direction === 'outbound') this.#lost(link.peer)
+    if (link.direction === 'inbound') return
+    let hadCalls = false
+    for (const ask of this.#asks.values()) if (ask.endTransmission(link)) hadCalls = true
+    if (hadCalls || link.lane !== 'control') this.#lost(link.peer)
   }
 
   busy(link: Link): boolean {
     return this.#asks.values().some(({ peer }) => peer === link.peer)
   }
 
-  #send(peer: string, group: string, calls: readonly Call[]): void {
+  #send(peer: string, group: string, all: readonly PendingRequest[]): void {
+    const asks = all.filter((ask) => !this.#isAtReplica(ask))
     if (peer === this.#components.self) {
-      for (const call of calls) this.#server.take(group, call, this.#own)
+      for (const { call, transmissions } of asks) {
+        transmissions.push({ peer, link: undefined, transfer: undefined, parts: undefined, bytes: 0 })
+        this.#server.take(group, call, this.#own)
+      }
       return
     }
+    const byLane = this.#callLanes.split(peer, asks)
     for (const lane of this.lanes) {
-      const some = calls.filter(({ op }) => laneOf(op) === lane)
-      if (some.length > 0) this.#link(peer, lane).send(Kind.call, encodeCalls({ group, calls: some }), true)
+      const some = byLane[lane]
+      if (some === undefined) continue
+      const link = this.#link(peer, lane)
+      link.send(Kind.call, encodeCalls({ group, calls: some.map(({ call }) => call) }), true)
+      const transfer = link.progress.mark()
+      for (const { transmissions } of some) transmissions.push({ peer, link, transfer, parts: undefined, bytes: 0 })
     }
   }
 
-  /** Only long polls are worth cancelling. */
-  #cancel(peer: string, { id, op }: Call): void {
+  /** A replica answers every call, so a call is not sent again while its link lives. */
+  #isAtReplica({ current }: PendingRequest): boolean {
+    if (current === undefined) return false
+    return current.link === undefined || current.link === this.#link(current.peer, current.link.lane)
+  }
+
+  /** Only long polls are worth cancelling. If that fails, the poll times out on the replica. */
+  #cancel({ call: { id, op }, transmissions }: PendingRequest): void {
     if (op !== 'await' && op !== 'follow') return
-    if (peer === this.#components.self) {
-      forget(this.#own, id)
-      return
+    for (const { link } of transmissions) {
+      if (link === undefined) forget(this.#own, id)
+      else tryLink(() => link.send(Kind.cancel, encodeCancel([id]), false))
     }
-    try {
-      this.#link(peer, laneOf(op)).send(Kind.cancel, encodeCancel([id]), false)
-    } catch (error) {
-      // The poll will time out on the replica.
-      if (!(error instanceof MeshError)) throw error
+  }
+
+  #queryProgress({ current }: PendingRequest, group: string): void {
+    if (current === undefined) return
+    const { peer, link } = current
+    if (link === undefined) {
+      const progress = this.#server.progressOf(group)
+      if (progress !== undefined) this.#clients.get(group)?.progressed(peer, progress)
+    } else if (hasControlLane(link)) {
+      tryLink(() => this.#link(peer, 'control').send(Kind.progressQuery, encodeProgressQuery({ group }), false))
     }
+  }
+
+  /** Answers only a peer with a pending call, which has passed the access rules. */
+  #reportProgress(link: Link, group: string): void {
+    const progress = this.#server.progressOf(group)
+    if (progress !== undefined && this.#askers.values().some(({ peer, waiting }) => peer === link.peer && waiting > 0))
+      link.send(Kind.progress, encodeGroupProgress({ group, ...progress }), false)
   }
 
   #link(peer: string, lane: Lane): Link {
     return this.#components.links.to(peer, CONSENSUS, lane)
   }
 
-  #answered(peer: string, answer: Answer): void {
+  /** `link` is undefined for the local replica. */
+  #answered(link: Link | undefined, answer: Answer): void {
     const ask = this.#asks.get(answer.id)
-    if (ask === undefined || !ask.peers.includes(peer)) return
+    const transmission = ask?.transmissions.find((sent) => sent.link === link)
+    if (ask === undefined || transmission === undefined) return
+    const { peer } = transmission
     if ('code' in answer) {
+      ask.endTransmission(link)
       ask.route.failed(ask, peer, answer)
       return
     }
-    // Accept chunks only from the replica of the latest attempt.
-    if (answer.rest > 0 && ask.peer !== peer) return
-    const whole = ask.part(answer, this.#components.clock.monotonic())
+    const now = this.#components.clock.monotonic()
+    const whole = ask.part(answer, now, transmission)
     if (whole === undefined) return
-    ask.route.answered(ask, peer)
+    ask.route.answered(ask, peer, now)
     ask.resolve(whole)
   }
 
@@ -207,9 +262,13 @@ export class ConsensusDriver implements LinkHandler {
   }
 }
 
-/** Log reads use the bulk lane, so that they do not delay other calls. */
-function laneOf(op: Call['op']): Lane {
-  return op === 'follow' ? 'bulk' : 'normal'
+/** Ignores a link that is closed or cannot be opened. */
+function tryLink(send: () => void): void {
+  try {
+    send()
+  } catch (error) {
+    if (!(error instanceof MeshError)) throw error
+  }
 }
 
 /** Cancels a long poll. Returns whether it was open. */

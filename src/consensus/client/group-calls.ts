@@ -1,6 +1,6 @@
 /** Routes one group's client calls and applies each caller's timeout and abort signal. */
 
-import type { Call, CallBody, Done } from '../../../protocols/consensus/messages.ts'
+import type { CallBody, Done } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
@@ -9,7 +9,7 @@ import { explainRecovery } from '../replica/recovery.ts'
 import type { RecoveryStatus } from '../replica/types.ts'
 import { PendingRequest, type PendingRequestOwner } from './pending-request.ts'
 import { type Expiring, PendingWait } from './pending-wait.ts'
-import { ReplicaRoute } from './replica-route.ts'
+import { type CallTransport, ReplicaRoute } from './replica-route.ts'
 import type { Wait } from './types.ts'
 
 export interface GroupCallsComponents {
@@ -23,9 +23,9 @@ export interface GroupCallsComponents {
   isAlive(peer: string): boolean
   /** The authorized peers that announce themselves as members. */
   claimants(): readonly string[]
-  /** Throws if the peer's link cannot take the calls. */
-  send(peer: string, group: string, calls: readonly Call[]): void
-  cancel(peer: string, call: Call): void
+  readonly transport: CallTransport
+  /** Whether the peer is the leader according to the local replica. */
+  follows(peer: string): boolean
   /** Called when another member reports the current members. */
   membersReported(members: readonly string[]): void
   /** The error that stopped the local replica, if any. */
@@ -51,7 +51,7 @@ export class GroupCalls {
 
   constructor(components: GroupCallsComponents) {
     this.#components = components
-    const { group, self, clock, rng, members, isAlive, claimants, send, cancel, membersReported } = components
+    const { group, self, clock, rng, members, isAlive, claimants, transport, follows, membersReported } = components
     this.#timerQueue = new TimerQueue(clock, (pending) => pending.expire())
     const known = { self, isAlive, claimants, members: [...members.voters, ...members.learners] }
     const search = (): LeaderSearch => new LeaderSearch({ ...known, random: () => rng.random() })
@@ -59,7 +59,7 @@ export class GroupCalls {
       this.changed(now)
       if (by !== self) membersReported(now)
     }
-    const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, send, cancel, changed, search: search() })
+    const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, transport, follows, changed, search: search() })
     this.leader = route()
     this.anyMember = route()
   }
@@ -92,6 +92,7 @@ export class GroupCalls {
     if (waiting.settled) return waiting.promise
     try {
       const ask = this.begin(route, body, waiting)
+      waiting.awaited = () => ask
       waiting.onDropped = (reason) => this.drop(ask, reason)
     } catch (error) {
       waiting.reject(error)

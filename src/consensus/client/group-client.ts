@@ -1,7 +1,7 @@
 /** The client side of one consensus group. */
 
 import { FOLLOW_BYTES } from '../../../protocols/consensus/constants.ts'
-import type { FollowValue } from '../../../protocols/consensus/messages.ts'
+import type { FollowValue, GroupProgress } from '../../../protocols/consensus/messages.ts'
 import { checkReadable } from '../../../protocols/envelope/header/reader-support.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { cloneData } from '../../../protocols/envelope/values/clone.ts'
@@ -13,9 +13,10 @@ import type { RecoveryStatus } from '../replica/types.ts'
 import { GroupCalls, type GroupCallsComponents } from './group-calls.ts'
 import { GroupReads } from './group-reads.ts'
 import { ClientProposals, type Proposal } from './proposals.ts'
-import type { Consistency, ProposalReply, Wait } from './types.ts'
+import type { Consistency, ProposalReply, Urgency, Wait } from './types.ts'
 
-export interface GroupClientComponents extends Omit<GroupCallsComponents, 'membersReported' | 'ended' | 'recovery'> {
+export interface GroupClientComponents
+  extends Omit<GroupCallsComponents, 'membersReported' | 'ended' | 'recovery' | 'follows'> {
   readonly replica: Replica
   /** A connected node whose version cannot read typed arrays, if there is one. */
   outdatedPeer(): string | undefined
@@ -51,6 +52,7 @@ export class GroupClient {
     this.#calls = new GroupCalls({
       ...components,
       membersReported: (now) => replica.allowPeers(now),
+      follows: (peer) => this.#member && replica.status().leader === peer,
       ended: () => replica.ended,
       recovery: () => this.recovery
     })
@@ -111,7 +113,7 @@ export class GroupClient {
    * state machine's error, `ERR_ABORTED`, `ERR_QUEUE_FULL`, `ERR_UNREPRESENTABLE` or `ERR_STOPPED`. After
    * `ERR_NO_QUORUM` (timeout) or `ERR_SESSION_EXPIRED`, the outcome is unknown.
    */
-  propose(part: string, body: unknown, wait: Wait): Promise<ProposalReply> {
+  propose(part: string, body: unknown, wait: Wait, urgency?: Urgency): Promise<ProposalReply> {
     const pending = this.#calls.pending<ProposalReply>(wait, this.#calls.noQuorum)
     if (pending.settled) return pending.promise
     const { seen } = this
@@ -122,6 +124,7 @@ export class GroupClient {
       const proposal: Proposal = {
         part,
         body: cloneData(body),
+        urgency,
         ask: undefined,
         settled: false,
         resolve: (asked) => {
@@ -133,6 +136,7 @@ export class GroupClient {
         },
         reject: (error) => pending.reject(error)
       }
+      pending.awaited = () => proposal.ask ?? this.#calls.leader
       pending.onDropped = (reason) => {
         proposal.settled = true
         if (proposal.ask === undefined) this.#proposals.dropped()
@@ -206,6 +210,10 @@ export class GroupClient {
   lost(peer: string): void {
     if (this.#proposals.lost(peer)) this.#lostLeader = true
     this.#calls.lost(peer)
+  }
+
+  progressed(leader: string, progress: GroupProgress): void {
+    this.#calls.leader.progressed(leader, progress)
   }
 
   /** Tells the group the highest index seen here, so that it notices if its log went back while it was unreachable. */

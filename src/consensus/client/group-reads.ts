@@ -90,6 +90,7 @@ export class GroupReads {
     try {
       const read = this.#readIndex()
       read.readers++
+      pending.awaited = () => read.ask
       pending.onDropped = (reason) => {
         if (--read.readers === 0) this.#calls.drop(read.ask, reason)
       }

@@ -1,14 +1,21 @@
 /** Expires lock leases on the leader. */
 
+import { POLL } from '../../../protocols/consensus/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { PROGRESS_BYTES } from '../../../protocols/framing/constants.ts'
 import type { Due } from '../../base/core/collections/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
-import { encodeCommand } from '../core/state/command.ts'
+import { decodeCommand, encodeCommand, partOf } from '../core/state/command.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /** A lease's TTL in ms and the command that expires it. */
 type Deadline = readonly [ttl: number, expiry: object]
+
+interface Renewal {
+  readonly name: string
+  readonly token: number
+}
 
 interface LeaseTimer extends Due {
   readonly lease: string
@@ -48,6 +55,34 @@ export class LeaseExpirer {
   stop(): void {
     this.#leave()
     this.#reset()
+  }
+
+  /** Returns the renewal in a command, if the log would make it wait for large entries. */
+  delayedRenewal(command: Uint8Array): Renewal | undefined {
+    if (this.#replica.pendingBytes < PROGRESS_BYTES || partOf(command) !== 'locks') return undefined
+    try {
+      const { acquire, renew: name, token } = Object(decodeCommand(command).body)
+      return acquire === undefined && typeof name === 'string' && typeof token === 'number'
+        ? { name, token }
+        : undefined
+    } catch {
+      return undefined
+    }
+  }
+
+  /**
+   * Renews a lease without a log entry, as etcd does. Resolves with false if the log must decide.
+   *
+   * A quorum confirms this leader after the request, so any later leader restarts the TTL after the holder did. An
+   * earlier leader's expiry is applied by then, and this leader has proposed none while the lease has a timer.
+   */
+  async extend({ name, token }: Renewal): Promise<boolean> {
+    await this.#replica.reached(await this.#replica.readIndex(), { timeout: POLL })
+    const holder = this.#replica.query('locks', { holder: name }) as { token: number; ttl: number } | undefined
+    const timer = this.#timers.get(leaseOf({ expire: name, token }))
+    if (timer === undefined || holder?.token !== token) return false
+    this.#set({ ...timer, at: this.#clock.monotonic() + holder.ttl, slot: -1 })
+    return true
   }
 
   #newTimerQueue(): TimerQueue<LeaseTimer> {

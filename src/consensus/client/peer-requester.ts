@@ -22,6 +22,8 @@ export class PeerRequester implements Requester {
   /** Serialises large responses, so that chunks of two attempts cannot interleave. */
   #large = Promise.resolve()
   #largeBytes = 0
+  /** The size of the small responses that the link's queue had no room for. */
+  #overflowBytes = 0
 
   constructor(link: Link) {
     this.#link = link
@@ -32,7 +34,7 @@ export class PeerRequester implements Requester {
   }
 
   get full(): boolean {
-    return this.#largeBytes >= MAX_QUEUED_BYTES
+    return this.#largeBytes >= MAX_QUEUED_BYTES || this.#overflowBytes > 0
   }
 
   answer(answer: Answer): void {
@@ -59,22 +61,40 @@ export class PeerRequester implements Requester {
     if (answers.length === 0 || this.#link.closed) return
     this.#answers = []
     this.#bytes = 0
+    const frame = encodeAnswers(answers)
     try {
-      this.#send(answers)
+      this.#link.send(Kind.answer, frame, true)
     } catch (error) {
-      ignore(error)
+      if ((error as MeshError).code !== 'ERR_QUEUE_FULL' || this.#overflowBytes >= MAX_QUEUED_BYTES) this.#fail(error)
+      else {
+        const copy = new Uint8Array(frame)
+        this.#overflowBytes += copy.length
+        this.#large = this.#large.then(() => this.#sendOverflow(copy))
+      }
+    }
+  }
+
+  async #sendOverflow(frame: Uint8Array): Promise<void> {
+    try {
+      await this.#link.drained()
+      this.#link.send(Kind.answer, frame, true)
+    } catch (error) {
+      this.#fail(error)
+    } finally {
+      this.#overflowBytes -= frame.length
     }
   }
 
   /** Sends chunks as the link drains. */
   async #sendChunked({ value, ...answer }: Done): Promise<void> {
     try {
+      if (this.#link.writable === false) await this.#link.drained()
       for (let at = 0; at < value.length; at += FRAME_BYTES) {
         const part = value.subarray(at, at + FRAME_BYTES)
         if (!this.#send([{ ...answer, value: part, rest: value.length - at - part.length }])) await this.#link.drained()
       }
     } catch (error) {
-      ignore(error)
+      this.#fail(error)
     } finally {
       this.#largeBytes -= value.length
     }
@@ -83,9 +103,10 @@ export class PeerRequester implements Requester {
   #send(answers: readonly Answer[]): boolean {
     return this.#link.send(Kind.answer, encodeAnswers(answers), true)
   }
-}
 
-/** The client retries after a link error. */
-function ignore(error: unknown): void {
-  if (!(error instanceof MeshError)) throw error
+  /** The client repeats a call only on a new link, so a response must not be dropped while this one lives. */
+  #fail(error: unknown): void {
+    if (!(error instanceof MeshError)) throw error
+    if (!this.#link.closed) this.#link.abort(error)
+  }
 }

@@ -6,14 +6,34 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { HasId } from '../../base/core/collections/id-table.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
+import { creditedUntil } from '../../base/core/flow/least-rate.ts'
 import { backoff } from '../../base/core/retry.ts'
+import type { Transfer } from '../../links/progress.ts'
+import type { Link } from '../../links/types.ts'
+import type { Urgency } from './types.ts'
 
-/** Silence after which the request goes to another replica. Far longer than a commit takes. */
+/** Silence after which the request goes to another replica, in addition to the network's round trips. */
 const ATTEMPT_TIMEOUT_MS = 1_000
+
+/** The same after a slow transfer, which is costly to repeat. The leader needs time to notice its own backlog. */
+const TRANSFER_TIMEOUT_MS = 3_000
+/** After this many transfers in vain, progress no longer prolongs the caller's wait. */
+const MAX_WASTED_TRANSFERS = 3
+
+/** One transmission of a request that its replica has not answered yet. */
+export interface Transmission {
+  readonly peer: string
+  /** Both are undefined for the local replica. */
+  readonly link: Link | undefined
+  readonly transfer: Transfer | undefined
+  /** The chunks of the response so far, and their size. */
+  parts: Uint8Array[] | undefined
+  bytes: number
+}
 
 /** Sends and retries requests. */
 export interface RequestRoute {
-  answered(ask: PendingRequest, peer: string): void
+  answered(ask: PendingRequest, peer: string, now: number): void
   failed(ask: PendingRequest, peer: string, failure: Failed): void
   /** Cancels a request whose caller has given up. */
   drop(ask: PendingRequest): void
@@ -33,14 +53,20 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
   setIndex = -1
   /** The replica of the current attempt. Undefined while queued. */
   peer: string | undefined
-  /** All replicas that it was sent to. Responses from other peers are ignored. */
+  /** A response counts however late it is, but only if it belongs to one of these. */
+  readonly transmissions: Transmission[] = []
+  urgency: Urgency | undefined
+  /** All replicas that it was sent to. */
   readonly peers: string[] = []
   attempts = 0
-  /** Monotonic time in ms. */
-  sentAt = 0
+  /** When the current attempt began or last advanced, in monotonic ms. */
+  activeAt = 0
+  /** When a transfer that the request waits for last advanced. */
+  movedAt = Number.NEGATIVE_INFINITY
   firstSentAt: number | undefined
-  #parts: Uint8Array[] = []
-  #bytes = 0
+  /** Whether the current attempt has waited for a transfer. */
+  hasMoved = false
+  #wastedTransfers = 0
   #owner: PendingRequestOwner | undefined
   /** Unregisters the request. */
   readonly #settled: (ask: PendingRequest) => void
@@ -55,6 +81,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
     this.route = route
     this.number = number
     this.call = { ...body, id: number }
+    this.urgency = body.op === 'index' || body.op === 'await' ? 'unordered' : undefined
     this.#owner = owner
     this.#settled = settled
   }
@@ -71,28 +98,72 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
   get timeoutMs(): number {
     const { op } = this.call
     if (op !== 'propose' && op !== 'index' && op !== 'read') return POLL + ATTEMPT_TIMEOUT_MS
+    if (this.hasMoved) return TRANSFER_TIMEOUT_MS
     return backoff(ATTEMPT_TIMEOUT_MS, Math.min(this.attempts - this.peers.length, 4))
   }
 
+  /** The latest transmission to the replica of the current attempt. */
+  get current(): Transmission | undefined {
+    return this.transmissions.findLast(({ peer }) => peer === this.peer)
+  }
+
+  /** The link has closed or carried a refusal. Returns whether the request was sent on it. */
+  endTransmission(link: Link | undefined): boolean {
+    const at = this.transmissions.findIndex((sent) => sent.link === link)
+    if (at >= 0) this.transmissions.splice(at, 1)
+    return at >= 0
+  }
+
+  moved(now: number): void {
+    this.hasMoved = true
+    this.restartTimeouts(now)
+  }
+
+  restartTimeouts(at: number): void {
+    this.activeAt = Math.max(this.activeAt, at)
+    if (this.#wastedTransfers < MAX_WASTED_TRANSFERS) this.movedAt = Math.max(this.movedAt, at)
+  }
+
+  /** The replica of the current attempt is silent or does not lead. */
+  abandonAttempt(): void {
+    if (this.hasMoved) this.#wastedTransfers++
+    this.hasMoved = false
+  }
+
+  explain(error: MeshError): MeshError {
+    if (!this.hasMoved) return error
+    const { size, current } = this
+    const unsent = current === undefined ? size : (current.link?.progress.undelivered(current.transfer!) ?? 0)
+    const [sent, received] = [Math.max(0, size - unsent), current?.bytes ?? 0]
+    const message =
+      `The call timed out during a slow transfer to or within the group, with ${sent} of ${size} bytes sent and ` +
+      `${received} received. Without the option "timeout", a call waits while its transfer advances.`
+    return new MeshError(error.code === 'ERR_TIMEOUT' ? 'ERR_TIMEOUT' : 'ERR_NO_QUORUM', message, {
+      cause: error,
+      details: { ...error.details, sent, received }
+    })
+  }
+
   /** Adds a response chunk and restarts the timeout. Returns the full response after the last chunk. */
-  part(done: Done, now: number): Done | undefined {
-    if (done.rest === 0 && this.#parts.length === 0) return done
-    this.#parts.push(done.value)
-    this.#bytes += done.value.length
-    this.sentAt = now
-    if (this.#bytes + done.rest > MAX_SNAPSHOT_BYTES) {
+  part(done: Done, now: number, from: Pick<Transmission, 'parts' | 'bytes'>): Done | undefined {
+    if (done.rest === 0 && from.parts === undefined) return done
+    if (done.value.length > 0) {
+      from.parts ??= []
+      from.parts.push(done.value)
+      from.bytes += done.value.length
+      this.moved(creditedUntil(this.activeAt, done.value.length, now))
+    }
+    if (from.bytes + done.rest > MAX_SNAPSHOT_BYTES) {
       this.route.drop(this)
       this.reject(new MeshError('ERR_LIMIT', `The response exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes.`))
       return undefined
     }
-    return done.rest > 0 ? undefined : { ...done, value: Buffer.concat(this.#parts) }
+    return done.rest > 0 ? undefined : { ...done, value: Buffer.concat(from.parts ?? []) }
   }
 
   sent(peer: string, now: number): void {
-    this.#parts = []
-    this.#bytes = 0
     this.peer = peer
-    this.sentAt = now
+    this.activeAt = now
     this.firstSentAt ??= now
     this.attempts++
     if (!this.peers.includes(peer)) this.peers.push(peer)

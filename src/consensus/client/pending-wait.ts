@@ -11,6 +11,14 @@ export interface Expiring extends Due {
   expire(): void
 }
 
+/** The request or queue that a caller waits for. */
+export interface Awaited {
+  /** When a transfer that it depends on last advanced, in monotonic ms. */
+  readonly movedAt: number
+  /** Describes that transfer in the error of a hard timeout. */
+  explain?(error: MeshError): MeshError
+}
+
 export class PendingWait<T> implements Expiring {
   /** The deadline in monotonic ms. */
   at: number
@@ -19,19 +27,30 @@ export class PendingWait<T> implements Expiring {
   readonly promise: Promise<T>
   /** Called when the caller gives up. */
   onDropped: ((reason: unknown) => void) | undefined
+  awaited: (() => Awaited) | undefined
+  /** The timeout, if it follows progress. */
+  readonly #stallTimeout: number | undefined
   readonly #timerQueue: TimerQueue<Expiring>
+  readonly #overdue: (() => void) | undefined
   readonly #late: () => MeshError
   readonly #signal: AbortSignal | undefined
   readonly #resolve: (value: T) => void
   readonly #reject: (error: unknown) => void
 
-  constructor(timerQueue: TimerQueue<Expiring>, clock: Clock, { signal, timeout }: Wait, late: () => MeshError) {
+  constructor(
+    timerQueue: TimerQueue<Expiring>,
+    clock: Clock,
+    { signal, timeout, followsProgress, overdue }: Wait,
+    late: () => MeshError
+  ) {
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     this.promise = promise
     this.#resolve = resolve
     this.#reject = reject
     this.#timerQueue = timerQueue
     this.#late = late
+    this.#overdue = overdue
+    this.#stallTimeout = followsProgress ? timeout : undefined
     this.#signal = signal
     this.at = timeout === undefined ? Number.POSITIVE_INFINITY : clock.monotonic() + timeout
     if (this.at < Number.POSITIVE_INFINITY) timerQueue.add(this)
@@ -56,7 +75,15 @@ export class PendingWait<T> implements Expiring {
   }
 
   expire(): void {
-    this.#drop(this.#late())
+    const awaited = this.awaited?.()
+    if (awaited !== undefined && this.#stallTimeout !== undefined && awaited.movedAt + this.#stallTimeout > this.at) {
+      this.at = awaited.movedAt + this.#stallTimeout
+      this.#timerQueue.add(this)
+    } else if (this.#overdue !== undefined) this.#overdue()
+    else {
+      const error = this.#late()
+      this.#drop(this.#stallTimeout === undefined ? (awaited?.explain?.(error) ?? error) : error)
+    }
   }
 
   readonly #aborted = (): void => {
@@ -73,7 +100,7 @@ export class PendingWait<T> implements Expiring {
   #settle(): boolean {
     if (this.settled) return false
     this.settled = true
-    this.onDropped = undefined
+    this.onDropped = this.awaited = undefined
     this.#timerQueue.remove(this)
     this.#signal?.removeEventListener('abort', this.#aborted)
     return true

@@ -7,13 +7,14 @@ import { MAX_COMMAND_BYTES } from '../../../protocols/raft/constants.ts'
 import { encodeCommand } from '../core/state/command.ts'
 import type { PendingRequest, PendingRequestOwner } from './pending-request.ts'
 import { SessionNumbers } from './session-numbers.ts'
-import type { ProposalReply } from './types.ts'
+import type { ProposalReply, Urgency } from './types.ts'
 
 /** A pending command. */
 export interface Proposal {
   readonly part: string
   /** A private copy. */
   readonly body: unknown
+  readonly urgency?: Urgency | undefined
   resolve(asked: ProposalReply): void
   reject(error: unknown): void
   settled: boolean
@@ -56,6 +57,10 @@ export class ClientProposals {
   /** Throws `ERR_QUEUE_FULL` or `ERR_UNREPRESENTABLE`. */
   propose(proposal: Proposal): void {
     if (this.#session !== undefined && this.#waiting.length === 0 && this.#send(this.#session, proposal)) return
+    if (proposal.urgency === 'renewal') {
+      this.#sendWithoutSession(proposal)
+      return
+    }
     if (this.#waiting.length >= MAX_QUEUED) {
       throw new MeshError('ERR_QUEUE_FULL', `${MAX_QUEUED} proposals are already queued. Wait for some to complete.`)
     }
@@ -109,6 +114,7 @@ export class ClientProposals {
         if ((error as MeshError).code === 'ERR_FORBIDDEN') this.close(error as MeshError)
       }
     })
+    this.#opening.urgency = 'session'
   }
 
   #pump(): void {
@@ -140,12 +146,27 @@ export class ClientProposals {
       const command = encodeCommand({ session: session.session, number, oldest: session.oldest, part, body })
       checkSize(command)
       const ask = this.#components.propose(command, this.#ownerOf({ session, number, proposal }))
+      ask.urgency = proposal.urgency
       proposal.ask = ask
     } catch (error) {
       session.settle(number)
       throw error
     }
     return true
+  }
+
+  /** A renewal cannot wait for a session or its window, and does no harm if it is applied twice. */
+  #sendWithoutSession(proposal: Proposal): void {
+    const { part, body, urgency } = proposal
+    proposal.ask = this.#components.propose(encodeCommand({ session: 0, number: 0, oldest: 0, part, body }), {
+      answered: ({ firstSentAt }, answer) => {
+        const [ok, value, message] = outcomeOf(answer)
+        if (ok) proposal.resolve({ id: '0.0', index: answer.index, term: answer.term, value, sentAt: firstSentAt! })
+        else proposal.reject(meshErrorOf(value, message))
+      },
+      failed: (_, error) => proposal.reject(error)
+    })
+    proposal.ask.urgency = urgency
   }
 
   #ownerOf(sent: Sent): PendingRequestOwner {

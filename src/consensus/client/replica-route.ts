@@ -1,11 +1,12 @@
 /** Batches client calls to a replica, and retries them after redirects and timeouts. */
 
 import { FRAME_BYTES, MAX_BATCH } from '../../../protocols/consensus/constants.ts'
-import type { Call, Failed } from '../../../protocols/consensus/messages.ts'
+import type { Failed, GroupProgress } from '../../../protocols/consensus/messages.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
 import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { LeaderSearch } from '../core/raft/leader-search.ts'
+import { isCarrying } from './call-lanes.ts'
 import type { PendingRequest, RequestRoute } from './pending-request.ts'
 
 /** Time between checks for timed-out attempts. */
@@ -15,22 +16,38 @@ const RETRY_MS = 20
 /** Limit on queued and in-flight calls. */
 const MAX_PENDING = 16_384
 
+/** Carries one group's calls to its replicas. */
+export interface CallTransport {
+  /** Skips the calls that the peer already has. Throws if its link cannot take the others. */
+  send(peer: string, asks: readonly PendingRequest[]): void
+  cancel(ask: PendingRequest): void
+  /** Asks the replica of a late call for its `GroupProgress`. */
+  queryProgress(ask: PendingRequest): void
+  /** In ms, or 0 if it is unknown. */
+  roundTripTo(peer: string): number
+}
+
 export interface ReplicaRouteComponents {
   readonly group: string
   readonly clock: Clock
   readonly search: LeaderSearch
-  /** Throws if the peer's link cannot take the calls. */
-  send(peer: string, group: string, calls: readonly Call[]): void
-  cancel(peer: string, call: Call): void
+  readonly transport: CallTransport
+  /** Whether the peer is the leader according to the local replica. */
+  follows(peer: string): boolean
   /** Called when a replica reports the current members. */
   changed(members: readonly string[], by: string): void
 }
 
 export class ReplicaRoute implements RequestRoute {
+  /** When the calls in flight last advanced, in monotonic ms. It stands for the calls that wait behind them. */
+  movedAt = Number.NEGATIVE_INFINITY
   readonly #components: ReplicaRouteComponents
   /** Unsent calls. They are sent in ID order. */
   #waiting: PendingRequest[] = []
   readonly #inFlight = new IntrusiveSet<PendingRequest>()
+  /** The ID of the oldest call that was answered since the last check, and the time of the latest answer. */
+  #oldestAnswered = Number.POSITIVE_INFINITY
+  #answeredAt = 0
   #scheduled = false
   #pause: Timer | undefined
   #checkTimer: Timer | undefined
@@ -51,19 +68,45 @@ export class ReplicaRoute implements RequestRoute {
         `${MAX_PENDING} calls to group "${this.#components.group}" are already pending.`
       )
     }
+    ask.movedAt = this.movedAt
     this.#waiting.push(ask)
     this.#schedule()
   }
 
   /** Cancels a request whose caller has given up. */
   drop(ask: PendingRequest): void {
-    if (this.#take(ask) && ask.peer !== undefined) this.#components.cancel(ask.peer, ask.call)
+    if (this.#take(ask)) this.#components.transport.cancel(ask)
   }
 
   /** Records a successful response. */
-  answered(ask: PendingRequest, peer: string): void {
+  answered(ask: PendingRequest, peer: string, now: number): void {
     this.#inFlight.delete(ask)
+    if (this.search.suspects(peer)) {
+      // The replica was only slow.
+      this.search.answered()
+      this.led(peer)
+    }
     if (peer === this.search.target) this.search.answered()
+    if (ask.urgency === 'session') this.movedAt = now
+    if (ask.urgency !== undefined || !waitsForQuorum(ask)) return
+    this.#oldestAnswered = Math.min(this.#oldestAnswered, ask.number)
+    this.#answeredAt = now
+    if (ask.call.op === 'propose') this.movedAt = now
+  }
+
+  /** Restarts the timeouts of the calls that wait for the leader's transfers. */
+  progressed(peer: string, { committing, catchingUp }: GroupProgress): void {
+    const now = this.#components.clock.monotonic()
+    for (const ask of this.#inFlight.values()) {
+      if (ask.peer !== peer || !waitsForQuorum(ask)) continue
+      if (committing || (catchingUp && ask.call.op === 'change')) ask.moved(now)
+    }
+    if (committing) this.#queueMoved(now)
+  }
+
+  #queueMoved(now: number): void {
+    this.movedAt = now
+    for (const ask of this.#waiting) ask.moved(now)
   }
 
   failed(ask: PendingRequest, peer: string, { code, message, leader, members }: Failed): void {
@@ -74,6 +117,7 @@ export class ReplicaRoute implements RequestRoute {
       case 'ERR_NO_CONSENSUS':
       case 'ERR_STOPPED':
         if (members !== undefined) this.#components.changed(members, peer)
+        ask.abandonAttempt()
         this.#requeue(ask)
         // A peer without a running replica is treated as silent.
         this.#next(peer, code === 'ERR_NOT_LEADER' ? (search) => search.refused(leader) : silent)
@@ -98,6 +142,7 @@ export class ReplicaRoute implements RequestRoute {
     let any = false
     for (const ask of this.#inFlight.values()) {
       if (ask.peer !== peer) continue
+      ask.abandonAttempt()
       this.#requeue(ask)
       any = true
     }
@@ -164,10 +209,21 @@ export class ReplicaRoute implements RequestRoute {
   }
 
   #pump(): void {
-    const { clock, group, search } = this.#components
     if (this.#pause !== undefined) return
     const asks = this.#waiting.filter(({ settled }) => !settled).sort(byNumber)
     this.#waiting = []
+    const rest = this.#send(asks)
+    if (rest.length > 0) {
+      // Urgent calls have another link, which may have room.
+      const urgent = this.#send(rest.filter(({ urgency }) => urgency !== undefined))
+      this.#waiting.push(...urgent, ...rest.filter(({ urgency }) => urgency === undefined))
+    }
+    if (this.#inFlight.size > 0) this.#watch()
+  }
+
+  /** Sends batches until one fails, and returns the calls after that one. */
+  #send(asks: readonly PendingRequest[]): PendingRequest[] {
+    const { clock, transport, search } = this.#components
     const now = clock.monotonic()
     for (let from = 0; from < asks.length; ) {
       const peer = search.target
@@ -179,18 +235,13 @@ export class ReplicaRoute implements RequestRoute {
       }
       from = to
       try {
-        this.#components.send(
-          peer,
-          group,
-          batch.map(({ call }) => call)
-        )
+        transport.send(peer, batch)
       } catch (error) {
         this.#unsent(batch, error)
-        this.#waiting.push(...asks.slice(from))
-        break
+        return asks.slice(from)
       }
     }
-    if (this.#inFlight.size > 0) this.#watch()
+    return []
   }
 
   #unsent(batch: readonly PendingRequest[], error: unknown): void {
@@ -207,13 +258,48 @@ export class ReplicaRoute implements RequestRoute {
   #watch(): void {
     this.#checkTimer ??= this.#components.clock.after(CHECK_INTERVAL_MS, () => {
       this.#checkTimer = undefined
-      const now = this.#components.clock.monotonic()
-      const silent = new Set<string>()
-      for (const { peer, sentAt, timeoutMs } of this.#inFlight.values()) if (now - sentAt > timeoutMs) silent.add(peer!)
-      for (const peer of silent) this.lost(peer)
+      this.#check(this.#components.clock.monotonic())
       if (this.#inFlight.size > 0) this.#watch()
     })
   }
+
+  /** Calls queue behind earlier ones, for credit or for the log, so an answer to those is their progress. */
+  #advanceQueue(): void {
+    for (const ask of [...this.#inFlight.values(), ...this.#waiting])
+      if (ask.number > this.#oldestAnswered) ask.restartTimeouts(this.#answeredAt)
+    this.#oldestAnswered = Number.POSITIVE_INFINITY
+  }
+
+  #check(now: number): void {
+    const { transport, follows } = this.#components
+    const asks = [...this.#inFlight.values()]
+    this.#advanceQueue()
+    const moving = asks.filter(
+      ({ current }) => current?.link !== undefined && isCarrying(current.link, current.transfer!)
+    )
+    for (const ask of moving) ask.moved(now)
+    if (moving.length > 0 && this.search.found !== undefined) this.#queueMoved(now)
+    const late = asks.filter(({ activeAt }) => now - activeAt >= CHECK_INTERVAL_MS)
+    const uncommitted = late.find(waitsForQuorum)
+    if (uncommitted !== undefined) transport.queryProgress(uncommitted)
+    const silent = new Set(late.filter((ask) => this.#timeLeft(ask, now) <= 0).map(({ peer }) => peer!))
+    // All calls move together to keep their order, so one late call must not end a transfer that is in time.
+    for (const ask of asks) if (ask.hasMoved && this.#timeLeft(ask, now) > 0) silent.delete(ask.peer!)
+    // Other replicas would only redirect to the leader. The local replica reports when that changes.
+    for (const peer of silent) if (!follows(peer)) this.lost(peer)
+  }
+
+  /** Allows one round trip to the replica, and one like it from there to a quorum. */
+  #timeLeft({ current, activeAt, timeoutMs }: PendingRequest, now: number): number {
+    if (current?.link === undefined) return activeAt + timeoutMs - now
+    const timeout = timeoutMs + 2 * this.#components.transport.roundTripTo(current.peer)
+    return current.link.progress.timeLeft(current.transfer!, activeAt, timeout)
+  }
+}
+
+/** Reads wait for the first commit of a new leader. */
+function waitsForQuorum({ call: { op } }: PendingRequest): boolean {
+  return op === 'propose' || op === 'change' || op === 'index' || op === 'read'
 }
 
 /** Returns the end of the next batch, which has at least one call. */

@@ -1,7 +1,7 @@
 /** Authorizes and executes client calls on this node's replicas. */
 
 import { POLL } from '../../../protocols/consensus/constants.ts'
-import type { Answer, Call, CallBody } from '../../../protocols/consensus/messages.ts'
+import type { Answer, Call, CallBody, GroupProgress } from '../../../protocols/consensus/messages.ts'
 import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -9,6 +9,7 @@ import { members } from '../core/raft/configuration.ts'
 import { refusalOf } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { LeaderReads, type Reader, respond } from './leader-reads.ts'
+import type { LeaseExpirer } from './lease-expirer.ts'
 import { LongPolls, type Waiter } from './long-polls.ts'
 
 /** A remote or local client. */
@@ -26,6 +27,7 @@ interface ServedGroup {
   readonly replica: Replica
   readonly polls: LongPolls
   readonly reads: LeaderReads
+  readonly leases: LeaseExpirer | undefined
 }
 
 type Refusal = (peer: string, group: string, call: Call) => MeshError | undefined
@@ -43,10 +45,11 @@ export class ConsensusServer {
   }
 
   /** `wire` is the name by which calls address the group. */
-  open(name: string, replica: Replica, wire = name): void {
+  open(name: string, replica: Replica, wire = name, leases?: LeaseExpirer): void {
     this.#groups.set(wire, {
       name,
       replica,
+      leases,
       polls: new LongPolls(replica, this.#clock),
       reads: new LeaderReads(replica, this.#clock)
     })
@@ -55,6 +58,10 @@ export class ConsensusServer {
   stop(): void {
     for (const { polls } of this.#groups.values()) polls.stop()
     this.#groups.clear()
+  }
+
+  progressOf(wire: string): GroupProgress | undefined {
+    return this.#groups.get(wire)?.replica.progress
   }
 
   take(wire: string, call: Call, asker: Requester): void {
@@ -86,7 +93,7 @@ export class ConsensusServer {
     else if (call.op === 'follow') polls.follow(call, waiterOf(call.id, asker, replica, refused))
     else if (call.op === 'read') this.#read(served, call, readerOf(call.id, asker, replica))
     else
-      this.#serve(replica, call, asker.peer).then(
+      this.#serve(served, call, asker.peer).then(
         (done) => asker.answer({ id: call.id, ...done, rest: 0 }),
         (error) => asker.answer(failure(call.id, error, replica))
       )
@@ -103,12 +110,15 @@ export class ConsensusServer {
   }
 
   async #serve(
-    replica: Replica,
+    { replica, leases }: ServedGroup,
     call: Exclude<CallBody, { op: 'await' | 'follow' | 'read' }>,
     peer: string
   ): Promise<{ index: number; term: number; value: Uint8Array }> {
     switch (call.op) {
       case 'propose': {
+        const renewal = leases?.delayedRenewal(call.command)
+        if (renewal !== undefined && (await leases!.extend(renewal)))
+          return { index: replica.applied, term: 0, value: pack([true, true]) }
         const { index, term, outcome } = await replica.propose(call.command)
         const value = outcome.ok ? [true, outcome.value] : [false, outcome.code, outcome.message]
         return { index, term, value: pack(value) }

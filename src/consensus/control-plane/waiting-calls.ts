@@ -27,11 +27,15 @@ export class WaitingCalls {
   }
 
   /** Runs `call` at the next `resume`, with the rest of its timeout. */
-  async add<T>({ signal, timeout }: Wait, call: (rest: Wait) => Promise<T>): Promise<T> {
+  async add<T>({ signal, timeout, followsProgress }: Wait, call: (rest: Wait) => Promise<T>): Promise<T> {
     const end = timeout === undefined ? undefined : this.#clock.monotonic() + timeout
     const { promise, resolve, reject } = Promise.withResolvers<{ result: Promise<T> }>()
     const resume = (): void => {
-      const result = call({ signal, timeout: end && Math.max(1, Math.ceil(end - this.#clock.monotonic())) })
+      const result = call({
+        signal,
+        followsProgress,
+        timeout: end && Math.max(1, Math.ceil(end - this.#clock.monotonic()))
+      })
       // The caller may have given up in this event loop iteration.
       result.catch(() => {})
       resolve({ result })
