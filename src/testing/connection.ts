@@ -10,6 +10,9 @@ import { Pipe } from './pipe.ts'
 
 /** The initial Yamux window. */
 const MIN_WINDOW_BYTES = 256 * 1_024
+/** Nominal sizes for the count of received bytes. They use no bandwidth. */
+const HEADER_BYTES = 12
+const HANDSHAKE_BYTES = 256
 /** Added to the round trip when sizing a window, for the turns that a write waits. */
 const QUEUEING_MS = 30
 /** How long a host keeps a connection that gets no answers, as with Linux's default `tcp_retries2`. */
@@ -37,7 +40,7 @@ class Side implements Carrier {
   readonly channels = new Set<SimulatedChannel>()
   readonly attached = Promise.withResolvers<void>()
   up = false
-  /** The segments from this side that have arrived. */
+  /** The bytes from this side that have arrived. */
   delivered = 0
   readonly #medium: Medium
   readonly #to: Endpoint
@@ -69,7 +72,7 @@ class Side implements Carrier {
 
   #arrive(event: string, protocol: string, piece: Uint8Array | undefined, arrive: Arrival): void {
     this.#medium.trace.add(this.#medium.time.now, this.host.label, this.#to.label, event, protocol, piece)
-    this.delivered++
+    this.delivered += HEADER_BYTES + (piece?.length ?? 0)
     this.#to.whenRunning(() => arrive(piece))
   }
 
@@ -140,9 +143,9 @@ export class SimulatedConnection {
     return host === this.#dialler.host ? 'outbound' : 'inbound'
   }
 
-  /** The number of segments that have reached this host. */
+  /** The bytes that have reached this host, including the handshake. */
   receivedBy(host: Endpoint): number {
-    return this.#far(host).delivered
+    return HANDSHAKE_BYTES + this.#far(host).delivered
   }
 
   /** Asks the other host how many connections it has with this one. */
@@ -190,6 +193,7 @@ export class SimulatedConnection {
   transfer(from: Endpoint, stream: Stream, bytes: Uint8Array, arrive: () => void): void {
     let missing = bytes.length
     this.#near(from).multiplexer.send(stream, bytes, (piece) => {
+      this.#near(from).delivered += piece!.length
       missing -= piece!.length
       if (missing === 0) this.peerOf(from).whenRunning(arrive)
     })

@@ -164,6 +164,10 @@ export class SimulatedHost implements Host, Endpoint {
     return this.#connections.to(peer).map(({ transport }) => ({ transport, roundTrip: undefined }))
   }
 
+  receivedFrom(peer: string): number {
+    return this.#connections.to(peer).reduce((sum, connection) => sum + connection.receivedBy(this), 0)
+  }
+
   /** The connection to a peer, for the simulated network's own messages. */
   connectionTo(peer: string): SimulatedConnection | undefined {
     return this.#connections.get(peer)
