@@ -1,6 +1,9 @@
 import type { Transport, Upgrader } from '@libp2p/interface'
 import { withMember } from './with-member.ts'
 
+/** A relay has accepted the stream. Its own exchange with the destination takes further round trips on another path. */
+const RELAY_ANSWERED = 'circuit-relay:write-connect-message'
+
 /**
  * Aborts a dial if its address does not answer within `silence` ms, so that the next address is tried. Once connected,
  * the handshake gets the full dial timeout, because restarting it would add load to busy machines.
@@ -23,8 +26,13 @@ export function withAddressTimeout(silence: number) {
           return options.upgrader.upgradeOutbound(connection, init)
         }
         const upgrader = withMember(options.upgrader, 'upgradeOutbound', upgradeOutbound)
+        const onProgress: typeof options.onProgress = (event) => {
+          if (event.type === RELAY_ANSWERED) isWaiting = false
+          options.onProgress?.(event)
+        }
+        const signal = AbortSignal.any([options.signal, silent.signal])
         try {
-          return await dial(address, { ...options, upgrader, signal: AbortSignal.any([options.signal, silent.signal]) })
+          return await dial(address, { ...options, upgrader, onProgress, signal })
         } finally {
           isWaiting = false
           clearTimeout(timer)

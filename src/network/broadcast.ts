@@ -8,6 +8,7 @@ import type { Broadcast, Verdict } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
 import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
+import { gossipBacklog } from './patches/gossip-streams.ts'
 import { scores } from './scores.ts'
 
 /**
@@ -109,6 +110,10 @@ export class GossipBroadcast implements Broadcast {
     } catch (cause) {
       throw new MeshError('ERR_BACKPRESSURE', `Publishing to ${channel} failed: ${textOf(cause)}`, { cause })
     }
+  }
+
+  backlog(peer: string): number {
+    return gossipBacklog(this.#gossip, peer)
   }
 
   subscribers(channel: string): string[] {

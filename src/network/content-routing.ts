@@ -1,13 +1,18 @@
 /** Implements the ContentRouting port on libp2p's Kademlia DHT. */
 
-import type { KadDHT } from '@libp2p/kad-dht'
+import type { KadDHT, QueryEvent } from '@libp2p/kad-dht'
 import { CID } from 'multiformats/cid'
 import * as raw from 'multiformats/codecs/raw'
 import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../protocols/errors.ts'
+import { afterStall } from '../base/deadline.ts'
 import type { ContentRouting, WaitOptions } from '../base/ports.ts'
+import { systemClock } from '../system/clock.ts'
 import { aborted, textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
+
+/** Answers that restart a query's timeout. An honest query needs fewer, but a peer can keep naming further peers. */
+const MAX_ANSWERS = 64
 
 export class KademliaRouting implements ContentRouting {
   readonly #dht: KadDHT
@@ -22,11 +27,10 @@ export class KademliaRouting implements ContentRouting {
   async provide(key: string, options: WaitOptions = {}): Promise<void> {
     const cid = await cidOf(key)
     let storedCount = 0
-    await this.#query(`Providing ${key}`, options, async (signal) => {
-      for await (const event of this.#dht.provide(cid, { signal })) {
-        if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') storedCount++
-      }
-    })
+    const events = this.#query(`Providing ${key}`, options, (signal) => this.#dht.provide(cid, { signal }))
+    for await (const event of events) {
+      if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') storedCount++
+    }
     if (storedCount === 0)
       throw new MeshError('ERR_PEER_UNREACHABLE', `No peer accepted the provider record for ${key}`)
   }
@@ -38,30 +42,25 @@ export class KademliaRouting implements ContentRouting {
 
   async *findProviders(key: string, options: WaitOptions = {}): AsyncIterable<string> {
     const what = `Looking for providers of ${key}`
-    const signal = this.#bounded(options)
+    const cid = await cidOf(key)
     const seen = new Set<string>()
-    try {
-      for await (const event of this.#dht.findProviders(await cidOf(key), { signal })) {
-        if (event.name !== 'PROVIDER') continue
-        for (const { id } of event.providers) {
-          const peer = id.toString()
-          if (seen.has(peer)) continue
-          seen.add(peer)
-          yield peer
-        }
+    for await (const event of this.#query(what, options, (signal) => this.#dht.findProviders(cid, { signal }))) {
+      if (event.name !== 'PROVIDER') continue
+      for (const { id } of event.providers) {
+        const peer = id.toString()
+        if (seen.has(peer)) continue
+        seen.add(peer)
+        yield peer
       }
-    } catch (cause) {
-      throw this.#failure(what, options, signal, cause)
     }
   }
 
   async put(key: string, value: Uint8Array, options: WaitOptions = {}): Promise<number> {
     let taken = 0
-    await this.#query(`Storing ${key}`, options, async (signal) => {
-      for await (const event of this.#dht.put(bytesOf(key), value, { signal })) {
-        if (event.name === 'PEER_RESPONSE' && event.messageName === 'PUT_VALUE') taken++
-      }
-    })
+    const events = this.#query(`Storing ${key}`, options, (signal) => this.#dht.put(bytesOf(key), value, { signal }))
+    for await (const event of events) {
+      if (event.name === 'PEER_RESPONSE' && event.messageName === 'PUT_VALUE') taken++
+    }
     return taken
   }
 
@@ -69,12 +68,11 @@ export class KademliaRouting implements ContentRouting {
     const seen: Uint8Array[] = []
     let best: Uint8Array | undefined
     try {
-      await this.#query(`Fetching ${key}`, options, async (signal) => {
-        for await (const event of this.#dht.get(bytesOf(key), { signal })) {
-          if (event.name === 'VALUE') best = event.value
-          else if (event.name === 'PEER_RESPONSE' && event.record !== undefined) seen.push(event.record.value)
-        }
-      })
+      const events = this.#query(`Fetching ${key}`, options, (signal) => this.#dht.get(bytesOf(key), { signal }))
+      for await (const event of events) {
+        if (event.name === 'VALUE') best = event.value
+        else if (event.name === 'PEER_RESPONSE' && event.record !== undefined) seen.push(event.record.value)
+      }
     } catch (error) {
       // The DHT also repairs peers with stale values, and fails the whole query if one of them has left.
       if (seen.length === 0 || options.signal?.aborted === true) throw error
@@ -97,25 +95,39 @@ export class KademliaRouting implements ContentRouting {
     this.#dht.selectors[bare(prefix)] = (key, values) => choose(textOfKey(key), values)
   }
 
-  async #query(what: string, options: WaitOptions, run: (signal: AbortSignal) => Promise<void>): Promise<void> {
-    const signal = this.#bounded(options)
+  /** Runs a query until no peer has answered for the query timeout. Each step may need a dial over a slow link. */
+  async *#query(
+    what: string,
+    options: WaitOptions,
+    run: (signal: AbortSignal) => AsyncIterable<QueryEvent>
+  ): AsyncIterable<QueryEvent> {
+    const stalled = new AbortController()
+    const signal = options.signal === undefined ? stalled.signal : AbortSignal.any([stalled.signal, options.signal])
+    let answers = 0
+    let answeredAt = Number.NEGATIVE_INFINITY
+    const timer = afterStall(
+      systemClock,
+      this.#limits.queryTimeout,
+      () => answeredAt,
+      () => stalled.abort()
+    )
     try {
-      await run(signal)
+      for await (const event of run(signal)) {
+        if (event.name === 'PEER_RESPONSE' && ++answers <= MAX_ANSWERS) answeredAt = systemClock.monotonic()
+        yield event
+      }
+      // A query that is left early keeps its timer, which ends the requests still in flight.
+      timer.cancel()
     } catch (cause) {
       throw this.#failure(what, options, signal, cause)
     }
-  }
-
-  #bounded(options: WaitOptions): AbortSignal {
-    const own = AbortSignal.timeout(this.#limits.queryTimeout)
-    return options.signal === undefined ? own : AbortSignal.any([own, options.signal])
   }
 
   #failure(what: string, options: WaitOptions, signal: AbortSignal, cause: unknown): MeshError {
     if (cause instanceof MeshError) return cause
     if (options.signal?.aborted === true) return aborted(what, options.signal)
     if (signal.aborted) {
-      return new MeshError('ERR_TIMEOUT', `${what} took longer than ${this.#limits.queryTimeout} ms`, { cause })
+      return new MeshError('ERR_TIMEOUT', `${what} got no answer for ${this.#limits.queryTimeout} ms`, { cause })
     }
     return new MeshError('ERR_PEER_UNREACHABLE', `${what} failed: ${textOf(cause)}`, { cause })
   }

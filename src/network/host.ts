@@ -14,6 +14,7 @@ import type {
   WaitOptions
 } from '../base/ports.ts'
 import { StreamChannel } from './channel.ts'
+import { ConnectionMonitor } from './connection-monitor.ts'
 import { verifySignature } from './crypto/ed25519.ts'
 import type { Identity } from './crypto/identity.ts'
 import type { DetourConnector } from './dialing/detour.ts'
@@ -62,6 +63,7 @@ export class Libp2pHost implements Host {
   readonly #identity: Identity
   readonly #limits: HostLimits
   readonly #dialer: Dialer
+  readonly #monitor: ConnectionMonitor
   readonly #detours: DetourConnector
   readonly #search: DetourSearch
   readonly #memberSearch: DetourSearch
@@ -84,6 +86,7 @@ export class Libp2pHost implements Host {
     this.#identity = identity
     this.#limits = limits
     this.#dialer = new Dialer(libp2p, limits)
+    this.#monitor = new ConnectionMonitor(libp2p, limits, (peer) => this.roundTrip(peer))
     this.#offers = new PeerTransports(libp2p)
     this.peer = identity.peer
     libp2p.addEventListener('peer:connect', (event) => {
@@ -177,6 +180,10 @@ export class Libp2pHost implements Host {
     } catch (cause) {
       // Reset the stream if it opens after the caller has given up.
       opening.then((stream) => stream.abort(cause as Error)).catch(() => {})
+      // The connection may have been found dead, because the peer has dialled again.
+      const isReplaced =
+        connection.status !== 'open' && this.#dialer.connection(connection.remotePeer, options.transport)
+      if (isReplaced && options.signal?.aborted !== true) return this.open(peer, protocol, options)
       throw streamRefused(peer, protocol, cause)
     }
   }
@@ -263,6 +270,10 @@ export class Libp2pHost implements Host {
       transport: transportOf(connection.remoteAddr.toString()),
       roundTrip: roundTripOf(connection)
     }))
+  }
+
+  receivedFrom(peer: string): number {
+    return this.#monitor.receivedFrom(peer)
   }
 
   async sign(bytes: Uint8Array): Promise<Uint8Array> {

@@ -23,7 +23,9 @@ export interface HostLimits {
   dialTimeout: number
   /** Time that one address gets to answer before the next is tried. Default 3 s. */
   addressDialTimeout: number
-  /** Timeout for a DHT query. Default 10 s. */
+  /** Silence after which a connection is closed, if the peer answers on another. Default 5 s. */
+  failureTimeout: number
+  /** Time that a DHT query may go without an answer from any peer. Default 10 s. */
   queryTimeout: number
   /** Timeout for `stop()`, after which open connections are reset. Default 2 s. */
   stopTimeout: number
@@ -47,6 +49,7 @@ export const defaultHostLimits: HostLimits = {
   quicKeepAlive: 15_000,
   dialTimeout: 20_000,
   addressDialTimeout: 3_000,
+  failureTimeout: 5_000,
   queryTimeout: 10_000,
   stopTimeout: 2_000,
   channelCloseTimeout: 5_000,

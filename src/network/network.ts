@@ -33,6 +33,7 @@ import { OwnAddresses } from './own-addresses.ts'
 import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
+import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-streams.ts'
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
 import { completeLifecyclePhases } from './patches/shutdown.ts'
@@ -96,7 +97,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const transports = await transportsOf(options, limits, gate)
   const services = {
     memoryPeerStore: memoryPeerStore(systemClock),
-    identify: identify({ runOnLimitedConnection: true }),
+    // Identify runs once per connection. Gossipsub, the DHT and the relay client ignore a peer for which it timed out.
+    identify: identify({ runOnLimitedConnection: true, timeout: limits.dialTimeout }),
     ping: ping(),
     own: own.service,
     pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
@@ -142,6 +144,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   gate.watch(libp2p)
   onIgnored(libp2p.services.gossip, (peer) => gate.refuse(peer, 'gossipsub', new MeshError('ERR_LIMIT', IGNORED)))
   const heard = guardGossip(libp2p.services.gossip, gate)
+  reopenGossipStreams(libp2p, libp2p.services.gossip)
+  answerRequestsOnce(libp2p.services.gossip)
   const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours, names)
   const { admission } = libp2p.services
   admission.attach(libp2p)

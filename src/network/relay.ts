@@ -10,6 +10,8 @@ import { isLoopback } from '@libp2p/utils'
 import type { RelayConfig } from './core/options.ts'
 import type { HostLimits } from './limits.ts'
 import { discardLateReservations } from './patches/late-reservations.ts'
+import { manageCircuits } from './patches/relay-circuits.ts'
+import { renewReservations } from './patches/renewed-reservations.ts'
 
 export const defaultRelay: RelayConfig = {
   server: true,
@@ -38,6 +40,7 @@ export function relayServer({ reservations, connectionBytes, connectionTime }: R
   })
   return (components: Parameters<typeof create>[0] & Pick<CircuitRelayTransportComponents, 'events'>) => {
     const server = create(components)
+    manageCircuits(server, (peer) => components.connectionManager.getConnections(peer))
     // A reservation is useless without a connection, but libp2p keeps it for two hours and counts it against the limit.
     components.events.addEventListener('peer:disconnect', ({ detail: peer }) => {
       server.reservations.get(peer)?.signal.clear()
@@ -107,7 +110,7 @@ export function relayTransport(
       maxInboundStopStreams: limits.relayedConnections,
       maxOutboundStopStreams: limits.relayedConnections
     })
-    return discardLateReservations(create(withoutSearch(components, hidden)))
+    return discardLateReservations(renewReservations(create(withoutSearch(components, hidden)), components))
   }
 }
 

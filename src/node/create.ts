@@ -81,6 +81,7 @@ export async function createNodeOn(
     quic: config.transports.quic,
     limits: {
       windowBudgetBytes: config.limits.windowBudgetBytes,
+      failureTimeout: config.limits.failureTimeout,
       quicIdleTimeout: config.quic.idleTimeout,
       quicKeepAlive: config.quic.keepAlive
     }

@@ -77,6 +77,8 @@ export class ConnectionCheck<Connection> {
     this.#peers.set(id, peer)
     for (const [older, tracked] of peer.connections) {
       this.#observe(older, tracked)
+      // The peer's round trip was measured on its only connection.
+      if (peer.connections.size === 1) tracked.roundTrip ??= this.#options.roundTrip(id)
       if (direction === 'inbound') tracked.isSuperseded = true
     }
     peer.connections.set(connection, {

@@ -4,7 +4,9 @@ const CLOCK_RANGE = 2 ** 24
 /** The two clocks may drift apart at this rate. */
 const MAX_DRIFT = 0.000_2
 /** A peer with a backlog sends several pings in this time. */
-const VALID_MS = 1_000
+const VALID_MS = 2_000
+/** The mean covers two windows. The two directions' queues alternate, so following their peaks would grow both without end. */
+const SAMPLES = 16
 
 export function pingIdAt(now: number): number {
   return TAG * CLOCK_RANGE + (Math.floor(now) % CLOCK_RANGE)
@@ -18,6 +20,7 @@ export function pingIdAt(now: number): number {
 export class ReturnDelay {
   #offset: number | undefined
   #delay = 0
+  #mean = 0
   #sampledAt = 0
 
   pinged(id: number, now: number): void {
@@ -26,11 +29,12 @@ export class ReturnDelay {
     const change = offset - (this.#offset ?? offset)
     const unwrapped = change - CLOCK_RANGE * Math.round(change / CLOCK_RANGE)
     this.#delay = Math.max(0, this.#delay + unwrapped - MAX_DRIFT * (now - this.#sampledAt))
+    this.#mean += (this.#delay - this.#mean) / SAMPLES
     this.#offset = offset
     this.#sampledAt = now
   }
 
   at(now: number): number {
-    return now - this.#sampledAt < VALID_MS ? this.#delay : 0
+    return now - this.#sampledAt < VALID_MS ? this.#mean : 0
   }
 }

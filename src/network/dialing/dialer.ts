@@ -7,6 +7,7 @@ import type { ConnectionTransport, OpenOptions, WaitOptions } from '../../base/p
 import { unreachable, untilAborted } from '../errors.ts'
 import type { HostLimits } from '../limits.ts'
 import { unpoolPeerId } from '../patches/internals.ts'
+import { RelayRedial } from './relay-redial.ts'
 import { bestOf, transportOf } from './transports.ts'
 
 /** More than the largest membership view. */
@@ -20,10 +21,17 @@ export class Dialer {
   readonly #limits: HostLimits
   readonly #ids = new BoundedMap<string, PeerId>(MAX_CACHED_IDS)
   readonly #flights = new Map<string, Promise<Connection>>()
+  /** Ends the dial of a peer as soon as any connection with it opens, including one that the peer has dialled. */
+  readonly #awaited = new Map<string, (connection: Connection) => void>()
+  readonly #relays: RelayRedial
 
   constructor(libp2p: Libp2p, limits: HostLimits) {
     this.#libp2p = libp2p
     this.#limits = limits
+    this.#relays = new RelayRedial(libp2p)
+    libp2p.addEventListener('connection:open', ({ detail }) => {
+      if (detail.status === 'open') this.#awaited.get(detail.remotePeer.toString())?.(detail)
+    })
   }
 
   /** A cached `parsePeer`. Decoding a peer ID, and encoding it again as libp2p's maps do, takes 50 µs. */
@@ -93,7 +101,14 @@ export class Dialer {
    */
   async #toPeer(id: PeerId, signal: AbortSignal): Promise<Connection> {
     if (!(await this.#hasAddress(id))) await this.#lookUp(id, signal)
-    return this.connection(id) ?? this.#libp2p.dial(id, { signal })
+    const open = this.connection(id)
+    if (open !== undefined) return open
+    const peer = id.toString()
+    const { promise, resolve, reject } = Promise.withResolvers<Connection>()
+    this.#awaited.set(peer, resolve)
+    this.#libp2p.dial(id, { signal }).then(resolve, reject)
+    this.#relays.run(id, signal, () => this.#awaited.get(peer) === resolve).catch(() => {})
+    return promise.finally(() => this.#awaited.delete(peer))
   }
 
   /** Opens an additional connection over a specific transport. */

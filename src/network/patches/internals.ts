@@ -1,7 +1,7 @@
 /** Accessors for private members of libp2p's connections and peer IDs. */
 
 import type { Socket } from 'node:net'
-import type { Connection, PeerId } from '@libp2p/interface'
+import type { Connection, Libp2p, MessageStream, PeerId } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { unpooled } from '../../base/unpooled.ts'
 import type { NativeConnection } from '../quic/native.ts'
@@ -9,6 +9,27 @@ import type { NativeConnection } from '../quic/native.ts'
 /** Round-trip time in ms. Available only for QUIC, since Node.js does not expose TCP's. */
 export function roundTripOf(connection: Connection): number | undefined {
   return (connection as { muxer?: { roundTrip?: number } }).muxer?.roundTrip
+}
+
+/** Returns a counter of the bytes that arrive. It counts below Noise, where one message can take seconds to arrive. */
+export function countReceivedBytes(connection: Connection): () => number {
+  const { maConn, muxer } = connection as {
+    maConn?: MessageStream & { socket?: Socket }
+    muxer?: { bytesRead?: number }
+  }
+  const source = [maConn?.socket, muxer].find((layer) => layer?.bytesRead !== undefined)
+  if (source !== undefined) return () => source.bytesRead!
+  let bytes = 0
+  maConn?.addEventListener('message', ({ data }) => {
+    bytes += data.byteLength
+  })
+  return () => bytes
+}
+
+/** Dials one address now. libp2p's `dial` would join a dial of the same peer, and wait for its other addresses. */
+export async function dialUnqueued(libp2p: Libp2p, address: Multiaddr, signal: AbortSignal): Promise<Connection> {
+  const { components } = libp2p as unknown as { components: { transportManager: Pick<Libp2p, 'dial'> } }
+  return components.transportManager.dial(address, { signal })
 }
 
 /** Available only for TCP. */

@@ -6,6 +6,8 @@ import { QuicStream } from './stream.ts'
 
 /** Exposes QUIC's native streams through libp2p's stream muxer interface. */
 class QuicMuxer extends AbstractStreamMuxer<QuicStream> {
+  /** The bytes read from all streams. */
+  bytesRead = 0
   readonly #native: NativeConnection
   readonly #slabs: Slabs
 
@@ -36,7 +38,11 @@ class QuicMuxer extends AbstractStreamMuxer<QuicStream> {
   }
 
   #stream(native: NativeStream, direction: 'inbound' | 'outbound'): QuicStream {
-    return new QuicStream(native, this.#slabs, direction, this.log)
+    const stream = new QuicStream(native, this.#slabs, direction, this.log)
+    stream.onRead = (bytes) => {
+      this.bytesRead += bytes
+    }
+    return stream
   }
 }
 

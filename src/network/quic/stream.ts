@@ -17,6 +17,8 @@ const MAX_UNREAD_BYTES = 2 ** 18
  * end, and does not batch writes.
  */
 export class QuicStream extends AbstractStream {
+  /** Called with the length of each chunk that arrives. */
+  onRead: (bytes: number) => void = () => {}
   readonly #native: NativeStream
   readonly #slabs: Slabs
   /** Data collected for the next write, and its length. */
@@ -83,6 +85,7 @@ export class QuicStream extends AbstractStream {
       for (;;) {
         const chunk = await this.#native.read(length)
         if (chunk === null) break
+        this.onRead(chunk.length)
         if (chunk.length === length) length = Math.min(2 * length, MAX_READ_BYTES)
         else if (chunk.length < length / 4) length = Math.max(length / 2, MIN_READ_BYTES)
         this.onData(new Uint8ArrayList(chunk))

@@ -1,0 +1,3 @@
+/** Exports of the connection check. */
+
+export * from './constants.ts'
