@@ -69,6 +69,10 @@ export class OverlayBroadcast implements Broadcast {
     return [...new Set(this.#used.flatMap((medium) => medium.subscribers(channel)))]
   }
 
+  backlog(peer: string): number {
+    return (this.#gossipsub.backlog?.(peer) ?? 0) + (this.#plumtree.backlog?.(peer) ?? 0)
+  }
+
   expect(): void {
     for (const medium of this.#used) medium.expect?.()
   }

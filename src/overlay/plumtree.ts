@@ -17,7 +17,7 @@ import {
   PLUMTREE
 } from '../../protocols/plumtree/constants.ts'
 import type { Announcement } from '../../protocols/plumtree/messages.ts'
-import type { Broadcast, Clock } from '../base/ports.ts'
+import type { Broadcast, Clock, Host } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import type { Lane, Link, LinkHandler, Links } from '../links/types.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
@@ -26,7 +26,11 @@ import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from './core/plumtr
 export interface PlumtreeComponents {
   links: Links
   clock: Clock
+  host?: Pick<Host, 'roundTrip'>
 }
+
+/** A backlog counts as arriving for this long after it last advanced. That covers one Noise message on a slow link. */
+const STALL_MS = 2_500
 
 /**
  * Drives Plumtree over the links to overlay neighbours. Every node forwards all channels, and delivers those it has
@@ -43,15 +47,23 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   readonly #tree: Plumtree<Uint8Array>
   readonly #joined = new Set<string>()
   readonly #neighbours = new Set<string>()
+  /** The open links on which payloads were pushed. */
+  readonly #pushing = new Map<string, Link>()
   readonly #announced: PeerQuota
   readonly #asked: PeerQuota
   readonly #wakeup: Wakeup
   #stopped = false
 
-  constructor({ links, clock }: PlumtreeComponents) {
+  constructor({ links, clock, host }: PlumtreeComponents) {
     this.#links = links
     this.#clock = clock
-    this.#tree = new Plumtree()
+    this.#tree = new Plumtree(
+      {},
+      {
+        isArriving: (peer) => clock.monotonic() - links.movedAt(peer, PLUMTREE) < STALL_MS,
+        roundTrip: (peer) => host?.roundTrip?.(peer) ?? 0
+      }
+    )
     this.#announced = new PeerQuota(ANNOUNCED, clock.monotonic())
     this.#asked = new PeerQuota(ASKED, clock.monotonic())
     const wake = (): void => this.#handle({ kind: 'wake' })
@@ -70,6 +82,11 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   /** Every neighbour carries every channel. */
   subscribers(_channel: string): string[] {
     return [...this.#neighbours]
+  }
+
+  backlog(peer: string): number {
+    const progress = this.#pushing.get(peer)?.progress
+    return progress?.undelivered(progress.mark()) ?? 0
   }
 
   /** Rejects with `ERR_MESSAGE_TOO_LARGE`, with `ERR_LIMIT` for an overlong channel name, or with `ERR_STOPPED`. */
@@ -128,6 +145,10 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
     }
   }
 
+  closed(link: Link): void {
+    if (this.#pushing.get(link.peer) === link) this.#pushing.delete(link.peer)
+  }
+
   #handle(input: PlumtreeInput<Uint8Array>): void {
     if (this.#stopped) return
     const effects: PlumtreeEffect<Uint8Array>[] = []
@@ -159,7 +180,10 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   /** If the link's queue is full, announces the payload instead, so that the peer can request it later. */
   #push(peer: string, { id, hops, payload }: { id: string; hops: number; payload: Uint8Array }): void {
     try {
-      this.#link(peer, 'normal')?.send(FRAME.gossip, payload, true)
+      const link = this.#link(peer, 'normal')
+      if (link === undefined) return
+      this.#pushing.set(peer, link)
+      link.send(FRAME.gossip, payload, true)
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
       this.#announce([peer], [{ id, hops: hops - 1 }])

@@ -14,10 +14,14 @@ export interface Announcer {
   hops: number
 }
 
-interface Missing {
+export interface Missing {
   /** Monotonic ms when the next announcer is asked. */
   due: number
   readonly first: string
+  /** When the first request was due. */
+  readonly since: number
+  /** The announcer that was asked last. */
+  asked?: string
   /** Distinct announcers that have not been asked yet, in arrival order. */
   announcers: Announcer[]
 }
@@ -45,7 +49,7 @@ export class MissingPayloads {
     const count = this.#counts.get(peer) ?? 0
     if (count >= MAX_PER_PEER || this.#missing.size >= MAX_MISSING) return
     this.#counts.set(peer, count + 1)
-    this.#missing.set(id, { due, first: peer, announcers: [{ peer, hops }] })
+    this.#missing.set(id, { due, since: due, first: peer, announcers: [{ peer, hops }] })
   }
 
   /** Records a payload's arrival and returns its announcers. */
@@ -56,14 +60,26 @@ export class MissingPayloads {
     return missing.announcers
   }
 
-  /** Yields the requests that are due. Abandons a payload once all its announcers have been asked. */
-  *take(now: number, timeout: number): Generator<{ id: string; peer: string }> {
+  /**
+   * Yields the requests that are due, unless the payload `mayArrive` without one. Abandons a payload once all its
+   * announcers have been asked.
+   */
+  *take(
+    now: number,
+    timeout: (asked: string | undefined) => number,
+    mayArrive: (missing: Missing) => boolean
+  ): Generator<{ id: string; peer: string }> {
     for (const [id, missing] of this.#missing) {
       if (missing.due > now) continue
-      const next = missing.announcers.shift()
-      missing.due = now + timeout
-      if (next === undefined) this.#forget(id, missing)
-      else yield { id, peer: next.peer }
+      if (missing.announcers.length === 0) {
+        this.#forget(id, missing)
+        continue
+      }
+      if (!mayArrive(missing)) {
+        missing.asked = missing.announcers.shift()!.peer
+        yield { id, peer: missing.asked }
+      }
+      missing.due = now + timeout(missing.asked)
     }
   }
 

@@ -5,7 +5,7 @@ export interface PlumtreeOptions {
    * section 3.4). Default 500, or 10 hops of 50 ms.
    */
   missingTimeout: number
-  /** How long to wait for one announcer before asking the next. Default 250. */
+  /** How long to wait for one announcer before asking the next, in addition to its round trips. Default 250. */
   graftTimeout: number
   /** How long announcements are batched. Default 50. */
   announceInterval: number

@@ -3,7 +3,7 @@
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
 import { GenerationalCache } from '../../../base/core/collections/generational-cache.ts'
 import type { Machine, Sink } from '../../../base/core/machine.ts'
-import { MissingPayloads } from './missing.ts'
+import { type Missing, MissingPayloads } from './missing.ts'
 import { PLUMTREE_DEFAULTS, type PlumtreeOptions } from './options.ts'
 
 export type PlumtreeInput<P> =
@@ -28,6 +28,17 @@ export type PlumtreeEffect<P> =
   /** Emitted once for each payload from another node. */
   | { kind: 'deliver'; id: string; hops: number; payload: P }
 
+/** What the links report about the path from a neighbour. */
+export interface Paths {
+  /** Whether a backlog of payloads is arriving. */
+  isArriving(peer: string): boolean
+  /** In ms, or 0 if unknown. */
+  roundTrip(peer: string): number
+}
+
+const INSTANT_PATHS: Paths = { isArriving: () => false, roundTrip: () => 0 }
+/** The share of the retention for which a first request may wait. The announcer must still have the payload. */
+const MAX_POSTPONED_SHARE = 0.7
 /** Maximum recent announcements replayed to a new neighbour. */
 const MAX_RECENT = 256
 /** They are replayed only if the latest is younger than this, which allows for a dial. */
@@ -48,6 +59,7 @@ const RECENT_MS = 2_000
  */
 export class Plumtree<P extends { readonly length: number }> implements Machine<PlumtreeInput<P>, PlumtreeEffect<P>> {
   readonly #options: PlumtreeOptions
+  readonly #paths: Paths
   readonly #eager = new Set<string>()
   readonly #lazy = new Set<string>()
   readonly #missing = new MissingPayloads()
@@ -65,7 +77,8 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   #now = 0
   #sink: Sink<PlumtreeEffect<P>> = []
 
-  constructor(options: Partial<PlumtreeOptions> = {}) {
+  constructor(options: Partial<PlumtreeOptions> = {}, paths: Paths = INSTANT_PATHS) {
+    this.#paths = paths
     this.#options = { ...PLUMTREE_DEFAULTS, ...options }
     const { memory, keptIds, retention, keptBytes } = this.#options
     this.#seen = new GenerationalCache(memory, keptIds)
@@ -196,11 +209,21 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
 
   #wake(): void {
     if (this.#announceAt <= this.#now) this.#announce()
-    for (const { id, peer } of this.#missing.take(this.#now, this.#options.graftTimeout)) {
+    // The answer to a request may have to open its link first.
+    const timeout = (asked: string | undefined): number =>
+      this.#options.graftTimeout + (asked === undefined ? 0 : 3 * this.#paths.roundTrip(asked))
+    for (const { id, peer } of this.#missing.take(this.#now, timeout, (missing) => this.#mayArrive(missing))) {
       this.#graft(peer)
       this.#sink.push({ kind: 'graft', to: peer, id })
     }
     this.#due = Math.min(this.#announceAt, this.#missing.due)
+  }
+
+  /** Announcements overtake payloads on a slow link. Asking for each would fetch a copy from every neighbour. */
+  #mayArrive({ asked, since }: Missing): boolean {
+    if (asked !== undefined) return this.#paths.isArriving(asked)
+    if (this.#now - since >= MAX_POSTPONED_SHARE * this.#options.retention) return false
+    return [...this.#eager, ...this.#lazy].some((peer) => this.#paths.isArriving(peer))
   }
 
   #announce(): void {
