@@ -80,7 +80,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #stats: OperationStats
   readonly #queue: UrgencyQueue<Queued, CallerQueue<Queued>>
   /** The replies that are blocked because their callers are not reading, oldest first. */
-  readonly #unread = new Set<Waiting>()
+  readonly #unread = new Set<Waiting & { readonly value: unknown }>()
   /** The latest request that found a slot held by another node's unread reply. */
   #contender: WeakRef<ServedCall> | undefined
   #delays: QueueDelays | undefined

@@ -11,8 +11,8 @@ const MIN_WINDOW_BYTES = 2 ** 21
 
 /**
  * The receive window of a Yamux stream. It opens to its minimum once half of the initial window is used, so small
- * messages cause no replies. On a long path it then follows the bandwidth-delay product. It is what bounds the queue in
- * the network, behind which the connection's other streams wait.
+ * messages cause no replies. On a long path it then follows the bandwidth-delay product.
+ * On a slow path, the sender's `SendWindow` is the tighter bound.
  */
 export class ReceiveWindow {
   readonly #window: AdaptiveWindow

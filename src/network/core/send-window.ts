@@ -6,11 +6,15 @@ const INITIAL_BYTES = 32_768
 /** A ping follows each step. The smallest takes 128 ms at 256 kbit/s. */
 const STEPS_PER_WINDOW = 8
 const MIN_STEP_BYTES = 4_096
-const MAX_STEP_BYTES = 2 ** 20
 /** Added to the round trip, so that a nearby peer stays busy through scheduling delays. */
 const SLACK_MS = 20
 /** The window shrinks only after this many round trips at a lower rate. */
 const PERIOD_ROUNDS = 4
+/** The least distance between two drains, in round trips and in ms. Each leaves the link idle for up to two round trips. */
+const DRAIN_ROUNDS = 20
+const MIN_DRAIN_INTERVAL_MS = 2_000
+/** The window's own queue explains samples of up to this many round trips. */
+const EXPLAINED_ROUNDS = 2.4
 /** Measurements expire after this time, because the path may have changed. */
 const EXPIRY_MS = 10_000
 
@@ -20,13 +24,20 @@ interface Point {
   readonly at: number
 }
 
+interface Ping extends Point {
+  readonly id: number
+  /** The unconfirmed bytes when it was sent. */
+  readonly inFlight: number
+}
+
 /**
  * A send window of twice the bytes that the peer confirms in one round trip. TCP needs that much to double its own
  * window and to recover from a loss, and anything more only waits in the kernel. Node.js cannot set
  * `TCP_NOTSENT_LOWAT`, so the answers to pings serve as confirmations. All times are in ms.
  *
  * The round trip is the minimum seen, because later samples include the window's own queue. Other traffic can fill a
- * router's queue too, which shrinks the window. At its smallest size it has no queue to speak of, and measures afresh.
+ * router's queue too, and would starve a window that ignored it. So a window whose samples are late drains to measure
+ * afresh, like BBR's ProbeRTT.
  */
 export class SendWindow {
   /** Unlimited until the peer has answered a ping. */
@@ -35,13 +46,18 @@ export class SendWindow {
   step = Number.POSITIVE_INFINITY
   sent = 0
   confirmed = 0
-  readonly #pings: (Point & { readonly id: number })[] = []
+  readonly #pings: Ping[] = []
   #pinged = 0
   /** The confirmations of the last round trip, and the one before them. */
   readonly #history: Point[] = []
   #roundTrip = Number.POSITIVE_INFINITY
   #periodStart: Point = { position: 0, at: Number.NEGATIVE_INFINITY }
-  #periodRoundTrip = Number.POSITIVE_INFINITY
+  /** When the round trip was last measured without a queue, and the position at which the current drain began. */
+  #measuredAt = 0
+  #drainFrom: number | undefined
+  /** The lowest sample ever, and in this period. */
+  #lowest = Number.POSITIVE_INFINITY
+  #periodLowest = Number.POSITIVE_INFINITY
   /** The most bytes confirmed in one round trip, in this period and the previous one. */
   #peak = 0
   #formerPeak = INITIAL_BYTES / 2
@@ -60,7 +76,7 @@ export class SendWindow {
   pinged(id: number, now: number): void {
     this.expire(now)
     this.#pinged = this.sent
-    this.#pings.push({ id, position: this.sent, at: now })
+    this.#pings.push({ id, position: this.sent, at: now, inFlight: this.sent - this.confirmed })
   }
 
   /** Starts again from the initial size if nothing has been measured for a while. */
@@ -80,20 +96,44 @@ export class SendWindow {
     if (ping === undefined) return undefined
     if (this.#history.length === 0) this.#beginPeriod(now, INITIAL_BYTES / 2)
     const sample = now - ping.at
-    this.#wasFull ||= this.isFull
-    this.#roundTrip = Math.min(this.#roundTrip, sample)
-    this.#periodRoundTrip = Math.min(this.#periodRoundTrip, Math.max(this.#roundTrip, sample - returnDelay))
+    if (this.isFull && !this.#wasFull) {
+      this.#wasFull = true
+      this.#periodStart = { position: this.sent, at: now }
+    }
+    this.#measure(ping, now, returnDelay)
     // The window is twice this span, so it covers the return delay once.
     const span = this.#roundTrip + SLACK_MS + returnDelay / 2
-    this.#peak = Math.max(this.#peak, this.#confirm(ping, now, span))
+    const recent = this.#confirm(ping, now, span)
+    // Answers that have waited behind data arrive in bursts, so only the mean of a whole round trip shows the rate.
+    this.#peak = Math.max(this.#peak, returnDelay > SLACK_MS ? (ping.inFlight * span) / Math.max(span, sample) : recent)
     const elapsed = now - this.#periodStart.at
     const isMeasured = elapsed > PERIOD_ROUNDS * span && this.confirmed > this.#periodStart.position
-    if (this.#wasFull && isMeasured) {
-      if (this.size === MIN_BYTES) this.#roundTrip = this.#periodRoundTrip
+    if (this.#wasFull && isMeasured && this.#drainFrom === undefined) {
+      const isDue = now - this.#measuredAt > Math.max(MIN_DRAIN_INTERVAL_MS, DRAIN_ROUNDS * span)
+      if (isDue && this.#isInDoubt(span) && returnDelay <= SLACK_MS) this.#drainFrom = this.sent
       this.#beginPeriod(now, this.#peak)
     } else if (!this.#wasFull && elapsed > EXPIRY_MS) this.#beginPeriod(now, Math.max(this.#peak, INITIAL_BYTES / 2))
     this.#resize()
     return sample
+  }
+
+  /** The round trip may have risen if every sample is late, and may have fallen again if it is above its lowest. */
+  #isInDoubt(span: number): boolean {
+    return this.#periodLowest > EXPLAINED_ROUNDS * span || this.#roundTrip > this.#lowest + SLACK_MS
+  }
+
+  #measure({ position, at }: Ping, now: number, returnDelay: number): void {
+    const sample = now - at
+    if (sample < this.#roundTrip + SLACK_MS) this.#measuredAt = now
+    this.#lowest = Math.min(this.#lowest, sample)
+    this.#periodLowest = Math.min(this.#periodLowest, sample)
+    // The peer's queue reaches twice its mean, and is no part of the path.
+    const own = Math.max(this.#lowest, sample - 2 * returnDelay)
+    this.#roundTrip = Math.min(this.#roundTrip, own)
+    if (position <= (this.#drainFrom ?? position)) return
+    this.#roundTrip = own
+    this.#measuredAt = now
+    this.#drainFrom = undefined
   }
 
   /** Returns the bytes confirmed in the last `span`. It interpolates, because on a slow link one step takes longer. */
@@ -112,14 +152,15 @@ export class SendWindow {
 
   #beginPeriod(now: number, formerPeak: number): void {
     this.#periodStart = { position: this.sent, at: now }
-    this.#periodRoundTrip = Number.POSITIVE_INFINITY
     this.#formerPeak = formerPeak
     this.#peak = 0
+    this.#periodLowest = Number.POSITIVE_INFINITY
     this.#wasFull = false
   }
 
   #resize(): void {
     this.size = Math.max(MIN_BYTES, Math.ceil(2 * Math.max(this.#peak, this.#formerPeak)))
-    this.step = Math.min(MAX_STEP_BYTES, Math.max(MIN_STEP_BYTES, Math.floor(this.size / STEPS_PER_WINDOW)))
+    this.step = Math.max(MIN_STEP_BYTES, Math.floor(this.size / STEPS_PER_WINDOW))
+    if (this.#drainFrom !== undefined) this.size = this.step = MIN_STEP_BYTES
   }
 }
