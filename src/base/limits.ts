@@ -88,7 +88,7 @@ export interface Limits {
   streamsPerPeer: number
   /** Time allowed to open a stream and negotiate its protocol and options. Default 10,000 ms, as in libp2p. */
   handshakeTimeout: number
-  /** Time allowed for the rest of a partly received frame to arrive. Default 30,000 ms. */
+  /** How long a partly received frame may make no progress, which means under 500 bytes per second. Default 30,000 ms. */
   readTimeout: number
   /** A link is closed after this long without a frame. Default 300,000 ms. */
   idleTimeout: number
@@ -110,7 +110,7 @@ export interface Limits {
   subscriptions: number
   /** A publication for up to this many peers is sent to each directly. For more, it is broadcast. Default 32. */
   directFanout: number
-  /** The default `timeout` of a request, to which a handler's `maxDuration` is added. Default 5,000 ms. */
+  /** The default `timeout` of a request, to which a handler's `maxDuration` is added. Transfers do not count. Default 5,000 ms. */
   requestTimeout: number
   /** How long a sender waits without hearing from the receiver before it retries a message, in ms. Default 5,000. */
   deliveryTimeout: number
@@ -121,7 +121,7 @@ export interface Limits {
   deliveryLease: boolean
   /** How many workers may die while they handle one message before it becomes a dead letter. Default 3. */
   maxCrashes: number
-  /** How long an at-most-once send may wait for capacity on its link. Default 1,000 ms. */
+  /** How long an at-most-once send may wait for capacity on a link that makes no progress. Default 1,000 ms. */
   atMostOnceTimeout: number
   /** Time allowed to look up an agent name when the membership view is partial. Default 2,000 ms. */
   resolveTimeout: number
