@@ -39,9 +39,9 @@ export function handled(): string[] {
   return digests
 }
 
-/** The events in which this node gave up on a peer or an agent. */
-export function alarms(): string[] {
-  return reported
+/** The events in which this node gave up on a peer or an agent, since the last call. */
+export function takeAlarms(): string[] {
+  return reported.splice(0)
 }
 
 export function connectionsOpened(): number {

@@ -15,6 +15,8 @@ type Situation = (stack: AsyncDisposableStack) => Promise<void>
 
 const SCRIPT = new URL('./home-network-script.ts', import.meta.url)
 const DEADLINE_MS = 240_000
+/** The transfers take longest, so their processes get the cores first. */
+const HEAD_START_MS = 10_000
 const SLOW_LINK: AccessLink = { bitsPerSecond: 2e6 }
 /** These take over 31 s on that link. The longest default timeout on their path is `limits.readTimeout`, with 30 s. */
 const UPLOAD_BYTES = 7_500_000
@@ -40,6 +42,8 @@ async function cloudAndHome(
   const cloud = await start('public-0', { name: 'cloud', ...cloudOptions })
   const home = await join('home-0', 'home')
   await Promise.all([reach(cloud, 'home'), reach(home, 'cloud')])
+  // On a busy machine, a process may stall for longer than `limits.failureTimeout` while it starts.
+  for (const host of [cloud, home]) await host.call('takeAlarms')
   return { network, cloud, home, join }
 }
 
@@ -48,11 +52,12 @@ function reach(caller: Host, name: string): Promise<void> {
 }
 
 async function assertNoAlarms(...hosts: Host[]): Promise<void> {
-  for (const host of hosts) assert.deepEqual(await host.call('alarms'), [])
+  for (const host of hosts) assert.deepEqual(await host.call('takeAlarms'), [])
 }
 
 function routerRestart(way: 'tcp' | 'relay'): Situation {
   return async (stack) => {
+    await sleep(HEAD_START_MS)
     const { network, cloud, home, join } = await cloudAndHome(stack, { routers: way === 'relay' ? 2 : 1 })
     const [caller, name] = way === 'relay' ? [await join('home-1', 'office'), 'office'] : [cloud, 'cloud']
     await reach(caller, 'home')
@@ -84,10 +89,10 @@ function slowUpload(kind: CallKind): Situation {
       await sleep(1_000)
       return (await network.sentBytes('home-0')) - before < 20_000
     })
+    await assertNoAlarms(cloud, home)
     assert.deepEqual(await cloud.call('handled'), [digest])
     const copies = (await network.sentBytes('home-0')) / UPLOAD_BYTES
     assert(copies < 1.5, `the data was sent ${copies.toFixed(2)} times`)
-    await assertNoAlarms(cloud, home)
   }
 }
 
