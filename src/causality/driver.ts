@@ -6,6 +6,7 @@ import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../..
 import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
 import { BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
@@ -46,6 +47,8 @@ export interface CausalTopics {
   retained(peer: string): boolean
   /** The first retained sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number
+  /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
+  broadcastingSince(): number
   /** Called when sending can resume after `full` returned true. */
   resume(): void
 }
@@ -54,6 +57,7 @@ const NO_TOPICS: CausalTopics = {
   wants: () => false,
   retained: () => false,
   unreceived: () => Number.POSITIVE_INFINITY,
+  broadcastingSince: () => Number.POSITIVE_INFINITY,
   resume: () => {}
 }
 
@@ -96,7 +100,9 @@ export class CausalDriver implements LinkHandler {
         wants: (kind, topic) => this.#topics.wants(kind, topic),
         alive: (peer) => !this.#gone.has(peer),
         retained: (peer) => this.#topics.retained(peer),
-        unreceived: (peer) => this.#topics.unreceived(peer)
+        unreceived: (peer) => this.#topics.unreceived(peer),
+        movedAt: (peer, way) => links.movedAt(peer, way === DeliveryPath.link ? undefined : PUBLISH_SUBSCRIBE),
+        broadcastingSince: () => this.#topics.broadcastingSince()
       },
       limits
     )

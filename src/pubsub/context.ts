@@ -8,6 +8,7 @@ import { DEFAULT_LIMITS } from './common/limits.ts'
 import { PublisherLinks } from './common/publisher-links.ts'
 import { emptyStats } from './common/stats.ts'
 import { SteadyClock } from './common/steady-clock.ts'
+import { Transit } from './common/transit.ts'
 import type { PubSubComponents } from './common/types.ts'
 import { Deadlocks, type DeadlocksComponents } from './deadlocks.ts'
 import { GapNotifier } from './interest/gap-notifier.ts'
@@ -40,7 +41,8 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const incidents = new IncidentReporter(components, stats, coalescer)
   const steady = new SteadyClock(clock)
   const view = new InterestView(membership, steady, limits.patternsPerPeer, admission)
-  const routes = new TopicRoutes({ ...ports, view, clock, limits, order })
+  const transit: Transit = new Transit({ ...components, outboundLink: (peer) => outbound.linkTo(peer) })
+  const routes = new TopicRoutes({ ...ports, transit, view, clock, limits, order })
   const rendezvous = new Rendezvous({
     ...components,
     ...ports.rendezvous,
@@ -55,7 +57,19 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const pressure: Backpressure = new Backpressure(clock, limits.stall, emit, () => publisher.pump())
   const returnCredit = (peer: string): void => pressure.returnCredit(peer)
   const deadlocks = new Deadlocks({ ...ports.deadlocks, self, clock, outbound, returnCredit })
-  const publisher = new Publisher({ self, clock, codec, order, limits, stats, view, routes, rendezvous, deadlocks })
+  const publisher = new Publisher({
+    self,
+    clock,
+    codec,
+    order,
+    limits,
+    stats,
+    view,
+    routes,
+    rendezvous,
+    deadlocks,
+    transit
+  })
   const notifier = new GapNotifier(membership, outbound)
   return {
     ...components,
@@ -63,10 +77,11 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     announcer: new InterestAnnouncer(membership, clock, stopped),
     rendezvous,
     outbound,
+    transit,
     steady,
-    peerClocks: new PeerClocks({ self, clock, steady, view, outbound }),
+    peerClocks: new PeerClocks({ self, clock, steady, view, outbound, transit }),
     sendMissed: (peer, notice) => notifier.sendMissed(peer, notice),
-    acknowledgements: new Acknowledgements(clock),
+    acknowledgements: new Acknowledgements(transit),
     compactFrames: new CompactFrames(),
     arrivals: new PublicationDispatcher(order, stats, admission, (peer) => incidents.overtaken(peer)),
     local: new LocalSubscriptions(limits.topics),

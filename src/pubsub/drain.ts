@@ -90,9 +90,9 @@ export class Drain {
     await this.#sync(outbound.peers)
   }
 
-  /** Waits until nothing is left to send, or until the remainder has not shrunk for `limits.stall` ms. */
+  /** Waits until nothing is left to send, or until the remainder has neither shrunk nor travelled for `limits.stall` ms. */
   async #awaitSent(): Promise<void> {
-    const { clock, limits, publisher, ways, rendezvous, stopped } = this.#c
+    const { clock, limits, publisher, ways, rendezvous, stopped, transit, outbound } = this.#c
     let least = Number.POSITIVE_INFINITY
     let deadline = 0
     while (!stopped.aborted && !this.#stalled) {
@@ -100,7 +100,7 @@ export class Drain {
       const left = ways.reduce((sum, way) => sum + (way.drain?.() ?? 0), publisher.waiting + rendezvous.unanswered)
       if (left === 0) return
       if (left < least) [least, deadline] = [left, clock.monotonic() + limits.stall]
-      this.#stalled = clock.monotonic() >= deadline
+      this.#stalled = clock.monotonic() >= deadline && transit.timeLeftToSend(outbound.peers, limits.stall) === 0
       await this.#pause()
     }
   }

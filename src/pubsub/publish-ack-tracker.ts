@@ -2,15 +2,18 @@
 
 import type { Message } from '../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { RAFT } from '../../protocols/raft/constants.ts'
 import type { IntrusiveSetMember } from '../base/core/collections/intrusive-set.ts'
 import { IntrusiveSet } from '../base/core/collections/intrusive-set.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { PublishResult } from '../messaging/types.ts'
 import { isOrdered } from './common/options.ts'
 import type { Publication } from './common/publication.ts'
+import { afterTimeLeft } from './common/transit.ts'
 import type { PublishOptions } from './common/types.ts'
 import type { LogServer } from './log/log-server.ts'
 import type { QueueDispatcher } from './queue/queue-dispatcher.ts'
+import type { ReliablePublisher } from './reliable/reliable-publisher.ts'
 import type { ReplicatedWay } from './replicated/replicated-way.ts'
 import type { OrderedPublisher } from './replicated/total-order/ordered-publisher.ts'
 import type { WayContext } from './way.ts'
@@ -21,8 +24,10 @@ export interface PublishAckTrackerComponents extends WayContext {
   logServer: LogServer
   replicated: Pick<ReplicatedWay, 'topics'>
   queues: Pick<QueueDispatcher, 'subscribers'>
+  streams: Pick<ReliablePublisher, 'isSending'>
 }
 
+/** Counts from the last progress of the publication, or of those that it waits behind. */
 const DEFAULT_TIMEOUT_MS = 5_000
 
 export class PublishAckTracker {
@@ -48,11 +53,14 @@ export class PublishAckTracker {
     const wanted = target === 'known' ? 0 : target
     const reach = new PendingPublish(message.id, topic, wanted, clock, limits.grace)
     const expire = (): void => {
-      const cause = this.#c.rendezvous.awaitsJoin ? ' The node has not joined the mesh yet.' : ''
+      const cause = this.#c.rendezvous.awaitsJoin
+        ? ' The node has not joined the mesh yet.'
+        : (reach.transfer?.describe?.() ?? '')
       const missed = reach.wanted > 0 ? `did not reach ${reach.wanted} subscriptions` : 'was not dispatched'
       reach.fail(reach.late, `The publication to "${topic}" ${missed} within ${timeout} ms.${cause}`)
     }
-    const timer = clock.after(timeout, expire)
+    const timeLeft = (): number => (options.timeout === undefined ? (reach.transfer?.timeLeft() ?? 0) : 0)
+    const timer = afterTimeLeft(clock, timeout, timeLeft, expire)
     this.#open.add(reach)
     const abort = () => reach.fail('ERR_ABORTED', 'The publication was aborted.', signal?.reason)
     if (signal?.aborted) abort()
@@ -105,15 +113,24 @@ export class PublishAckTracker {
     options: PublishOptions,
     ms: number
   ): Promise<void> {
-    const { acknowledgements, view, self, ordered } = this.#c
+    const { acknowledgements, view, self, ordered, links, host, clock } = this.#c
     const { topic } = publication
     const interested = [...view.table.match(topic), ...view.reliableOf(topic)].map(({ peer }) => peer)
     const peers = new Set([self, ...interested])
     let left = peers.size
     const token = acknowledgements.ask(peers, (peer, many) => reach.onAcknowledged(peer, many, --left))
+    const timeLeft = (): number => {
+      const moved =
+        reach.result.sequence === undefined
+          ? host.connected().map((peer) => links.movedAt(peer))
+          : acknowledgements.pending(token).map((peer) => links.movedAt(peer, RAFT))
+      return Math.max(...moved) + ms - clock.monotonic()
+    }
+    // Until the commit, the proposal's own timeout keeps unrelated traffic from prolonging the wait.
+    reach.transfer = { timeLeft }
     try {
       reach.late = 'ERR_NO_QUORUM'
-      const committed = ordered!.publish(message, publication, token, { ...options, timeout: ms })
+      const committed = ordered!.publish(message, publication, token, options)
       // An acknowledgement can overtake the leader's reply. The message is then committed, and its number will follow.
       await Promise.race([committed, reach.settled.promise])
       reach.result.sequence = await committed
@@ -133,7 +150,7 @@ export class PublishAckTracker {
     wantsKnown: boolean
   ): Promise<void> {
     const { topic } = publication
-    const { acknowledgements, publisher, view, self, logServer } = this.#c
+    const { acknowledgements, publisher, view, self, logServer, transit, streams } = this.#c
     let left = 0
     const onAcknowledged = (peer: string, subscribers: number) => reach.onAcknowledged(peer, subscribers, --left)
     const assign = (): void => {
@@ -146,14 +163,25 @@ export class PublishAckTracker {
     }
     const tokens = { once: 0, reliable: 0, assign }
     let unwatch: (() => void) | undefined
+    reach.transfer = {
+      timeLeft: () => publisher.timeLeftFor(publication, ms),
+      describe: () => transit.describe(publisher.awaited(publication))
+    }
     try {
-      const dispatched = await Promise.race([
-        publisher.submit(publication, tokens, { ...options, timeout: ms }),
-        reach.settled.promise
-      ])
+      const dispatched = await Promise.race([publisher.submit(publication, tokens, options, ms), reach.settled.promise])
       if (!('local' in dispatched)) return
       const readers = logServer.wanting(topic)
       left += readers.length
+      const timeLeft = transit.wait(ms)
+      const asked = (): string[] => [tokens.once, tokens.reliable].flatMap((token) => acknowledgements.pending(token))
+      const unsent = (): string[] => [
+        ...asked().filter((peer) => streams.isSending(peer, tokens.reliable)),
+        ...logServer.sending(readers, dispatched.sequence)
+      ]
+      reach.transfer = {
+        timeLeft: () => Math.max(timeLeft(asked()), transit.timeLeftToSend(unsent(), ms)),
+        describe: () => transit.describe([...asked(), ...unsent()], publication.size)
+      }
       reach.sent(self, dispatched.local + dispatched.groups, dispatched.path, left)
       unwatch = logServer.watch(readers, dispatched.sequence, (peer) => onAcknowledged(peer, 1))
       await reach.settled.promise
@@ -176,6 +204,8 @@ class PendingPublish implements IntrusiveSetMember {
   late: 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' = 'ERR_TIMEOUT'
   /** The number of subscriptions to reach. */
   wanted: number
+  /** The transfer that the publication currently waits for. */
+  transfer: { timeLeft(): number; describe?(): string } | undefined
   readonly #clock: Clock
   readonly #grace: number
   #left = 0

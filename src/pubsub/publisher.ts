@@ -10,6 +10,7 @@ import type { PublishResult } from '../messaging/types.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import { Publication, type Tokens } from './common/publication.ts'
 import type { PubSubStats } from './common/stats.ts'
+import { afterTimeLeft, type Transit } from './common/transit.ts'
 import type { MessageCodec, PublishOptions } from './common/types.ts'
 import { explainRoute, type ReaderLists, type RouteExplanation } from './core/explain.ts'
 import { weightOf } from './core/waits.ts'
@@ -29,6 +30,7 @@ export interface PublisherComponents {
   readonly stats: PubSubStats
   readonly view: Pick<InterestView, 'partial'>
   readonly routes: TopicRoutes
+  readonly transit: Transit
   readonly deadlocks: Deadlocks
   readonly rendezvous: Pick<Rendezvous, 'holds' | 'awaitsJoin'>
 }
@@ -130,11 +132,27 @@ export class Publisher {
   submit(
     publication: Publication,
     tokens: Tokens | undefined,
-    options: PublishOptions
+    options: PublishOptions,
+    defaultTimeout?: number
   ): Publication | Promise<Publication> {
     publication.tokens = tokens
     const route = this.#routeOf(publication)
-    return this.#tryDispatch(route, publication) ? publication : this.#wait(route, publication, options)
+    return this.#tryDispatch(route, publication) ? publication : this.#wait(route, publication, options, defaultTimeout)
+  }
+
+  /** The peers whose links have to deliver earlier publications before this one can be dispatched. */
+  awaited(publication: Publication): string[] {
+    const { legs, held } = this.#routeOf(publication)
+    const needsConfirmations = held || this.#c.order?.full === true
+    return legs.flatMap(({ sender, targets }) => {
+      if (needsConfirmations) return sender.confirming?.(targets) ?? []
+      return sender.canTake(targets, publication) ? [] : (sender.awaited?.(targets, publication) ?? [])
+    })
+  }
+
+  /** Returns how long a blocked publication may go on waiting under a default `timeout`. */
+  timeLeftFor(publication: Publication, timeout: number): number {
+    return this.#c.transit.timeLeftToSend(this.awaited(publication), timeout)
   }
 
   #tryDispatch(route: TopicRoute, publication: Publication): boolean {
@@ -168,8 +186,13 @@ export class Publisher {
   }
 
   /** Throws `ERR_BACKPRESSURE` or `ERR_QUEUE_FULL`. */
-  #wait(route: TopicRoute, publication: Publication, options: PublishOptions): Promise<Publication> {
-    const { clock, limits, deadlocks } = this.#c
+  #wait(
+    route: TopicRoute,
+    publication: Publication,
+    options: PublishOptions,
+    defaultTimeout?: number
+  ): Promise<Publication> {
+    const { clock, limits, deadlocks, transit } = this.#c
     const { topic, size } = publication
     if (options.timeout === 0) {
       throw new MeshError(
@@ -177,7 +200,7 @@ export class Publisher {
         `The publication to "${topic}" would have to wait ${this.#obstacle}. Retry later or pass a timeout above 0.`
       )
     }
-    const { timeout = blockTimeoutOf(route, publication), signal } = options
+    const { timeout = defaultTimeout ?? blockTimeoutOf(route, publication), signal } = options
     publication.keep()
     const { promise, resolve, reject } = Promise.withResolvers<Publication>()
     const buffer = (this.#buffer ??= new PublishBuffer(limits.waitingBytes))
@@ -214,10 +237,11 @@ export class Publisher {
       cancel(
         new MeshError(
           'ERR_TIMEOUT',
-          `The publication to "${topic}" timed out after waiting ${timeout} ms ${this.#obstacle}.`
+          `The publication to "${topic}" timed out after waiting ${timeout} ms ${this.#obstacle}.${transit.describe(this.awaited(publication))}`
         )
       )
-    const timer = timeout === undefined ? undefined : clock.after(timeout, expire)
+    const timeLeft = (): number => (options.timeout === undefined ? this.timeLeftFor(publication, timeout!) : 0)
+    const timer = timeout === undefined ? undefined : afterTimeLeft(clock, timeout, timeLeft, expire)
     const abort = () => cancel(new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: signal?.reason }))
     signal?.addEventListener('abort', abort, { once: true })
     deadlocks.block(waiter, waiting)

@@ -105,7 +105,12 @@ export class PubSub {
 
     const { ordered } = replicated
     const parts = { ...context, logs: log, queues: queue.dispatcher, ordered: ordered?.publisher }
-    this.#ackTracker = new PublishAckTracker({ ...parts, replicated, logServer: log.server })
+    this.#ackTracker = new PublishAckTracker({
+      ...parts,
+      replicated,
+      logServer: log.server,
+      streams: reliable.publisher
+    })
     this.#drain = new Drain({
       ...parts,
       ways,
@@ -143,6 +148,7 @@ export class PubSub {
       wants: (kind, topic) => (kind === DestinationKind.reliable ? reliableLocal : local).matching(topic).length > 0,
       retained: (peer) => this.#reliable.publisher.retains(peer),
       unreceived: (peer) => this.#reliable.publisher.unreceived(peer),
+      broadcastingSince: () => this.#broadcast.publisher.travellingSince(),
       resume: () => publisher.pump()
     })
     links.register(

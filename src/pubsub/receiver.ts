@@ -12,6 +12,7 @@ export interface PubSubReceiverComponents
   extends Pick<WayContext, 'clock' | 'order' | 'pressure' | 'outbound' | 'compactFrames' | 'acknowledgements'> {
   readonly deadlocks: WayContext['deadlocks']
   readonly peerClocks: WayContext['peerClocks']
+  readonly transit: WayContext['transit']
   readonly ways: readonly Way[]
   prefetchKeys(publisher: string): Promise<unknown> | undefined
   /** Answers the sync once the publisher's packets on the broadcast channel are delivered up to `number`. */
@@ -63,7 +64,12 @@ export class PubSubReceiver implements LinkHandler {
     if (this.counted.has(kind)) this.#c.pressure.credit(link, body.length + this.#c.compactFrames.takeExpansion(link))
   }
 
+  opened(link: Link): void {
+    this.#c.transit.opened(link)
+  }
+
   closed(link: Link): void {
+    this.#c.transit.closed(link)
     if (link.direction === 'outbound') {
       this.#c.order?.severed(link.peer)
       this.#c.outbound.forget(link.peer)

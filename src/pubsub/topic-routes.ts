@@ -7,6 +7,7 @@ import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { PubSubLimits } from './common/limits.ts'
 import type { Publication, WayName } from './common/publication.ts'
+import type { Transit } from './common/transit.ts'
 import { TopicCache } from './core/cache.ts'
 import type { ReaderLists } from './core/explain.ts'
 import { chooseRoute, type Route, type Targets } from './core/route.ts'
@@ -31,6 +32,8 @@ export interface WaySender<Targets = unknown> {
   canTake(targets: Targets, publication: Publication): boolean
   /** The full consumers for which `canTake` is false. */
   obstacles?(targets: Targets, publication: Publication): Obstacle[]
+  /** The peers whose links have to deliver earlier publications before `canTake` becomes true. */
+  awaited?(targets: Targets, publication: Publication): readonly string[]
   /** Takes the publication and records in it whom it reached. */
   add(targets: Targets, publication: Publication): void
   /** Sends the batches that `add` has built. Called at the end of the event-loop iteration. */
@@ -89,13 +92,14 @@ export interface TopicRoutesComponents {
   readonly clock: Clock
   readonly limits: PubSubLimits
   readonly order: CausalDriver | undefined
+  readonly transit: Pick<Transit, 'undelivered'>
   /** In dispatch order. */
   senders(): readonly WaySender[]
   /** Called when an active topic changes between links and broadcast, before the new route is used. */
   switched(topic: string, before: Route, after: Route): void
 }
 
-/** A topic idle for this long has nothing in flight, so changing its path needs no fence. */
+/** A topic idle for this long needs no fence to change its path, unless a slow link is still delivering it. */
 const IDLE_MS = 2_000
 
 export class TopicRoutes {
@@ -156,7 +160,7 @@ export class TopicRoutes {
   }
 
   #compute(topic: string, generation: number): void {
-    const { view, clock, switched } = this.#c
+    const { view, clock, switched, transit } = this.#c
     const before = this.#cache.stale(topic)
     const viewGeneration = view.generation
     const atMostOnce = before?.viewGeneration === viewGeneration ? before.atMostOnce : this.#choose(topic)
@@ -164,7 +168,9 @@ export class TopicRoutes {
     const used = before?.used ?? Number.NEGATIVE_INFINITY
     this.#cache.set(topic, generation, { atMostOnce, viewGeneration, route, restricted: undefined, used })
     if (before === undefined || before.atMostOnce.broadcast === atMostOnce.broadcast) return
-    if (clock.monotonic() - used < IDLE_MS) switched(topic, before.atMostOnce, atMostOnce)
+    const peers = Number.isFinite(used) ? before.atMostOnce.interested.map(({ peer }) => peer) : []
+    if (clock.monotonic() - used < IDLE_MS || transit.undelivered(peers) > 0)
+      switched(topic, before.atMostOnce, atMostOnce)
   }
 
   #choose(topic: string): Route {

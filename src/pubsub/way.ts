@@ -14,6 +14,7 @@ import type { PubSubLimits } from './common/limits.ts'
 import type { PublisherLinks } from './common/publisher-links.ts'
 import type { PubSubStats } from './common/stats.ts'
 import type { SteadyClock } from './common/steady-clock.ts'
+import type { Transit } from './common/transit.ts'
 import type { Memory, PubSubComponents } from './common/types.ts'
 import type { Consumer, RemoteObstacle } from './core/waits.ts'
 import type { Deadlocks } from './deadlocks.ts'
@@ -86,6 +87,7 @@ export interface WayContext extends Omit<PubSubComponents, 'limits'> {
   readonly announcer: InterestAnnouncer
   readonly rendezvous: Rendezvous
   readonly outbound: PublisherLinks
+  readonly transit: Transit
   /** Sends a peer a notice of missed publications. Returns false if the peer cannot read it. */
   sendMissed(peer: string, notice: Missed): boolean
   readonly acknowledgements: Acknowledgements

@@ -51,9 +51,19 @@ export class CausalSender {
   #last = 0
   readonly #broadcastLog = new BroadcastLog()
   readonly #awaits: (publication: Dependency) => boolean
+  readonly #broadcastingSince: () => number
 
-  /** `awaits` reports whether the other copy of a dual-path publication is still expected here. */
-  constructor(self: string, epoch: number, awaits: (publication: Dependency) => boolean = () => false) {
+  /**
+   * `awaits` reports whether the other copy of a dual-path publication is still expected here. `broadcastingSince` is the
+   * time of the oldest broadcast that is known to be travelling, which keeps it and later ones from expiring.
+   */
+  constructor(
+    self: string,
+    epoch: number,
+    awaits: (publication: Dependency) => boolean = () => false,
+    broadcastingSince: () => number = () => Number.POSITIVE_INFINITY
+  ) {
+    this.#broadcastingSince = broadcastingSince
     this.self = self
     this.epoch = epoch
     this.#awaits = awaits
@@ -239,7 +249,7 @@ export class CausalSender {
 
   /** The sequence number up to which no broadcast is still in flight. */
   expired(now: number): number {
-    return this.#broadcastLog.expired(now)
+    return this.#broadcastLog.expired(Math.min(now, this.#broadcastingSince()))
   }
 
   /** Drops all state for a departed host. */

@@ -37,6 +37,8 @@ const EXCLUSION_MS = 60_000
 const UNSUPPORTED_MS = 10_000
 
 type Effects = Sink<CausalEffect<never>>
+/** Whether a transfer with the peer prolongs a wait that began at `since`. */
+type IsTransferring = (peer: string, since: number, now: number) => boolean
 
 /**
  * A dependency can be dropped once it is known to be delivered, or is implied by a later message to the same
@@ -49,6 +51,7 @@ export class ConfirmationTracker {
   /** Peers that await confirmation of our publications up to a sequence number. */
   #listeners: { peer: string; number: number }[] = []
   readonly #timeout: number
+  readonly #isTransferring: IsTransferring
   /** When the history became full, or undefined if it is not full. */
   #fullSince: number | undefined
 
@@ -56,7 +59,13 @@ export class ConfirmationTracker {
    * @param timeout How long a full history may block sending, in ms.
    * @param retained Whether publications are still retained for the peer's at-least-once subscriptions.
    */
-  constructor(sending: CausalSender, timeout: number, retained: (peer: string) => boolean) {
+  constructor(
+    sending: CausalSender,
+    timeout: number,
+    retained: (peer: string) => boolean,
+    isTransferring: IsTransferring
+  ) {
+    this.#isTransferring = isTransferring
     this.#sending = sending
     this.#timeout = timeout
     this.#retained = retained
@@ -111,6 +120,9 @@ export class ConfirmationTracker {
       if (now - entry.addedAt < this.#timeout) continue
       const { target, producer, number } = entry
       const own = entry === target.own
+      const receivers = entry.kind === DestinationKind.host ? [target] : [...entry.linked, ...entry.reliable]
+      const peers = own ? receivers.map(({ name }) => name) : [producer]
+      if (peers.some((peer) => this.#isTransferring(peer, entry.addedAt, now))) continue
       if (own) target.excludedUntil = now + EXCLUSION_MS
       history.drop(entry, own)
       sink.push({ kind: 'gap', producer, number, reason: 'full' })

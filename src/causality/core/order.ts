@@ -2,6 +2,7 @@
 
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, Fill, IncomingStamp, Missing, Statement } from '../../../protocols/causality/messages.ts'
+import { creditedUntil } from '../../base/core/flow/least-rate.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
 import { CausalBuffer } from './causal-buffer.ts'
@@ -24,6 +25,10 @@ export interface CausalHost {
   retained(peer: string): boolean
   /** The first retained sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number
+  /** When a transfer with the peer last advanced on the links that a delivery path uses. */
+  movedAt?(peer: string, way: DeliveryPath): number
+  /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
+  broadcastingSince?(): number
 }
 
 /** A publication's origin. `kind` gives all its delivery paths, and `way` the path of this copy. */
@@ -83,8 +88,18 @@ export class CausalOrder<T> {
   constructor(host: CausalHost, limits: CausalLimits = DEFAULT_CAUSAL_LIMITS) {
     this.#host = host
     this.#limits = limits
-    this.sending = new CausalSender(host.self, host.epoch, (publication) => this.arrivals.awaits(publication))
-    this.#confirmations = new ConfirmationTracker(this.sending, limits.gapTimeout, (peer) => host.retained(peer))
+    this.sending = new CausalSender(
+      host.self,
+      host.epoch,
+      (publication) => this.arrivals.awaits(publication),
+      host.broadcastingSince
+    )
+    this.#confirmations = new ConfirmationTracker(
+      this.sending,
+      limits.gapTimeout,
+      (peer) => host.retained(peer),
+      (peer, since, now) => this.#isTransferring(peer, DeliveryPath.link, since, now)
+    )
     this.arrivals = new CausalBuffer<T>(
       {
         self: host.self,
@@ -263,8 +278,11 @@ export class CausalOrder<T> {
     for (const source of [...this.arrivals.stalled]) {
       if (source.waiting.size === 0) continue
       const stalled = now - source.stalled
-      const promisedAt = now - source.promisedAt < gapTimeout
-      const isOverdue = stalled >= gapTimeout * (promisedAt ? COMING_TIMEOUT_FACTOR : 1)
+      const isPromised = now - source.promisedAt < gapTimeout
+      const isOverdue = isPromised
+        ? stalled >= gapTimeout * COMING_TIMEOUT_FACTOR &&
+          !this.#isTransferring(source.peer, source.way, source.stalled, now)
+        : stalled >= gapTimeout
       // A message that has arrived is never skipped. The gap that holds it back has its own timeout.
       if (isOverdue && this.arrivals.causeOf(source) === source) this.#force(source, 'timeout', now, sink)
       else if (
@@ -278,6 +296,13 @@ export class CausalOrder<T> {
         sink.push({ kind: 'missing', peer, missing: { epoch, way, passed, number: waiting.next } })
       }
     }
+  }
+
+  /** The transfer may be unrelated, so it prolongs a wait only for as long as a full buffer takes at the least rate. */
+  #isTransferring(peer: string, way: DeliveryPath, since: number, now: number): boolean {
+    const { gapTimeout, waitingBytes } = this.#limits
+    const movedAt = this.#host.movedAt?.(peer, way) ?? Number.NEGATIVE_INFINITY
+    return now - creditedUntil(since, waitingBytes, movedAt) < gapTimeout
   }
 
   #gone(peer: string, now: number, sink: Sink<CausalEffect<T>>): void {

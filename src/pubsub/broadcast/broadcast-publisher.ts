@@ -21,6 +21,8 @@ import {
 } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Ask, Repair } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Timer } from '../../base/ports.ts'
+import type { Transfer } from '../../links/progress.ts'
+import type { Link } from '../../links/types.ts'
 import type { Publication } from '../common/publication.ts'
 import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
 import type { Route } from '../core/route.ts'
@@ -31,6 +33,9 @@ import { PacketHistory, type RetainedPacket } from './packet-history.ts'
 
 /** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
 const TAIL_PROBES = 3
+
+/** Further packets count as delivered once the earlier ones are. */
+const MAX_TRAVELLING = 4_096
 
 /** A packet being built. */
 interface Draft {
@@ -62,6 +67,10 @@ interface ChannelState {
   tailPackets: number
 }
 
+function interestedIn(route: Route): string[] {
+  return route.interested.map(({ peer }) => peer)
+}
+
 function concerns(routes: ReadonlySet<Route>, peer: string): boolean {
   for (const route of routes) if (route.interested.some((interest) => interest.peer === peer)) return true
   return false
@@ -83,6 +92,8 @@ export class BroadcastPublisher implements WaySender<Route> {
   readonly #history: PacketHistory
   /** For each peer, the number of packets sent before its current incarnation joined. */
   readonly #before = new Map<string, number>()
+  /** The packets that links may still be delivering, oldest first. */
+  readonly #travelling = new Set<{ link: Link; transfer: Transfer; sentAt: number }>()
   #packets = 0
 
   constructor(context: WayContext) {
@@ -110,8 +121,25 @@ export class BroadcastPublisher implements WaySender<Route> {
     remote.push(...atMostOnceReaders(route))
   }
 
-  canTake(route: Route): boolean {
-    return this.#window.open && this.#c.outbound.ready(route.linked.peers)
+  canTake(route: Route, { size }: Publication): boolean {
+    return (
+      this.#window.open && this.#c.outbound.ready(size > MAX_GOSSIP_BYTES ? interestedIn(route) : route.linked.peers)
+    )
+  }
+
+  awaited(route: Route): readonly string[] {
+    return interestedIn(route)
+  }
+
+  /** When the oldest packet that a link is still delivering was sent, in monotonic ms. Infinity if there is none. */
+  travellingSince(): number {
+    for (const entry of this.#travelling) {
+      const { link, transfer, sentAt } = entry
+      const isUndelivered = !link.closed && link.progress.undelivered(transfer) > 0
+      if (isUndelivered && link.progress.timeLeftToSend(transfer, sentAt, this.#c.limits.stall) > 0) return sentAt
+      this.#travelling.delete(entry)
+    }
+    return Number.POSITIVE_INFINITY
   }
 
   #channel(channel: number): ChannelState {
@@ -151,7 +179,7 @@ export class BroadcastPublisher implements WaySender<Route> {
 
   /**
    * Preserves order when a topic changes between links and broadcast: blocks the topic until receivers confirm the
-   * messages on the old path, for at most `limits.stall` ms.
+   * messages on the old path, or make no progress for `limits.stall` ms.
    */
   fence(topic: string, before: Route, after: Route): void {
     const wanted = new Set(after.interested.map(({ peer }) => peer))
@@ -215,12 +243,12 @@ export class BroadcastPublisher implements WaySender<Route> {
   }
 
   async #send(channel: number, number: number, time: number, sealed: Uint8Array, draft: Draft): Promise<void> {
-    const { broadcast, outbound, stats } = this.#c
+    const { broadcast, stats } = this.#c
     const name = channelName(channel)
     const fitsBroadcast = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
     const broadcastAt = fitsBroadcast ? time : undefined
     const sentAt = this.#c.clock.monotonic()
-    this.#history.retain({
+    const packet: RetainedPacket = {
       channel,
       number,
       order: ++this.#packets,
@@ -228,11 +256,11 @@ export class BroadcastPublisher implements WaySender<Route> {
       intended: draft.routes,
       broadcastAt,
       sentAt
-    })
-    const all = (route: Route) => route.interested.map(({ peer }) => peer)
-    const linked = fitsBroadcast ? (route: Route) => route.linked.peers : all
+    }
+    this.#history.retain(packet)
+    const linked = fitsBroadcast ? (route: Route) => route.linked.peers : interestedIn
     const peers = draft.batch.count > 0 ? union(draft.routes, linked) : NO_PEERS
-    stats.bytes.direct += outbound.send(peers, FRAME.packet, sealed) * sealed.length
+    for (const peer of peers) if (this.#sendOnce(peer, packet)) stats.bytes.direct += sealed.length
     if (!fitsBroadcast) return
     stats.batches.gossip++
     stats.bytes.gossip += sealed.length
@@ -297,8 +325,22 @@ export class BroadcastPublisher implements WaySender<Route> {
   }
 
   #resend(peer: string, packets: readonly RetainedPacket[]): void {
-    this.#c.stats.repaired += packets.length
-    for (const { sealed } of packets) this.#c.outbound.send([peer], FRAME.packet, sealed)
+    for (const packet of packets) if (this.#sendOnce(peer, packet)) this.#c.stats.repaired++
+  }
+
+  /** Returns false if the peer's link has refused the packet or has been given it before. */
+  #sendOnce(peer: string, packet: RetainedPacket): boolean {
+    const { outbound } = this.#c
+    const known = outbound.linkTo(peer)
+    if ((known && packet.links?.has(known)) || outbound.send([peer], FRAME.packet, packet.sealed) === 0) return false
+    const link = outbound.linkTo(peer)
+    if (link === undefined) return false
+    packet.links ??= new WeakSet()
+    packet.links.add(link)
+    this.travellingSince()
+    if (this.#travelling.size < MAX_TRAVELLING)
+      this.#travelling.add({ link, transfer: link.progress.mark(), sentAt: packet.sentAt })
+    return true
   }
 
   stop(): void {

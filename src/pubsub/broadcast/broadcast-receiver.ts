@@ -216,7 +216,7 @@ export class BroadcastReceiver {
   }
 
   #handle(slot: Slot, input: StreamInput<SignedPacket>): void {
-    const { clock, stats, outbound, emit } = this.#c
+    const { clock, stats, outbound, emit, transit, links } = this.#c
     const { publisher, epoch, channel } = slot
     const effects: StreamEffect<SignedPacket>[] = []
     slot.stream.handle(input, clock.monotonic(), effects)
@@ -232,7 +232,11 @@ export class BroadcastReceiver {
         emit({ kind: 'lost', publisher, channel, packets: effect.packets })
       } else {
         slot.timer?.cancel()
-        slot.timer = clock.after(effect.ms, () => this.#handle(slot, { kind: 'timer' }))
+        const expire = (): void => this.#handle(slot, { kind: 'timer' })
+        // The missing packets may be on the publisher's link, as an answer or because they are too large to broadcast.
+        slot.timer = slot.stream.hasAsked
+          ? transit.after(effect.ms + Math.floor(links.roundTripTo(publisher) ?? 0), [publisher], expire)
+          : clock.after(effect.ms, expire)
       }
     }
   }

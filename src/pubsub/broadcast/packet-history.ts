@@ -1,5 +1,6 @@
 /** Bounded history of this node's broadcast packets, used to answer repair requests. */
 
+import type { Link } from '../../links/types.ts'
 import type { Route } from '../core/route.ts'
 
 export interface RetainedPacket {
@@ -14,6 +15,8 @@ export interface RetainedPacket {
   broadcastAt: number | undefined
   /** Monotonic ms. */
   sentAt: number
+  /** The links that have been given the packet. They deliver it unless they close. */
+  links?: WeakSet<Link>
 }
 
 export class PacketHistory {

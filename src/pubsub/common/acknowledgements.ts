@@ -1,7 +1,8 @@
 /** Matches acknowledgement frames to the requests that await them. */
 
 import { type HasId, IdTable } from '../../base/core/collections/id-table.ts'
-import type { Clock, Timer } from '../../base/ports.ts'
+import type { Timer } from '../../base/ports.ts'
+import type { Transit } from './transit.ts'
 
 interface Awaited extends HasId {
   /** The peers that have not answered. */
@@ -12,38 +13,39 @@ interface Awaited extends HasId {
 
 /** Pending acknowledgement requests by token. Tokens are never reused. */
 export class Acknowledgements {
-  readonly #clock: Clock
+  readonly #transit: Transit
   // Tokens are generated locally, so the table needs no secret hash seed.
   readonly #awaited = new IdTable<Awaited>(0)
   #serial = 0
 
-  constructor(clock: Clock) {
-    this.#clock = clock
+  constructor(transit: Transit) {
+    this.#transit = transit
   }
 
   /** Returns a new token. Calls `onAcknowledged` once for each peer that answers before `forget`. */
   ask(peers: Iterable<string>, onAcknowledged: Awaited['onAcknowledged']): number {
-    return this.#ask(++this.#serial, peers, onAcknowledged, undefined)
+    return this.#ask(++this.#serial, new Set(peers), onAcknowledged, undefined)
   }
 
-  /** Like `ask`, but calls `expired` and forgets the token unless all peers answer within `ms`. */
+  /** Like `ask`, but calls `expired` and forgets the token unless all peers answer within `ms` of the transfer. */
   askFor(ms: number, peers: Iterable<string>, onAcknowledged: Awaited['onAcknowledged'], expired: () => void): number {
     const token = ++this.#serial
-    const timer = this.#clock.after(ms, () => {
+    const pending = new Set(peers)
+    const timer = this.#transit.after(ms, pending, () => {
       this.#awaited.delete(token)
       expired()
     })
-    return this.#ask(token, peers, onAcknowledged, timer)
+    return this.#ask(token, pending, onAcknowledged, timer)
   }
 
-  #ask(
-    token: number,
-    peers: Iterable<string>,
-    onAcknowledged: Awaited['onAcknowledged'],
-    timer: Timer | undefined
-  ): number {
-    this.#awaited.add({ number: token, peers: new Set(peers), onAcknowledged, timer })
+  #ask(token: number, peers: Set<string>, onAcknowledged: Awaited['onAcknowledged'], timer: Timer | undefined): number {
+    this.#awaited.add({ number: token, peers, onAcknowledged, timer })
     return token
+  }
+
+  /** The peers that have not answered. */
+  pending(token: number): string[] {
+    return [...(this.#awaited.get(token)?.peers ?? [])]
   }
 
   /** Ignores unsolicited and duplicate answers. */

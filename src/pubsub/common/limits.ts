@@ -21,7 +21,7 @@ export interface PubSubLimits {
   acknowledgement: number
   /** How long to wait for more acknowledgements once `waitFor` is met, in ms. Default 100. */
   grace: number
-  /** How long a slow receiver, slow subscription or path change may block a publisher, in ms. Default 5,000. */
+  /** How long a slow receiver, slow subscription or path change may block a publisher without progress, in ms. Default 5,000. */
   stall: number
   /** Delay between joining and announcing a channel, in ms. Default 3,000: three gossipsub heartbeats. */
   settle: number

@@ -13,21 +13,27 @@ import {
 import type { LinkHeads } from '../../../protocols/publish-subscribe/head-slots.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link, Links } from '../../links/types.ts'
+import { afterTimeLeft } from './transit.ts'
 
 interface Peer {
   link: Link
   /** A `drained()` call is pending. */
   waiting: boolean
-  /** The link blocked for too long, so its frames are dropped until it drains. */
+  /** The link blocked for too long without progress, so its frames are dropped until it drains. */
   stalled: boolean
   timer: Timer | undefined
   /** The heads that this link has defined. Undefined until its peer is known to read compact batches. */
   heads: LinkHeads | undefined
+  /** Frames that were accepted before a large one filled the link's queue. They follow it in order. */
+  readonly deferred: { kind: number; body: Uint8Array }[]
 }
 
 /** A shorter frame holds no head, and a longer one is mostly data. */
 const MIN_WRAPPED_BYTES = 192
 const MAX_WRAPPED_BYTES = 2 * MAX_BATCH_BYTES
+/** Senders wait while a frame is deferred, so only frames that were already being built count towards these limits. */
+const MAX_DEFERRED_FRAMES = 256
+const MAX_DEFERRED_BYTES = 16 * 2 ** 20
 
 export interface PublisherLinksListener {
   /** A link has capacity again, or has stalled and no longer blocks. */
@@ -35,7 +41,7 @@ export interface PublisherLinksListener {
   dropped(peer: string, reason: string): void
 }
 
-/** A receiver that grants no credit blocks the publisher for at most `stall` ms. */
+/** A receiver that grants no credit blocks the publisher for at most `stall` ms after the link's last progress. */
 export class PublisherLinks {
   readonly #links: Links
   readonly #clock: Clock
@@ -60,6 +66,11 @@ export class PublisherLinks {
     return [...this.#peers.keys()]
   }
 
+  /** Does not open a link. */
+  linkTo(peer: string): Link | undefined {
+    return this.#peers.get(peer)?.link
+  }
+
   /** Returns undefined after shutdown. */
   #peer(peer: string): Peer | undefined {
     const known = this.#peers.get(peer)
@@ -67,7 +78,7 @@ export class PublisherLinks {
     known?.timer?.cancel()
     const link = this.#open(peer)
     if (link === undefined) return undefined
-    const fresh = { link, waiting: false, stalled: false, timer: undefined, heads: undefined }
+    const fresh = { link, waiting: false, stalled: false, timer: undefined, heads: undefined, deferred: [] }
     this.#peers.set(peer, fresh)
     return fresh
   }
@@ -85,7 +96,7 @@ export class PublisherLinks {
     let ready = true
     for (const name of peers) {
       const peer = this.#peer(name)
-      if (peer === undefined || peer.link.writable || peer.stalled) continue
+      if (peer === undefined || isWritable(peer) || peer.stalled) continue
       this.#wait(peer)
       ready = false
     }
@@ -110,7 +121,9 @@ export class PublisherLinks {
   #wait(peer: Peer): void {
     if (peer.waiting) return
     peer.waiting = true
-    peer.timer = this.#clock.after(this.#stall, () => {
+    const { progress } = peer.link
+    const timeLeft = (): number => progress.timeLeftToSend(progress.mark(), Number.NEGATIVE_INFINITY, this.#stall)
+    peer.timer = afterTimeLeft(this.#clock, this.#stall, timeLeft, () => {
       peer.stalled = true
       this.#onWritable()
     })
@@ -118,6 +131,7 @@ export class PublisherLinks {
       peer.waiting = false
       peer.stalled = false
       peer.timer?.cancel()
+      for (const { kind, body } of peer.deferred.splice(0)) this.#frame(peer.link.peer, peer, kind, body, true)
       this.#onWritable()
     }
     peer.link.drained().then(done, done)
@@ -150,21 +164,22 @@ export class PublisherLinks {
       const peer = this.#accepting(name)
       if (peer === undefined) continue
       const heads = headsOf(peer)?.batches
-      try {
-        if (heads === undefined) {
-          plain ??= framed(convertBatch(writer.finish(), { compact: false }))
-          peer.link.send(kind, plain, true)
-          sent.bytes += plain.length
-        } else {
+      if (heads !== undefined && peer.deferred.length === 0) {
+        try {
           const start = framed(writer.startFor(heads))
           peer.link.sendCompact(kind, start, messages, writer.expansion)
           writer.sentTo(heads)
           sent.bytes += start.length + messages.length
+          sent.peers++
+          continue
+        } catch {
+          // The plain form is deferred or reported as dropped.
         }
-        sent.peers++
-      } catch (error) {
-        this.onDropped(name, reasonOf(error))
       }
+      plain ??= framed(convertBatch(writer.finish(), { compact: false }))
+      if (!this.#frame(name, peer, kind, plain, true)) continue
+      sent.bytes += plain.length
+      sent.peers++
     }
     return sent
   }
@@ -181,7 +196,7 @@ export class PublisherLinks {
   offer(name: string, kind: number, body: Uint8Array): boolean {
     const peer = this.#peer(name)
     if (peer === undefined) return false
-    if (!peer.link.writable) {
+    if (!isWritable(peer)) {
       this.#wait(peer)
       return false
     }
@@ -227,14 +242,28 @@ export class PublisherLinks {
   }
 
   #frame(name: string, peer: Peer, kind: number, body: Uint8Array, counted: boolean): boolean {
+    if (counted && peer.deferred.length > 0) return this.#defer(name, peer, kind, body)
     try {
       if (counted) this.#sendCounted(peer, kind, body)
       else peer.link.send(kind, body, false)
       return true
     } catch (error) {
+      if (reasonOf(error) === 'ERR_QUEUE_FULL') return this.#defer(name, peer, kind, body)
       this.onDropped(name, reasonOf(error))
       return false
     }
+  }
+
+  #defer(name: string, peer: Peer, kind: number, body: Uint8Array): boolean {
+    const { deferred } = peer
+    const bytes = deferred.reduce((sum, frame) => sum + frame.body.length, 0)
+    if (deferred.length >= MAX_DEFERRED_FRAMES || bytes >= MAX_DEFERRED_BYTES) {
+      this.onDropped(name, 'ERR_QUEUE_FULL')
+      return false
+    }
+    deferred.push({ kind, body: new Uint8Array(body) })
+    this.#wait(peer)
+    return true
   }
 
   /** Discards frames that still await a connection to an incarnation that has ended. */
@@ -252,6 +281,10 @@ export class PublisherLinks {
   stop(): void {
     for (const peer of [...this.#peers.keys()]) this.forget(peer)
   }
+}
+
+function isWritable({ link, deferred }: Peer): boolean {
+  return link.writable && deferred.length === 0
 }
 
 function headsOf(peer: Peer | undefined): LinkHeads | undefined {

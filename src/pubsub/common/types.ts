@@ -111,7 +111,8 @@ export interface PublishOptions {
   waitFor?: { subscribers: number } | undefined
   /**
    * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, 10,000 without an answer from the control plane, 600,000 if a queue group's backlog is full,
-   * otherwise none. With 0, backpressure fails the call with `ERR_BACKPRESSURE`.
+   * otherwise none. A default counts from the last progress of the transfer, and a given value is a hard limit.
+   * With 0, backpressure fails the call with `ERR_BACKPRESSURE`.
    */
   timeout?: number | undefined
   signal?: AbortSignal | undefined

@@ -91,9 +91,13 @@ export class DirectWay implements Way, WaySender<Route> {
     return (this.#admitted ||= this.#outbound.ready(targets.peers))
   }
 
+  awaited({ linked }: Route): string[] {
+    return linked.peers.filter((peer) => !this.#outbound.ready([peer]))
+  }
+
   /** A link is never forced. Its receiver returns credit in place of a pass. */
-  obstacles({ linked }: Route): RemoteObstacle[] {
-    return linked.peers.filter((peer) => !this.#outbound.ready([peer])).map((peer) => ({ peer, via: 'link', name: '' }))
+  obstacles(route: Route): RemoteObstacle[] {
+    return this.awaited(route).map((peer) => ({ peer, via: 'link', name: '' }))
   }
 
   consumers({ peer, via }: RemoteObstacle): Consumer[] {

@@ -5,6 +5,7 @@ import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
 import type { SteadyClock } from '../common/steady-clock.ts'
+import type { Transit } from '../common/transit.ts'
 import { MomentBounds } from './core/moment-bounds.ts'
 import type { InterestView, PeerListener } from './interest-view.ts'
 
@@ -14,6 +15,7 @@ export interface PeerClocksComponents {
   readonly steady: SteadyClock
   readonly view: Pick<InterestView, 'knows' | 'incarnationOf'>
   readonly outbound: Pick<PublisherLinks, 'signal'>
+  readonly transit: Pick<Transit, 'after'>
 }
 
 export interface ClockListener {
@@ -68,10 +70,10 @@ export class PeerClocks implements PeerListener {
   }
 
   #ask(conversion: Conversion): void {
-    const { clock, outbound, view } = this.#c
+    const { clock, outbound, view, transit } = this.#c
     const { peer, bounds, queries, startedAt } = conversion
     conversion.timer?.cancel()
-    conversion.timer = clock.after(bounds.samples > 0 ? REFINE_MS : RETRY_MS, () => {
+    conversion.timer = transit.after(bounds.samples > 0 ? REFINE_MS : RETRY_MS, [peer], () => {
       if (bounds.samples > 0 || clock.monotonic() - startedAt >= TIMEOUT_MS) this.#finish(conversion)
       else this.#ask(conversion)
     })
@@ -96,7 +98,10 @@ export class PeerClocks implements PeerListener {
     const now = this.#c.clock.monotonic()
     bounds.add(queries.get(token)!, time, now)
     const isExact = listener.sequenceAt?.(bounds.earliest) === listener.sequenceAt?.(bounds.latest)
-    if (isExact || bounds.samples >= MAX_SAMPLES || now - startedAt >= REFINE_MS) this.#finish(conversion)
+    // A query that has waited behind a transfer gives a time that is too early by that wait.
+    const wasDelayed = now - queries.get(token)! > RETRY_MS
+    if (isExact || bounds.samples >= MAX_SAMPLES || (now - startedAt >= REFINE_MS && !wasDelayed))
+      this.#finish(conversion)
     else this.#ask(conversion)
   }
 

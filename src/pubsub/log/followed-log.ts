@@ -17,6 +17,8 @@ export interface LogAccess {
   steady: SteadyClock
   /** Sends a fetch request. The peer may be this node. */
   ask(peer: string, fetch: Fetch): void
+  /** Calls `expired` when the peers have had `timeout` ms to answer, beyond the time that the network takes. */
+  afterAnswers(timeout: number, peers: readonly string[], expired: () => void): Timer
   /** Whether the publisher's role is being fetched from the peer whose replica is about to be read. */
   awaitsRole?(publisher: string, source: string): boolean
 }
@@ -171,8 +173,9 @@ export class FollowedLog {
       return
     }
     this.#digests = []
-    for (const peer of this.#c.others(this.publisher)) this.#c.ask(peer, this.reader.digest())
-    this.#timer = this.#c.clock.after(DIGEST_WAIT_MS, () => this.#choose())
+    const peers = [...this.#c.others(this.publisher)]
+    for (const peer of peers) this.#c.ask(peer, this.reader.digest())
+    this.#timer = this.#c.afterAnswers(DIGEST_WAIT_MS, peers, () => this.#choose())
   }
 
   #choose(): void {
@@ -273,8 +276,8 @@ export class FollowedLog {
 
   #renew(source: string): void {
     const { received, unfetched } = this.reader
-    if (received === undefined) this.#read(source)
-    else if (source !== this.publisher && received.sequence >= this.replicaEnd && unfetched > 0) {
+    // Reopening would discard a first answer that is still travelling.
+    if (source !== this.publisher && received!.sequence >= this.replicaEnd && unfetched > 0) {
       // This replica is exhausted, and more is known to exist.
       this.#c.ask(source, this.reader.leave())
       this.#restartSearch()

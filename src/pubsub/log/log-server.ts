@@ -49,6 +49,8 @@ interface Reader {
   sentThrough: number
   /** The last sequence number passed to the link. */
   written: number
+  /** The position that the reader last reported. */
+  received: number
   /** Set while a reader that starts now waits for these earlier entries to be written. */
   startsAfter: number | undefined
   /** The end of the log that the latest frame stated. */
@@ -124,6 +126,7 @@ export class LogServer {
   #renew(reader: Reader, { messages, bytes, value }: Fetch): void {
     reader.granted.messages = Math.max(reader.granted.messages, messages)
     reader.granted.bytes = Math.max(reader.granted.bytes, bytes)
+    reader.received = value
     // Nothing is in flight, so respond to confirm that the reader is still open.
     if (value >= reader.sentThrough) reader.owed = true
     this.#serve(reader)
@@ -160,6 +163,7 @@ export class LogServer {
       startsByTime: byTime && !this.#c.mayBeForgotten(creation ? this.#c.clock.now() - creation.age : fetch.value),
       cut: { after: 0, time: byTime ? fetch.value : 0, timedThrough: Number.POSITIVE_INFINITY },
       written: at,
+      received: at,
       scan: log.scan(at, fetch.pattern),
       granted: { messages, bytes },
       sent: { messages: 0, bytes: 0 },
@@ -372,6 +376,13 @@ export class LogServer {
     return this.#ownReaders().filter(({ peer, fetch: { pattern } }) => {
       return matches(pattern, topic) && this.#c.reads(peer, pattern)
     })
+  }
+
+  /** The peers of the open readers that have yet to be sent `sequence`, unless they have received all that was sent. */
+  sending(readers: readonly Reader[], sequence: number): string[] {
+    const isBehind = ({ gone, written, received, frame }: Reader): boolean =>
+      !gone && written < sequence && (frame !== undefined || received < written)
+    return readers.filter(isBehind).map(({ peer }) => peer)
   }
 
   /** Calls `reached` as each reader is sent `sequence`, possibly synchronously. Returns a cancel function. */

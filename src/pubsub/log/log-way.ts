@@ -31,6 +31,9 @@ export interface LogWayComponents extends WayContext {
   read(): void
 }
 
+/** A request and its answer may each have to open a link. */
+const ANSWER_ROUND_TRIPS = 3
+
 /** Connects this node's log, the server that serves it and the client that reads other logs to the network. */
 export class LogWay implements Way, WaySender<PublicationLog> {
   readonly name = 'log'
@@ -71,6 +74,10 @@ export class LogWay implements Way, WaySender<PublicationLog> {
       limits,
       emit,
       ask: (peer, fetch) => this.#ask(peer, fetch),
+      afterAnswers: (timeout, peers, expired) => {
+        const roundTrip = Math.max(0, ...peers.map((peer) => components.links.roundTripTo(peer) ?? 0))
+        return components.transit.after(timeout + Math.floor(ANSWER_ROUND_TRIPS * roundTrip), peers, expired)
+      },
       awaitsRole: (publisher, source) => components.admission.awaitsRole(publisher, source)
     })
     this.server = new LogServer({

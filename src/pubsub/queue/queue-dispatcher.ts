@@ -7,6 +7,8 @@ import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-cod
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Timer } from '../../base/ports.ts'
+import type { Transfer } from '../../links/progress.ts'
+import type { Link } from '../../links/types.ts'
 import { waitingEvent } from '../common/incident-reporter.ts'
 import type { Publication } from '../common/publication.ts'
 import { randomId } from '../common/random-id.ts'
@@ -54,6 +56,8 @@ export class QueueDispatcher implements WaySender<string> {
   /** By member key. A departed member stays until the next ticks, for its last report. */
   readonly #groupOf = new Map<string, QueueGroup>()
   readonly #routes: TopicCache<readonly QueueGroup[]>
+  /** The oldest assignment that each link may still be delivering. */
+  readonly #transfers = new WeakMap<Link, Transfer>()
   readonly #changed = new Set<QueueGroup>()
   /** The incarnations of the peers that were declared dead. */
   readonly #lostPeers = new BoundedMap<string, number>(MAX_LOST_PEERS)
@@ -202,6 +206,10 @@ export class QueueDispatcher implements WaySender<string> {
     return this.#routeWithout(topic, skippedQueues).filter((group) => group.blocks(topic))
   }
 
+  awaited(topic: string, publication: Publication): string[] {
+    return this.obstacles(topic, publication).flatMap((group) => group.unconfirmedPeers)
+  }
+
   /** Adds the publication to the backlog of each group that wants it. */
   add(topic: string, publication: Publication): void {
     const now = this.#c.clock.monotonic()
@@ -308,6 +316,7 @@ export class QueueDispatcher implements WaySender<string> {
       serial: () => ++this.#serial,
       send: (peer, assignment) => this.#send(peer, { ...assignment, session }),
       writable: (peer) => peer === self || outbound.ready([peer]),
+      isTransferring: (peer) => this.#isTransferring(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
       dropped: (item, reason) => this.#dropped(queue, item, reason),
       gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),
@@ -322,12 +331,18 @@ export class QueueDispatcher implements WaySender<string> {
 
   #send(peer: string, assignment: QueueAssignment): void {
     if (peer === this.#c.self) this.#local.assigned(peer, assignment)
-    else
-      this.#c.outbound.send(
-        [peer],
-        FRAME.assign,
-        encodeAssignment(assignment, this.#local.supports(peer, 'redeliveries'))
-      )
+    else {
+      const { outbound } = this.#c
+      outbound.send([peer], FRAME.assign, encodeAssignment(assignment, this.#local.supports(peer, 'redeliveries')))
+      const link = outbound.linkTo(peer)
+      if (link !== undefined && !this.#isTransferring(peer)) this.#transfers.set(link, link.progress.mark())
+    }
+  }
+
+  #isTransferring(peer: string): boolean {
+    const link = this.#c.outbound.linkTo(peer)
+    const transfer = link && this.#transfers.get(link)
+    return transfer !== undefined && link!.progress.undelivered(transfer) > 0
   }
 
   #dropped(queue: string, { settled, topic }: WorkItem, reason: QueueDropReason): void {

@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME, QUEUE_GROUPS_SINCE, QUEUE_GROUPS_VERSION } from '../../../protocols/publish-subscribe/constants.ts'
 import type { HeadTable } from '../../../protocols/publish-subscribe/head-slots.ts'
-import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { decodeAssignment, decodeReport, encodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
@@ -15,6 +15,7 @@ import { randomId } from '../common/random-id.ts'
 import type { Consumer, RemoteObstacle } from '../core/waits.ts'
 import { type PeerListener, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../interest/interest-view.ts'
 import type { FrameHandlers, Subscribed, SubscribeRequest, Way, WayContext } from '../way.ts'
+import type { ReceivedAssignment } from './core/queue-worker.ts'
 import type { RecentPublications } from './queue-catch-up.ts'
 import { type LocalMembers, QueueDispatcher } from './queue-dispatcher.ts'
 import { replayTo } from './queue-letters.ts'
@@ -27,7 +28,9 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
   readonly frames: FrameHandlers = {
     [FRAME.assign]: (link, body) => {
       this.#links.set(link.peer, link)
-      this.assigned(link.peer, decodeAssignment(body))
+      const { movedAt, frameBeganAt } = link.progress
+      const travelTime = movedAt > frameBeganAt ? this.#c.clock.monotonic() - frameBeganAt : 0
+      this.assigned(link.peer, { ...decodeAssignment(body), travelTime })
     }
   }
   readonly controlFrames: FrameHandlers = {
@@ -86,7 +89,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     return { subscription, announce }
   }
 
-  assigned(peer: string, assignment: QueueAssignment): void {
+  assigned(peer: string, assignment: ReceivedAssignment): void {
     const { session, member, round, messages } = assignment
     const subscription = this.#members.get(member)
     // Handovers ignore credit, so they need a bound of their own.

@@ -96,6 +96,15 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
     return peers.filter((peer) => this.#isFull(peer)).map((peer) => ({ peer, via: 'stream', name: '' }))
   }
 
+  awaited({ peers }: ReliableRoute): string[] {
+    return peers.filter((peer) => this.#isFull(peer) && this.#streams.get(peer)!.unconfirmed > 0)
+  }
+
+  /** Whether the peer has yet to receive the batch with that token. */
+  isSending(peer: string, token: number): boolean {
+    return this.#streams.get(peer)?.isSending(token) === true
+  }
+
   /** The open batch counts, because a publication that is accepted but not sent would hold up its causal successors. */
   #isFull(peer: string): boolean {
     const stream = this.#streams.get(peer)

@@ -18,12 +18,22 @@ export interface ReliableStreamComponents extends WayContext {
   log: Pick<PublicationLog, 'logId' | 'began' | 'newest'>
 }
 
-/** Retries back off from `limits.tail`, up to 4 s by default. */
+/** Probes back off from `limits.tail`, up to 4 s by default. */
 const MAX_BACKOFF_EXPONENT = 4
 /** How often a grown window returns the budget that it does not use. The next acknowledgement restores what it needs. */
 const TRIM_MS = 1_000
 
-/** Retransmits unacknowledged batches for as long as the peer is alive. */
+/** A probe that asks for an acknowledgement. It follows the batches up to `through` on their link. */
+interface Check {
+  readonly token: number
+  readonly through: number
+  isAnswered: boolean
+}
+
+/**
+ * Delivers batches for as long as the peer is alive. A link loses nothing, so silence causes only probes. A batch is sent
+ * again when its link has closed, or when the receiver has answered a later probe and still lacks it.
+ */
 export class ReliableStream {
   readonly #peer: string
   /** Identifies the stream within this incarnation. */
@@ -40,6 +50,9 @@ export class ReliableStream {
   #tries = 0
   /** A probe with the stream's position is unanswered. */
   #probePending = false
+  #check: Check | undefined
+  /** Batches were lost with a link. The receiver would drop later ones, so these wait for the retry. */
+  #isSevered = false
   /** The peer's highest announcement number. */
   #interest = 0
   /** The announcement number that a frame must state even if nothing is published, and the highest one stated. */
@@ -83,6 +96,10 @@ export class ReliableStream {
     return this.#stream.unreceived
   }
 
+  isSending(token: number): boolean {
+    return this.#stream.isSending(token)
+  }
+
   /** See `RetainedStream.push`. */
   push(body: Uint8Array, token: number, causalNumber: number, span: Span, forced: boolean): void {
     this.#stream.push(body, token, causalNumber, span, this.#interest)
@@ -95,6 +112,8 @@ export class ReliableStream {
     const { outbound, stats } = this.#components
     const stream = this.#stream
     for (let numbered = stream.peek(); numbered !== undefined; numbered = stream.peek()) {
+      // Encoding copies the batch, so the link is asked first.
+      if (this.#isSevered || !outbound.ready([this.#peer])) break
       if (!outbound.offer(this.#peer, FRAME.numbered, this.#frame(numbered))) break
       stats.batches.direct++
       stats.bytes.direct += numbered.batch.length
@@ -117,15 +136,30 @@ export class ReliableStream {
     this.#retry = clock.after(backoff(limits.tail, Math.min(this.#tries, MAX_BACKOFF_EXPONENT)), () => {
       this.#retry = undefined
       this.#tries++
-      this.#retransmit()
+      this.#probe()
     })
   }
 
-  #retransmit(): void {
-    this.#stream.rewind()
-    const probe = this.#stream.probe(this.#end(), this.#interest)
+  #probe(): void {
+    this.#isSevered = false
+    const through = this.#stream.lastInFlight
+    if (through > 0) this.#check ??= this.#beginCheck(through)
+    const probe = { ...this.#stream.probe(this.#end(), this.#interest), token: this.#check?.token ?? 0 }
     this.#components.outbound.offer(this.#peer, FRAME.numbered, this.#frame(probe))
     this.send()
+  }
+
+  #beginCheck(through: number): Check {
+    const token = this.#components.acknowledgements.ask([this.#peer], () => {
+      check.isAnswered = true
+    })
+    const check: Check = { token, through, isAnswered: false }
+    return check
+  }
+
+  #endCheck(): void {
+    if (this.#check !== undefined) this.#components.acknowledgements.forget(this.#check.token)
+    this.#check = undefined
   }
 
   /** Resets the backoff after progress or a link change. */
@@ -142,6 +176,11 @@ export class ReliableStream {
     this.#probePending = this.#statedInterest < this.#interestToState
     const { bytes } = this.#stream
     if (this.#stream.acknowledge(received, taken) || wasProbing) this.#resetBackoff()
+    const check = this.#check
+    if (check !== undefined && (check.isAnswered || received >= check.through)) {
+      if (received < check.through) this.#stream.rewind()
+      this.#endCheck()
+    }
     this.#resize(bytes - this.#stream.bytes, taken === received)
     this.send()
     return true
@@ -168,6 +207,9 @@ export class ReliableStream {
 
   /** Handles a closed link, whose frames may have been lost. */
   unlinked(): void {
+    this.#isSevered ||= this.#stream.lastInFlight > 0
+    this.#stream.rewind()
+    this.#endCheck()
     this.#resetBackoff()
     this.#scheduleRetry()
   }
@@ -183,9 +225,10 @@ export class ReliableStream {
     this.#expiry?.cancel()
     this.#expiry = undefined
     this.#stream.away = false
+    this.#endCheck()
     this.#probePending = true
     this.#tries = 0
-    this.#retransmit()
+    this.#probe()
   }
 
   /** The log number of each topic's last publication that the peer has not confirmed. */
@@ -203,10 +246,11 @@ export class ReliableStream {
     if (!first && !(late && isNew)) return
     if (late) this.#interestToState = this.#interest
     this.#probePending = true
-    this.#retransmit()
+    this.#probe()
   }
 
   stop(): void {
+    this.#endCheck()
     this.#window.release()
     this.#trim?.cancel()
     this.#retry?.cancel()

@@ -5,7 +5,7 @@ import { PeerClocks } from '../../../src/pubsub/interest/peer-clocks.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
 /** Locates the monotonic time 0, which is 5,000 on the peer's clock. */
-function locating() {
+function locating(transferTime = 0) {
   const time = new VirtualTime()
   const clock = time.clock()
   const tokens: number[] = []
@@ -14,6 +14,7 @@ function locating() {
     self: 'self',
     clock,
     steady: new SteadyClock(clock),
+    transit: { after: (ms, _peers, expired) => clock.after(transferTime + ms, expired) },
     view: { knows: () => true, incarnationOf: () => 1 },
     outbound: { signal: (_peer, _kind, body) => tokens.push(decodeClock(body).token) > 0 }
   })
@@ -33,6 +34,19 @@ describe("locating a moment of a peer's clock", () => {
     assert.deepEqual(
       results.map((at) => Math.round(at!)),
       [-11]
+    )
+  })
+
+  it('repeats a query that has waited behind a transfer', async () => {
+    const { time, results, answer } = locating(60_000)
+    for (const delay of [30_000, 10]) {
+      await time.advance(delay)
+      answer()
+    }
+    // The allowance for drift adds 30 ms.
+    assert.deepEqual(
+      results.map((at) => Math.round(at!)),
+      [-41]
     )
   })
 

@@ -24,6 +24,7 @@ function feedOf(time: VirtualTime, from: LogStart): { feed: LogFeed; asked: [str
     register: (make) => make(++id),
     unregister: ({ publisher }) => forgotten.push(publisher),
     ask: (peer, fetch) => fetch.turn > 0 && asked.push([peer, fetch]),
+    afterAnswers: (timeout, _peers, expired) => time.clock().after(timeout, expired),
     members: () => ['a', 'b', 'c'],
     emit: () => {}
   })

@@ -13,7 +13,7 @@ async function streamTo({ roundTrip = 100, isCurrent = true, budget = new Window
   const components = {
     clock: a.place.clock,
     links: { budget, roundTripTo: () => roundTrip },
-    outbound: { offer: () => true, support: () => isCurrent },
+    outbound: { ready: () => true, offer: () => true, support: () => isCurrent },
     limits: { ...DEFAULT_LIMITS, windowBytes: 16 * BATCH.length },
     stats: { batches: { direct: 0 }, bytes: { direct: 0 } },
     epoch: 1,

@@ -61,6 +61,11 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     else this.#timer(sink)
   }
 
+  /** Whether a repair of the current gap has been requested. */
+  get hasAsked(): boolean {
+    return this.#repairAttempts > 0
+  }
+
   /** Whether the packet is a duplicate, whose signature need not be verified. */
   seen(number: number): boolean {
     return number < this.#next || this.#held.has(number)
@@ -140,6 +145,8 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   }
 
   #advance(sink: Sink<StreamEffect<P>>): void {
+    // The wait for an answer can be long, and the next gap must not inherit it.
+    if (this.hasAsked && this.#timing) sink.push({ kind: 'set-timer', ms: this.#limits.repairDelay })
     this.#repairAttempts = 0
     this.#opening &&= this.#held.size > 0 && !this.#held.has(this.#next)
     while (this.#held.size > 0 && this.#release(this.#next, sink)) this.#next++

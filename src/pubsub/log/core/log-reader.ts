@@ -207,9 +207,8 @@ export class LogReader {
     return this.#fetch(this.#received === undefined ? this.#begin.beginning : 'position')
   }
 
-  /** Reports progress and grants more credit. Reopens the reader if no response has arrived yet. */
+  /** Reports progress and grants more credit. A source that does not know the reader says so. */
   renew(capacity: FetchCapacity): Fetch {
-    if (this.#received === undefined) return this.open(capacity)
     this.#granted = this.#grant(capacity)
     return this.#fetch('more')
   }

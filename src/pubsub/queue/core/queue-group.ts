@@ -27,6 +27,8 @@ export interface QueueGroupPorts {
   send(peer: string, assignment: Omit<QueueAssignment, 'session'>): void
   /** Whether the link to the peer has room for an assignment. */
   writable(peer: string): boolean
+  /** Whether the link to the peer is still delivering an assignment. */
+  isTransferring?(peer: string): boolean
   /** Whether this node has contact with no other node, so that its own network may be down. */
   isolated(): boolean
   dropped(item: WorkItem, reason: QueueDropReason): void
@@ -174,6 +176,13 @@ export class QueueGroup implements Consumer {
   /** The current members whose pattern matches the topic. */
   membersFor(topic: string): QueueMember[] {
     return this.#present().filter(({ pattern }) => matches(pattern, topic))
+  }
+
+  /** The peers that have yet to confirm their latest assignment. */
+  get unconfirmedPeers(): string[] {
+    return this.#present()
+      .filter(({ round, confirmedRound }) => confirmedRound < round)
+      .map(({ peer }) => peer)
   }
 
   has(key: string): boolean {
@@ -494,7 +503,10 @@ export class QueueGroup implements Consumer {
     }
     for (const member of this.#present()) {
       if (now < member.probeAt) continue
-      if (member.inFlight.size > 0 || this.#waitingFor(member) > 0) this.#send(member, 'probe', [], now)
+      // Probes would only pile up behind an assignment that is still travelling.
+      const isTravelling = member.confirmedRound < member.round && this.#ports.isTransferring?.(member.peer) === true
+      if (!isTravelling && (member.inFlight.size > 0 || this.#waitingFor(member) > 0))
+        this.#send(member, 'probe', [], now)
     }
   }
 

@@ -48,11 +48,18 @@ interface Source {
   pausedUntil: number | undefined
   /** Set when the publisher is declared dead: until when it may return and adopt the runs. */
   keepUntil: number
+  /** Set after a slow transfer, which returning its tasks would repeat. They wait here for as long as it took. */
+  slowTransfer: { readonly duration: number; until: number } | undefined
   want: number
   probed: boolean
   /** The publisher is stopping, so unstarted messages are not returned to it. */
   stopping: boolean
   connected: boolean
+}
+
+export interface ReceivedAssignment extends QueueAssignment {
+  /** The ms that a slow link took from its first byte to its last. */
+  readonly travelTime?: number
 }
 
 export interface Task extends AssignedMessage {
@@ -132,12 +139,13 @@ export class QueueWorker {
     let due = Math.min(this.#returnAt, this.#pull?.until ?? Number.POSITIVE_INFINITY)
     for (const { until } of this.#delayed) due = Math.min(due, until)
     for (const { keepUntil, pausedUntil } of this.#sources.values()) due = Math.min(due, keepUntil, pausedUntil ?? due)
+    for (const { slowTransfer } of this.#sources.values()) due = Math.min(due, slowTransfer?.until ?? due)
     return due
   }
 
   assigned(
     peer: string,
-    { session, round, mode, messages }: QueueAssignment,
+    { session, round, mode, messages, travelTime = 0 }: ReceivedAssignment,
     countsFailures: boolean,
     now: number,
     readsAdvice = false
@@ -159,6 +167,7 @@ export class QueueWorker {
     source.stopping ||= mode === 'handover'
     if (this.#pull?.source === source) this.#pull = undefined
     if (mode === 'empty') return
+    if (travelTime > HOLD_MS) source.slowTransfer = { duration: travelTime, until: now + travelTime }
     this.#rotation.add(source)
     this.#unreported.add(source)
     for (const message of messages) {
@@ -257,9 +266,18 @@ export class QueueWorker {
   expire(now: number): void {
     for (const source of this.#sources.values()) {
       if (now >= (source.pausedUntil ?? now)) source.pausedUntil = undefined
+      if (source.slowTransfer !== undefined && now >= source.slowTransfer.until) this.#reviewTransfer(source, now)
       if (now >= source.keepUntil) this.forget(source.peer)
     }
     this.#release(now)
+  }
+
+  /** Without another member, a returned task would only travel here again. */
+  #reviewTransfer(source: Source, now: number): void {
+    const transfer = source.slowTransfer!
+    const isOnlyTaker = this.#tasks.some((task) => task.source === source && !this.#ports.hasPeers(task.topic))
+    if (isOnlyTaker) transfer.until = now + transfer.duration
+    else source.slowTransfer = undefined
   }
 
   #release(now: number): void {
@@ -274,7 +292,8 @@ export class QueueWorker {
     this.bytes = 0
     this.#returnAt = Number.POSITIVE_INFINITY
     for (const task of tasks) {
-      if (this.#canReturn(task)) this.settle(task, 'returned')
+      const isKept = this.state === 'active' && task.source?.slowTransfer !== undefined
+      if (!isKept && this.#canReturn(task)) this.settle(task, 'returned')
       else this.add(task)
     }
   }
@@ -388,6 +407,7 @@ export class QueueWorker {
       readsAdvice: false,
       pausedUntil: undefined,
       keepUntil: Number.POSITIVE_INFINITY,
+      slowTransfer: undefined,
       want: 0,
       probed: false,
       stopping: false,

@@ -128,6 +128,16 @@ export class RetainedStream {
     return this.#batches.slice(first).map(({ span, batch }) => ({ ...span, batch }))
   }
 
+  /** Whether the receiver has yet to confirm the batch with that token. */
+  isSending(token: number): boolean {
+    return this.#batches.some((batch, i) => batch.token === token && this.#lowest + i > this.#received)
+  }
+
+  /** The last batch that was sent and that the receiver has not confirmed, or 0. */
+  get lastInFlight(): number {
+    return this.#next > Math.max(this.#lowest, this.#received + 1) ? this.#next - 1 : 0
+  }
+
   #bound(): void {
     const { packets, bytes } = this.#limits.history
     while (this.#batches.length > packets || (this.#bytes > bytes && this.#batches.length > 1)) this.#drop()
@@ -166,7 +176,7 @@ export class RetainedStream {
     return this.#received + this.#lowest > before
   }
 
-  /** Schedules unreceived batches for retransmission after a link failure or timeout. */
+  /** Schedules unreceived batches for retransmission after their link has closed or the receiver has dropped them. */
   rewind(): void {
     while (this.#next > this.#lowest && this.#next > this.#received + 1) {
       this.#next--
