@@ -18,7 +18,7 @@ import { Listeners } from './listeners.ts'
 import { Maps, mapName } from './maps.ts'
 import { RumourOutbox } from './outbox.ts'
 import { RumourValidator } from './rumour-validator.ts'
-import { COUNTED, sendAll } from './sender.ts'
+import { COUNTED, GossipSender } from './sender.ts'
 import type { GossipComponents } from './types.ts'
 
 /**
@@ -38,6 +38,7 @@ export class GossipDriver implements LinkHandler {
   readonly #c: GossipComponents
   readonly #broadcast: Broadcast
   readonly #machine: GossipMachine
+  readonly #sender: GossipSender
   readonly #outbox: RumourOutbox
   readonly #arrivals: RumourValidator
   readonly #listeners: Listeners
@@ -49,6 +50,7 @@ export class GossipDriver implements LinkHandler {
   constructor(components: GossipComponents) {
     const { host, links, clock, rng, options } = components
     this.#c = components
+    this.#sender = new GossipSender(components)
     this.#coalescer = new Coalescer(clock)
     this.#machine = new GossipMachine(options, () => rng.random())
     this.#listeners = new Listeners({ ...components, coalescer: this.#coalescer })
@@ -64,6 +66,7 @@ export class GossipDriver implements LinkHandler {
     })
     this.maps = new Maps({
       ...components,
+      sender: this.#sender,
       spread: (map, changes, ttl, fanout) => this.spread(MAP_TOPIC + map, changes, ttl, fanout),
       refused: (peer) => this.#refused(peer, 'malformed'),
       opened: () => this.#listen()
@@ -127,6 +130,7 @@ export class GossipDriver implements LinkHandler {
     if (COUNTED.has(kind)) link.consumed(body.length)
     if (this.#stopped) return
     this.#join()
+    if (!this.#sender.received(link, message)) return
     if ('map' in message) this.maps.receive(link.peer, message, link)
     else if (message.kind !== 'packet') this.#receive(link, message)
     else {
@@ -163,7 +167,7 @@ export class GossipDriver implements LinkHandler {
     const effects: GossipEffect[] = []
     this.#machine.handle(input, this.#c.clock.monotonic(), effects)
     const sendings = effects.filter((effect) => effect.kind === 'send')
-    sendAll(this.#c.links, sendings, reply)
+    this.#sender.sendAll(sendings, reply)
     for (const effect of effects) this.#perform(effect)
   }
 

@@ -10,11 +10,12 @@ import type { Link } from '../links/types.ts'
 import { elementOf } from './collections.ts'
 import type { ReceivedRumour } from './listeners.ts'
 import { randomIncarnation } from './outbox.ts'
-import { sendAll } from './sender.ts'
+import { FETCH_TIMEOUT_MS, type GossipSender } from './sender.ts'
 import { SharedMap } from './shared-map.ts'
 import type { GossipComponents, MapKind } from './types.ts'
 
 export interface MapsComponents extends GossipComponents {
+  sender: GossipSender
   /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
   refused(peer: string): void
@@ -29,8 +30,6 @@ const CHANGES_TTL_MS = 10_000
 const CHANGES_FANOUT = 3
 /** The maximum size of the changes in one rumour. */
 const CHANGES_BYTES = 48 * 1_024
-/** The initial fetch moves to another peer after this much silence. */
-const FETCH_TIMEOUT_MS = 2_000
 
 /** The fraction of rounds that may open a new connection, divided by the number of replicas among the neighbours. */
 const DIAL_PROBABILITY = 0.1
@@ -171,7 +170,10 @@ export class Maps {
     await membership.announced(membership.set(ENTRY_PREFIX + map.id, true), { signal })
     const tried = new Set<string>()
     for (;;) {
-      const holder = this.#holders(map).find((peer) => !tried.has(peer))
+      const untried = this.#holders(map).filter((peer) => !tried.has(peer))
+      // A round may have begun the same transfer during the announcement.
+      const source = this.#c.sender.sourceOf(map.id)
+      const holder = untried.find((peer) => peer === source) ?? untried[0]
       if (holder === undefined || map.closed || (await this.#fetch(map, holder))) return
       tried.add(holder)
     }
@@ -179,9 +181,14 @@ export class Maps {
 
   /** Resolves to false if the peer stops responding before the fetch completes. */
   async #fetch(map: SharedMap, holder: string): Promise<boolean> {
-    const { clock } = this.#c
+    const { clock, sender } = this.#c
+    const source = (): string | undefined => sender.sourceOf(map.id)
     const { promise, resolve } = Promise.withResolvers<boolean>()
-    const startTimer = (): Timer => clock.after(FETCH_TIMEOUT_MS, () => resolve(false))
+    const startTimer = (): Timer =>
+      clock.after(FETCH_TIMEOUT_MS, () => {
+        if (source() === holder && !map.closed) timer = startTimer()
+        else resolve(false)
+      })
     let timer = startTimer()
     // Only messages from this peer extend the timeout.
     map.onHeard = (peer, caughtUp) => {
@@ -190,7 +197,10 @@ export class Maps {
       if (caughtUp) resolve(true)
       else timer = startTimer()
     }
-    this.#send(map.handle({ kind: 'fetch', of: holder }))
+    if (source() !== holder) {
+      sender.abandon(map.id)
+      this.#send(map.handle({ kind: 'fetch', of: holder }))
+    }
     const caughtUp = await promise
     map.onHeard = () => {}
     this.#stopped.signal.throwIfAborted()
@@ -238,11 +248,12 @@ export class Maps {
 
   #send(effects: ReturnType<SharedMap['handle']>, reply?: Link): void {
     const sendings = effects.filter((effect) => effect.kind === 'send')
-    sendAll(this.#c.links, sendings, reply)
+    this.#c.sender.sendAll(sendings, reply)
   }
 
   #close(map: SharedMap): void {
     this.#open.delete(map.id)
+    this.#c.sender.abandon(map.id)
     if (!this.#stopped.signal.aborted) this.#c.membership.delete(ENTRY_PREFIX + map.id)
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
-import type { Links } from '../links/types.ts'
+import type { Links, WindowSizing } from '../links/types.ts'
 import type { FirstJoin, Membership } from '../membership/types.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/common/types.ts'
 import type { Store } from '../storage/types.ts'
@@ -10,7 +10,7 @@ import type { GossipOptions } from './core/options.ts'
 
 export interface GossipComponents {
   host: Pick<Host, 'peer' | 'sign' | 'verify' | 'isConnected'>
-  links: Links
+  links: Links & Pick<WindowSizing, 'roundTripTo'>
   broadcast: Broadcast
   membership: Membership
   firstJoin: FirstJoin

@@ -7,7 +7,7 @@ import type { GossipMessage } from '../../protocols/gossip/messages.ts'
 import { BatchWriter, openPacket, packetToSign, sealPacket, signatureInput } from '../../protocols/gossip/packet.ts'
 import { DEFAULT_QUEUE_LIMITS } from '../../src/base/core/flow/watermarks.ts'
 import { GossipDriver } from '../../src/gossip/gossip.ts'
-import { sendAll } from '../../src/gossip/sender.ts'
+import { GossipSender, type OutgoingGossip } from '../../src/gossip/sender.ts'
 import type { GossipEvent, Rumour } from '../../src/gossip/types.ts'
 import type { Links } from '../../src/links/types.ts'
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
@@ -21,6 +21,10 @@ interface Gossiper extends TestNode {
 
 const TOPIC = 'config.changed'
 const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data)).rest
+
+function sendAll(links: Links, sendings: OutgoingGossip[]): void {
+  new GossipSender({ links } as GossipComponents).sendAll(sendings)
+}
 
 describe('the gossip of a node', () => {
   let mesh: TestMesh
