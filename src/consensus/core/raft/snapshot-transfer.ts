@@ -31,6 +31,8 @@ export class SnapshotTransfer {
   #staleReplies = 0
   /** Heartbeat intervals since the last advance or loss. */
   #silence = 0
+  /** The longest silence that a reply has ended. A link that keeps its pace needs no further probes. */
+  #longestWait = 1
   #probeAt = 2
 
   constructor(snapshot: Snapshot, options: RaftOptions) {
@@ -65,8 +67,9 @@ export class SnapshotTransfer {
     this.#sent = awaited.at(-1) ?? received
     this.#window = isLoss ? chunkBytes : Math.min(this.#window + advance, maxInflightBytes)
     this.received = received
+    this.#longestWait = Math.max(this.#longestWait, this.#silence)
+    this.#probeAt = Math.min(2 * this.#longestWait, MAX_PROBE_INTERVAL)
     this.#silence = 0
-    this.#probeAt = 2
     return isLoss
   }
 
