@@ -64,6 +64,7 @@ export class MembershipDriver implements Membership, Pinning {
       receive: (from, message) => this.#handle({ kind: 'receive', from, message }),
       foreign: (peer) => this.#handle({ kind: 'disconnected', peer })
     })
+    this.#machine.traffic = this.#links
   }
 
   get self(): MemberRecord {

@@ -1,12 +1,15 @@
 /** Sends and receives membership messages over links. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { PROGRESS_BYTES } from '../../protocols/framing/constants.ts'
 import { decodeMessage, encodeMessage } from '../../protocols/overlay/codec.ts'
 import { HEARTBEATS_FEATURE, OVERLAY_PROTOCOL } from '../../protocols/overlay/constants.ts'
 import type { OverlayMessage } from '../../protocols/overlay/messages.ts'
 import type { Host } from '../base/ports.ts'
+import type { Transfer } from '../links/progress.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { MembershipMachine } from './core/machine.ts'
+import type { Traffic } from './core/types.ts'
 import { COUNTED_KINDS, isCounted, MembershipInbox } from './inbox.ts'
 import type { MembershipInit } from './types.ts'
 
@@ -19,7 +22,7 @@ export interface OverlayListener {
   foreign(peer: string): void
 }
 
-export class OverlayLinks implements LinkHandler {
+export class OverlayLinks implements LinkHandler, Traffic {
   readonly protocol = OVERLAY_PROTOCOL
   readonly lanes = ['control'] as const
   readonly upkeep = true
@@ -32,6 +35,8 @@ export class OverlayLinks implements LinkHandler {
   readonly #foreign = new Set<string>()
   /** The open links that each peer has sent on. */
   readonly #inbound = new Map<string, Set<Link>>()
+  /** The latest large or backlogged frame to each peer. */
+  readonly #transfers = new Map<string, { link: Link; transfer: Transfer }>()
 
   /** `members` is the view's capacity. */
   constructor(
@@ -75,11 +80,31 @@ export class OverlayLinks implements LinkHandler {
           const needsSummary = message.kind === 'heartbeat' && !link.remote?.features?.includes(HEARTBEATS_FEATURE)
           const { kind, body } = needsSummary ? encodeMessage({ kind: 'summary', hash: message.hash }) : frame
           link.send(kind, body, isCounted(message))
+          if (body.length >= PROGRESS_BYTES || (isCounted(message) && this.isSending(peer)))
+            this.#transfers.set(peer, { link, transfer: link.progress.mark() })
         }
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
       }
     }
+  }
+
+  isSending(peer: string): boolean {
+    const latest = this.#transfers.get(peer)
+    return latest !== undefined && !latest.link.closed && latest.link.progress.undelivered(latest.transfer) > 0
+  }
+
+  isReceiving(peer: string): boolean {
+    for (const link of this.#inbound.get(peer) ?? []) if (link.progress.isReceiving) return true
+    return false
+  }
+
+  movedAt(peer: string): number {
+    return this.#links.movedAt(peer)
+  }
+
+  receivedFrom(peer: string): number {
+    return this.#host.receivedFrom?.(peer) ?? 0
   }
 
   /** Several inbound links may come from several processes with one identity. Our own link would reach only one. */
@@ -105,6 +130,7 @@ export class OverlayLinks implements LinkHandler {
 
   closed(link: Link, error: Error | undefined): void {
     const { peer } = link
+    if (this.#transfers.get(peer)?.link === link) this.#transfers.delete(peer)
     const inbound = this.#inbound.get(peer)
     if (inbound?.delete(link) && inbound.size === 0) this.#inbound.delete(peer)
     if (!(error instanceof MeshError) || error.code !== 'ERR_UNSUPPORTED') return

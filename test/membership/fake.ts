@@ -180,6 +180,10 @@ export class FakeHost implements Host, Links {
     return Buffer.from(seal(peer, bytes)).equals(signature)
   }
 
+  movedAt(): number {
+    return Number.NEGATIVE_INFINITY
+  }
+
   register(handler: LinkHandler): void {
     this.handler = handler
   }
@@ -216,6 +220,7 @@ export class FakeHost implements Host, Links {
       closed: false,
       attached: true,
       writable: true,
+      progress: { isReceiving: false, mark: () => ({}), undelivered: () => 0 } as unknown as Link['progress'],
       send: (kind, body) => {
         send(kind, body)
         return true

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import type { Host } from '../../src/base/ports.ts'
 import { LinkTable } from '../../src/links/link-table.ts'
 import { MembershipDriver } from '../../src/membership/driver.ts'
 import type { MembershipDriverOptions } from '../../src/membership/types.ts'
@@ -19,6 +20,8 @@ interface Resident {
   peer: string
   membership: MembershipDriver
   refused: unknown[]
+  links: LinkTable
+  host: Host
 }
 
 /** The driver with production links on simulated hosts. */
@@ -41,7 +44,7 @@ async function settle(world: World, label: string, options: MembershipDriverOpti
   host.onDisconnect = (peer) => membership.disconnected(peer)
   await host.start()
   await membership.start()
-  return { label, peer: host.peer, membership, refused }
+  return { label, peer: host.peer, membership, refused, links, host }
 }
 
 async function mesh(count: number, conditions: WorldOptions) {
@@ -65,6 +68,16 @@ describe('membership over links', () => {
     for (const node of nodes) {
       assert.equal(alive(node).length, 11)
       assert.deepEqual(node.refused, [])
+    }
+  })
+
+  it('dials every member at once after losing all connections', async () => {
+    const { world, nodes } = await mesh(6, { seed: 1, latency: [1, 5] })
+    for (const { label, host } of nodes) {
+      await world.time.advance(5_000)
+      world.forgetConnections(label)
+      await world.time.advance(1_500)
+      assert.equal(host.connected().length, 5)
     }
   })
 
@@ -107,5 +120,67 @@ describe('membership over links', () => {
     for (const [a, b] of cross) world.heal(a, b)
     await world.time.advance(40_000)
     for (const node of nodes) assert.equal(alive(node).length, 5, node.label)
+  })
+})
+
+describe('membership behind a link of 256 kbit/s', () => {
+  const ENTRIES = 1_000
+  const BYTES = ENTRIES * 500
+  const fill = ({ membership }: Resident): void => {
+    for (let i = 0; i < ENTRIES; i++) membership.set(`agent/${i}`, 'x'.repeat(BYTES / ENTRIES))
+  }
+
+  for (const delay of [10, 300]) {
+    for (const direction of ['receives', 'announces'] as const) {
+      it(`${direction} a large view once, with a round trip of ${2 * delay} ms`, async () => {
+        const { world, nodes, bootstrap } = await mesh(direction === 'receives' ? 4 : 1, { seed: 1, latency: [1, 2] })
+        if (direction === 'receives') fill(nodes[0]!)
+        await world.time.advance(5_000)
+        const slow = await settle(world, 'slow', { bootstrap })
+        world.setLink('slow', { bandwidth: 32_000, latency: [delay, delay] })
+        const doubts: string[] = []
+        for (const { membership } of [slow, ...nodes])
+          membership.subscribe(({ kind }) => void (/suspect|down/.test(kind) && doubts.push(kind)))
+        await world.time.advance(6_000)
+        if (direction === 'announces') fill(slow)
+        await world.time.advance(40_000)
+        const [owner, reader] = direction === 'receives' ? [nodes[0]!, slow] : [slow, nodes[0]!]
+        assert.equal(reader.membership.member(owner.peer)!.entries.size, ENTRIES)
+        const bytes = [...slow.links.traffic()].reduce((sum, { sent, received }) => sum + sent + received, 0)
+        assert.ok(bytes > BYTES && bytes < 1.2 * BYTES, `${bytes} bytes`)
+        assert.deepEqual(doubts, [])
+      })
+    }
+  }
+
+  for (const hasStalled of [false, true]) {
+    it(`gives a transfer that has ${hasStalled ? 'stalled before two timeouts' : 'never stalled one timeout'}`, async () => {
+      const { world, nodes } = await mesh(2, { seed: 1 })
+      const [a, b] = nodes as [Resident, Resident]
+      await world.time.advance(3_000)
+      await b.membership.stop({ leave: false })
+      a.host.receivedFrom = () => 0
+      a.links.movedAt = () => Number.POSITIVE_INFINITY
+      a.membership.heard(b.peer)
+      await world.time.advance(hasStalled ? 2_000 : 500)
+      a.membership.heard(b.peer)
+      await world.time.advance(hasStalled ? 9_000 : 4_000)
+      assert.deepEqual(alive(a), ['m1'])
+      await world.time.advance(1_000)
+      assert.deepEqual(alive(a), [])
+    })
+  }
+
+  it('takes the bytes of an incomplete message as a sign of life, but not forever', async () => {
+    const { world, nodes } = await mesh(2, { seed: 1 })
+    const [a, b] = nodes as [Resident, Resident]
+    await world.time.advance(3_000)
+    await b.membership.stop({ leave: false })
+    let bytes = 0
+    a.host.receivedFrom = () => ++bytes
+    await world.time.advance(15_000)
+    assert.deepEqual(alive(a), ['m1'])
+    await world.time.advance(12_000)
+    assert.deepEqual(alive(a), [])
   })
 })

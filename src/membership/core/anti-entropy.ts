@@ -3,6 +3,7 @@
 import { backoff } from '../../base/core/retry.ts'
 import { askFor } from './dissemination.ts'
 import { hashOf } from './exchange.ts'
+import { isTransferring, trackTransfers, wouldDuplicate } from './transfers.ts'
 import type { MembershipView } from './view/view.ts'
 
 /** The digest retry delay doubles this many times, up to 8 exchange intervals. */
@@ -40,10 +41,14 @@ export class AntiEntropy {
     const view = this.#view
     const wait = view.options.exchangeInterval
     for (const contact of view.contacts.values()) {
+      trackTransfers(view, contact)
       if (contact.hungUp) continue
+      // The wait for an answer starts when the last byte has arrived.
+      if (isTransferring(view, contact)) contact.askedAt = contact.sentAt = view.steady
       const isAwaited = view.pinned.has(contact.peer) && !view.known.has(contact.peer)
       if (isAwaited && contact.exchanged && view.steady - contact.askedAt >= wait) askFor(view, contact, false)
-      if (!contact.exchanged && view.steady - contact.askedAt >= backoff(wait, contact.askedAgain)) {
+      const isUnanswered = !contact.exchanged && view.steady - contact.askedAt >= backoff(wait, contact.askedAgain)
+      if (isUnanswered && !wouldDuplicate(view, contact)) {
         // Back off: each digest lists every member, and would add load to a peer that is already slow.
         contact.askedAgain = Math.min(contact.askedAgain + 1, MAX_DOUBLINGS)
         askFor(view, contact, true)

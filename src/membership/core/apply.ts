@@ -5,6 +5,7 @@ import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.
 import { digestAbout } from './exchange.ts'
 import { syncsDirectly } from './liveness.ts'
 import { applyClaim } from './status.ts'
+import { wouldDuplicate } from './transfers.ts'
 import { isLive, outranks } from './view/claim.ts'
 import type { MemberEntry } from './view/member-entry.ts'
 import type { MembershipView } from './view/view.ts'
@@ -122,6 +123,8 @@ function finishRefill(view: MembershipView, member: MemberEntry, version: number
 /** Requests a member's missing versions. Rate-limited, so that a gap causes one request and not one per chunk. */
 function ask(view: MembershipView, member: MemberEntry, from: string): void {
   if (view.steady - member.askedAt < view.options.exchangeInterval / 4) return
+  const contact = view.contacts.get(from)
+  if (contact !== undefined && wouldDuplicate(view, contact)) return
   member.askedAt = view.steady
   view.sink.push({ kind: 'send', to: [from], message: digestAbout(view, member) })
 }

@@ -134,6 +134,7 @@ export class DialScheduler {
   connected(peer: string): void {
     this.#bootstrapFailures = 0
     this.#settle(peer)
+    if (this.#view.contacts.size === 1 && !this.#view.sparse) this.#endIsolation(peer)
     this.#remembered.delete(peer)
     this.#remembered.add(peer)
   }
@@ -141,6 +142,15 @@ export class DialScheduler {
   disconnected(peer: string): void {
     this.#settle(peer)
     if (this.#view.contacts.size === 0) this.#bootstrapAt = this.#view.steady
+  }
+
+  /** The fault was probably this node's own network. Its former peers may be unable to dial it, so it does not wait. */
+  #endIsolation(first: string): void {
+    for (const peer of this.#remembered) {
+      if (peer === first) continue
+      this.#settle(peer)
+      this.#attempt(peer, 0)
+    }
   }
 
   #settle(peer: string): void {
@@ -192,9 +202,10 @@ export class DialScheduler {
   }
 
   #dialWhenDue(target: string): void {
-    const { own, steady, known, options, surging } = this.#view
-    // In a surge the other peer is probably postponing its dial.
-    const first = surging || dialsFirst(own.peer, target) ? 0 : SECOND_DIALER_DELAY * options.dialBackoff
+    const { own, steady, known, contacts, options, surging } = this.#view
+    // In a surge the other peer is probably postponing its dial. An isolated node's peers may not have noticed a loss.
+    const first =
+      surging || contacts.size === 0 || dialsFirst(own.peer, target) ? 0 : SECOND_DIALER_DELAY * options.dialBackoff
     const dead = known.get(target)?.isLive === false ? DEAD_MEMBER_DELAY * options.dialBackoff : 0
     const attempt = this.#attempt(target, first + dead)
     if (attempt.at <= steady) this.#dial(target, attempt, this.#dials)

@@ -5,6 +5,7 @@ import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
 import { answer, digestOf, hashOf } from './exchange.ts'
 import { recordDelay } from './slowness.ts'
+import { wouldDuplicate } from './transfers.ts'
 import type { Contact } from './view/contact.ts'
 import type { MembershipView } from './view/view.ts'
 
@@ -106,7 +107,7 @@ export function onSummary(view: MembershipView, contact: Contact, hash: number):
   const { steady, options, sparse, changedAt, repairedAt } = view
   const intervals = steady - changedAt < options.exchangeInterval ? CHURN_REPAIR_INTERVALS : 1
   if (sparse && steady - repairedAt < intervals * options.exchangeInterval) return
-  if (hash === hashOf(view)) return
+  if (hash === hashOf(view) || wouldDuplicate(view, contact)) return
   view.repairedAt = steady
   askFor(view, contact, true)
 }
@@ -115,15 +116,19 @@ export function onDigest(view: MembershipView, contact: Contact, digest: Digest)
   const aboutUs = digest.items.find((item) => item.peer === view.own.peer)
   const incarnation = aboutUs === undefined || view.leaving ? undefined : view.conflict.mentioned(aboutUs, view.now)
   if (incarnation !== undefined) view.sink.push({ kind: 'sign', incarnation })
+  const isSending = view.traffic.isSending(contact.peer)
+  if (!isSending || contact.inFlight === undefined) contact.inFlight = new Set()
+  // Our own changes are pushed, so they are part of the backlog too.
+  if (isSending && contact.synced && !contact.declined) contact.inFlight.add(view.own.peer)
   if (digest.complete || aboutUs !== undefined) {
     contact.declined = aboutUs === undefined && digest.closed
     contact.acked = aboutUs === undefined ? 0 : ackedVersion(view, aboutUs)
     contact.synced = true
-    sentOwn(view, contact)
+    if (!contact.inFlight.has(view.own.peer)) sentOwn(view, contact)
     view.sink.push({ kind: 'progress' })
   }
-  sendAll(view, [contact], answer(view, digest))
-  if (digest.reply) askFor(view, contact, false)
+  sendAll(view, [contact], answer(view, digest, contact.inFlight))
+  if (digest.reply && !wouldDuplicate(view, contact)) askFor(view, contact, false)
 }
 
 export function onDelta(view: MembershipView, contact: Contact, delta: Delta): void {
@@ -151,7 +156,7 @@ export function onAck(view: MembershipView, contact: Contact, ack: Ack): void {
   contact.declined = !ack.held
   if (ack.last) contact.confirmed = true
   // The peer admitted us from our record alone and now needs our entries.
-  if (ack.last && ack.held && contact.acked < contact.sent) {
+  if (ack.last && ack.held && contact.acked < contact.sent && !view.traffic.isSending(contact.peer)) {
     contact.sent = contact.acked
     view.flush()
   }

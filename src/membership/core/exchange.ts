@@ -25,10 +25,15 @@ function toItem(member: MemberEntry): DigestItem {
   return { peer, incarnation, refutation, state, expires: record.expires, version }
 }
 
-/** Returns what the digest's sender lacks. There is always at least one delta, because the sender awaits an answer. */
-export function answer(view: MembershipView, digest: Digest): Delta[] {
+/**
+ * Returns what the digest's sender lacks, except for the members in `inFlight`, and adds those that it returns whole.
+ * There is always at least one delta, because the sender awaits an answer.
+ */
+export function answer(view: MembershipView, digest: Digest, inFlight: Set<string> = new Set()): Delta[] {
   const theirs = new Map(digest.items.map((item) => [item.peer, item]))
-  return toDeltas(lacking(view, digest, theirs), true)
+  const parts = [...lacking(view, digest, theirs)].filter(({ member }) => !inFlight.has(member.peer))
+  for (const { member, after } of parts) if (after !== undefined) inFlight.add(member.peer)
+  return toDeltas(parts, true)
 }
 
 function* lacking(view: MembershipView, digest: Digest, theirs: ReadonlyMap<string, DigestItem>): Generator<Part> {

@@ -12,7 +12,8 @@ import { LocalHealth } from './failures/local-health.ts'
 import { hasDirectContact, met, watch } from './liveness.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
 import { isSlow } from './slowness.ts'
-import type { Member } from './types.ts'
+import { wouldDuplicate } from './transfers.ts'
+import type { Member, Traffic } from './types.ts'
 import { MembershipView } from './view/view.ts'
 
 /**
@@ -109,6 +110,10 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     }
     // After a successful dial, the peer becomes a contact only with the next input.
     if (input.kind !== 'dialled' || input.reached === undefined) this.announced.checkJoined()
+  }
+
+  set traffic(traffic: Traffic) {
+    this.#view.traffic = traffic
   }
 
   get self(): OverlayRecord {
@@ -230,7 +235,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     const member = view.known.get(peer)
     if (member?.isLive) met(view, member)
     this.#dialer.connected(peer)
-    if (view.ready) askFor(view, contact, false)
+    if (view.ready && !wouldDuplicate(view, contact)) askFor(view, contact, false)
   }
 
   #pin(peer: string): void {

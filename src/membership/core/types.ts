@@ -59,3 +59,14 @@ export type MembershipEvent =
   | { kind: 'member-down'; member: Member; reason: Departure; verdict?: Verdict }
   | { kind: 'member-suspect'; member: Member }
   | { kind: 'entry'; member: Member; entry: Entry; before: Entry | undefined }
+
+/** What the links and connections report about frames that have not arrived whole. */
+export interface Traffic {
+  /** Whether a backlog of membership frames is advancing to the peer, or from it. */
+  isSending(peer: string): boolean
+  isReceiving(peer: string): boolean
+  /** A counter that grows while bytes of any protocol arrive from the peer. */
+  receivedFrom(peer: string): number
+  /** When a backlog of any protocol last advanced in either direction, in monotonic ms. */
+  movedAt(peer: string): number
+}

@@ -1,7 +1,7 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
 import { indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
-import { isInGrace, recordDelay } from '../slowness.ts'
+import { GRACE_TIMEOUTS, isInGrace, recordDelay } from '../slowness.ts'
 import { accuse, expireSuspicion } from '../status.ts'
 import type { Contact } from '../view/contact.ts'
 import type { MemberEntry } from '../view/member-entry.ts'
@@ -22,6 +22,8 @@ const SPARSE_EARLY_INTERVALS = 5
  * be connected to it either, so a failed probe proves nothing.
  */
 const NEW_MEMBER_GRACE_TIMEOUTS = 6
+/** Failure timeouts for which a stall is remembered. */
+const STALL_MEMORY_TIMEOUTS = 12
 /** Maximum concurrent probes on behalf of other members. */
 const MAX_PROBES = 256
 
@@ -44,6 +46,8 @@ export class FailureDetector {
   #probeCount = 0
   #seq = 0
   #roundAt = 0
+  /** Steady ms. */
+  #tickedAt = 0
   /** After a long stall, no member is accused before this steady time. */
   #rejoinBy = Number.NEGATIVE_INFINITY
   /** After a return to the full mesh, no random member is watched before this steady time. */
@@ -61,6 +65,7 @@ export class FailureDetector {
     if (view.sparse && lag > view.options.failureTimeout) this.#rejoinBy = view.steady + view.options.failureTimeout
     if (view.doubted.size > 0) distrustHeartbeats(view)
     for (const contact of view.contacts.values()) this.#checkContact(contact)
+    this.#tickedAt = view.steady
     this.#isolation.tick()
     for (const member of view.doubted) this.#checkMember(member)
     if (view.steady - this.#roundAt < pingInterval(view)) return
@@ -136,12 +141,42 @@ export class FailureDetector {
     if (!member.watched && member.suspicion === undefined) view.doubted.delete(member)
   }
 
+  /**
+   * On a slow link, one encrypted message can take longer than the failure timeout. Its bytes excuse the silence, but
+   * only for a while, because a peer whose membership has stopped still answers at the lower layers.
+   */
+  #countBytes(contact: Contact): void {
+    const { traffic, now, options } = this.#view
+    const bytes = traffic.receivedFrom(contact.peer)
+    if (bytes > contact.receivedBytes && now - contact.lastFrameAt < GRACE_TIMEOUTS * options.failureTimeout)
+      contact.bytesAt = this.#tickedAt
+    contact.receivedBytes = bytes
+  }
+
+  /**
+   * TCP doubles its wait each time a packet is lost again. A contact that has come back from a stall during a transfer
+   * will have longer ones, so it gets a second failure timeout. A contact that fails without such a warning does not.
+   */
+  #allowForStalls(contact: Contact): void {
+    const { traffic, now, options } = this.#view
+    const unit = options.failureTimeout
+    const { activeAt, wasActiveAt, peer } = contact
+    if (activeAt - wasActiveAt >= STAGE.probe * unit && now - traffic.movedAt(peer) < unit)
+      contact.recoveredAt = activeAt
+    contact.wasActiveAt = Math.max(activeAt, contact.excusedUntil)
+    contact.stallAllowance = activeAt - contact.recoveredAt < STALL_MEMORY_TIMEOUTS * unit ? unit : 0
+  }
+
   #checkContact(contact: Contact): void {
     const view = this.#view
+    this.#countBytes(contact)
+    this.#allowForStalls(contact)
     const idle = view.steady - contact.silentSince
     const silent = idle >= STAGE.probe * view.options.failureTimeout ? view.known.get(contact.peer) : undefined
     if (silent?.isLive) view.doubted.add(silent)
-    const isQuiet = idle >= pingInterval(view) && view.steady >= contact.pingAt
+    // Mere bytes do not replace a ping: their sender's own pings wait behind them, so it has to hear ours.
+    const withoutFrames = view.steady - Math.max(contact.heardAt, contact.excusedUntil)
+    const isQuiet = withoutFrames >= pingInterval(view) && view.steady >= contact.pingAt
     const unmeasured = view.steady - contact.rttAt >= rttMaxAge(contact, view.sparse) * pingInterval(view)
     if ((isQuiet || unmeasured) && view.steady - contact.pingedAt >= pingInterval(view)) this.#ping(contact)
     contact.unresponsive = idle >= view.options.failureTimeout

@@ -14,6 +14,8 @@ export class Contact {
   /** When its last frame arrived, in steady ms and in monotonic ms. */
   heardAt: number
   lastFrameAt: number
+  /** `Traffic.receivedFrom` at the last tick. */
+  receivedBytes = 0
   /** When it has promised its next heartbeat, in monotonic ms. */
   heartbeatDue = Number.POSITIVE_INFINITY
   /** It has been late, and counts as slow until this monotonic time. */
@@ -22,6 +24,13 @@ export class Contact {
   heartbeatAt = Number.NEGATIVE_INFINITY
   /** Its silence does not count before this steady time, because its next heartbeat is not due. */
   excusedUntil = Number.NEGATIVE_INFINITY
+  /** Bytes have arrived after this steady time, although perhaps no whole frame. */
+  bytesAt = Number.NEGATIVE_INFINITY
+  /** In steady ms: the start of its silence as of the last tick, and the end of its last stall during a transfer. */
+  wasActiveAt = Number.POSITIVE_INFINITY
+  recoveredAt = Number.NEGATIVE_INFINITY
+  /** The ms of silence that do not count, because its path loses packets. */
+  stallAllowance = 0
   /** It gets no ping for silence before this steady time. */
   pingAt = Number.NEGATIVE_INFINITY
   /** The slot for which we have promised it a heartbeat. */
@@ -42,6 +51,10 @@ export class Contact {
   /** When our last changes and our last digest were sent, in steady ms. */
   sentAt = 0
   askedAt = 0
+  /** The members whose entries were in our answers, while those may still be on their way. */
+  inFlight: Set<string> | undefined
+  /** Since when a backlog of its membership frames has been arriving, in monotonic ms. */
+  backlogSince: number | undefined
   /** Digest retransmissions so far, for backoff. */
   askedAgain = 0
   /** Its view is full and excludes us, so it receives no changes until it asks. */
@@ -64,9 +77,14 @@ export class Contact {
     this.lastFrameAt = now
   }
 
+  /** The steady time of its last frame or byte. */
+  get activeAt(): number {
+    return Math.max(this.heardAt, this.bytesAt)
+  }
+
   /** The steady time from which its silence counts. It may be in the future. */
   get silentSince(): number {
-    return Math.max(this.heardAt, this.excusedUntil)
+    return Math.max(this.activeAt + this.stallAllowance, this.excusedUntil)
   }
 
   get exchanged(): boolean {

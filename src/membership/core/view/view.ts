@@ -10,7 +10,7 @@ import type { Random, Sink } from '../../../base/core/machine.ts'
 import { pick } from '../../../base/core/pick.ts'
 import type { MembershipEffect } from '../effects.ts'
 import type { MembershipOptions } from '../options.ts'
-import type { Departure, MembershipEvent, Verdict } from '../types.ts'
+import type { Departure, MembershipEvent, Traffic, Verdict } from '../types.ts'
 import { isLive } from './claim.ts'
 import { Contact } from './contact.ts'
 import { Growth } from './growth.ts'
@@ -74,6 +74,13 @@ export class MembershipView {
   now = 0
   steady = 0
   sink: Sink<MembershipEffect> = []
+  /** By default, every frame arrives at once. */
+  traffic: Traffic = {
+    isSending: () => false,
+    isReceiving: () => false,
+    receivedFrom: () => 0,
+    movedAt: () => Number.NEGATIVE_INFINITY
+  }
   #flushAsked = false
 
   constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
