@@ -13,6 +13,7 @@ import { errorOf } from '../../../protocols/http2/problem.ts'
 import { pathOf } from '../../../protocols/http2/resources.ts'
 import type { Clock } from '../../base/ports.ts'
 import { streamOf } from '../../delivery/requests/outgoing-request.ts'
+import { LocalCall } from '../../messaging/calls/local-call.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { FOREIGN_INSTANCE } from '../../routing/foreign-hosts.ts'
@@ -89,7 +90,7 @@ export class RemoteHost implements ForeignHost {
     const data = streamOf(message.data)
     const { headers, body } =
       data === undefined
-        ? toHttp(addressed(message), 'structured')
+        ? toHttp(untimed(message), 'structured')
         : { headers: { ...toHttp(withoutData(message), 'binary').headers, ...FRAMED }, body: framed(data) }
     const response = await this.#ask(call, 'streams', { headers: { ...headers, accept: Media.parts }, body })
     const reader = readerFor(response.headers['content-type'], this.#components.maxBytes, this.#components.limit)
@@ -105,7 +106,9 @@ export class RemoteHost implements ForeignHost {
     const left =
       call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#components.clock.monotonic())
     // Rounded up to whole seconds (RFC 7240 §4.3). The peer counts from the last byte. The caller times the call itself.
-    const prefer = left === undefined ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
+    // A streamed body arrives while the handler runs, so the peer must not get its default timeout as a limit.
+    const isUnlimited = left === undefined || (call.streamed && call instanceof LocalCall && call.timeout !== undefined)
+    const prefer = isUnlimited ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
     return this.#post(call.message, pathOf(kind, call.target), {
       headers: { ...prefer, ...headers },
       body,
@@ -174,9 +177,16 @@ function triedOnce(message: Message): Message {
   return { ...attributes, guarantee: { ...requested, maxRetries: 0 } }
 }
 
-function withoutData(message: Message): Message {
+/** Without `prefer: wait`, the peer would take the default timeout of the guarantee for a limit on the whole stream. */
+function untimed(message: Message): Message {
   const attributes = attributesOf(addressed(message)) as unknown as Message
-  return { ...attributes, data: undefined, datacontenttype: undefined }
+  if (attributes.guarantee === undefined) return attributes
+  const { timeout: _, ...guarantee } = attributes.guarantee
+  return { ...attributes, guarantee }
+}
+
+function withoutData(message: Message): Message {
+  return { ...untimed(message), data: undefined, datacontenttype: undefined }
 }
 
 /** Messages from outside are never forwarded out again, because they could loop between two meshes. */

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { DecodeBudget } from '../../../src/base/decode-budget.ts'
 import type { HttpExchange } from '../../../src/gateways/http2/listener/exchange.ts'
 import { HttpServer } from '../../../src/gateways/http2/listener/server.ts'
-import { createNode } from '../../../src/index.ts'
+import { type Context, createNode } from '../../../src/index.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 import { http2Node } from '../../kit/http2-node.ts'
 import { plainNode } from '../../kit/plain-http.ts'
@@ -176,13 +176,17 @@ describe('a transfer that outlasts its timeout [slow]', () => {
     const { node, url, trust } = await http2Node()
     stack.defer(() => node.stop({ drain: false }))
     let runs = 0
-    await node.agent('worker', { handle: { count: () => ++runs, large: () => LARGE } })
+    const deadline = (_: unknown, context: Context): unknown => context.deadline ?? 'none'
+    await node.agent('worker', { handle: { count: () => ++runs, large: () => LARGE, deadline } })
     const link = stack.use(await slowLink(url))
     const transports = { http2: { peers: { [link.url]: { ca: trust.ca } } } }
     const near = await createNode({ transports, limits: { requestTimeout: 1_000 } })
     stack.defer(() => near.stop({ drain: false }))
     const front = await near.agent('front')
     await until('the agent', () => near.agents('worker').length > 0)
+    const [part] = await Array.fromAsync(front.stream('worker', 1, { type: 'deadline' }))
+    const upload = await front.request('worker', ReadableStream.from([1]), { type: 'deadline' })
+    assert.deepEqual([part!.data, upload.data], ['none', 'none'])
     const replies = await Promise.all([
       front.request('worker', LARGE, { type: 'count' }),
       front.request('worker', 1, { type: 'large' })

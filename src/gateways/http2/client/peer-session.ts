@@ -32,6 +32,8 @@ export class PeerSession {
   /** The bytes of all response bodies, and the monotonic time of the last. */
   received = 0
   receivedAt = Number.NEGATIVE_INFINITY
+  /** The large responses that are arriving. */
+  downloads = 0
   readonly window: SendWindow
   #isWide = false
   readonly #pings = new Set<(roundTrip: number | undefined) => void>()
@@ -114,6 +116,7 @@ export class PeerSession {
         !this.#session.destroyed &&
         this.#session.ping((error, duration) => {
           this.#pings.delete(resolve)
+          if (!error) this.window.measured(duration)
           resolve(error ? undefined : duration)
         })
       if (sent) this.#pings.add(resolve)

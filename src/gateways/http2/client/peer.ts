@@ -6,8 +6,9 @@ import { backoff } from '../../../base/core/retry.ts'
 import { afterStall } from '../../../base/deadline.ts'
 import type { Clock, RandomSource } from '../../../base/ports.ts'
 import { PeerSession, type PeerSessionOptions } from './peer-session.ts'
-import { type RequestBody, RequestTransfer } from './request-transfer.ts'
+import { isWhole, type RequestBody, RequestTransfer } from './request-transfer.ts'
 import { HttpResponse, interruptedError } from './response.ts'
+import { SMALL_BYTES } from './send-window.ts'
 import { SessionPool } from './session-pool.ts'
 
 export interface Http2PeerOptions extends PeerSessionOptions {
@@ -84,8 +85,7 @@ export class Http2Peer {
     }
     const all = { ...this.#options.headers, ...headers }
     // Node.js ends a stream before it resets it, so only the length tells the peer that a cancelled body is incomplete.
-    if (body !== '' && (typeof body === 'string' || body instanceof Uint8Array))
-      all['content-length'] = Buffer.byteLength(body)
+    if (isWhole(body) && body.length > SMALL_BYTES) all['content-length'] = Buffer.byteLength(body)
     const stream = this.#request(session, transfer, all, body === '')
     const { promise, resolve, reject } = Promise.withResolvers<IncomingHttpHeaders>()
     stream.on('response', resolve)
@@ -106,7 +106,7 @@ export class Http2Peer {
         : afterStall(this.#clock, timeout, () => progress.movedAt, late)
       stream.on(transfer ? 'response' : 'close', () => timer.cancel())
     }
-    if (body !== '') progress.send(body).catch(end)
+    if (body !== '') progress.send(body)?.catch(end)
     return new HttpResponse(stream, await promise, progress)
   }
 

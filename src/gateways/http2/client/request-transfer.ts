@@ -5,9 +5,16 @@ import { creditedUntil } from '../../../base/core/flow/least-rate.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { WIDE_SESSION_WINDOW, WIDEN_AFTER_BYTES } from '../listener/owned-stream.ts'
 import type { PeerSession } from './peer-session.ts'
-import type { Receipt } from './send-window.ts'
+import { type Receipt, SMALL_BYTES } from './send-window.ts'
+
+/** Packet loss can halt a large transfer for longer than a request's timeout. Pings detect a dead connection. */
+const HALT_MS = 10_000
 
 export type RequestBody = Uint8Array | string | AsyncIterable<readonly Uint8Array[]>
+
+export function isWhole(body: RequestBody): body is Uint8Array | string {
+  return typeof body === 'string' || body instanceof Uint8Array
+}
 
 export class RequestTransfer {
   readonly #stream: ClientHttp2Stream
@@ -16,6 +23,7 @@ export class RequestTransfer {
   #sent = 0
   #received = 0
   #awaitsTurn = false
+  #isDownload = false
   /** Confirms the written part of the body, or the data ahead of a small body. */
   #receipt: Receipt | undefined
   #movedAt: number
@@ -33,14 +41,21 @@ export class RequestTransfer {
     this.#answerBy = session.received + WIDE_SESSION_WINDOW
   }
 
+  /** The monotonic time from which the request's timeout counts. */
+  get movedAt(): number {
+    const { window, downloads } = this.#session
+    const advancedAt = this.#advancedAt()
+    return window.isBacklogged || downloads > 0 ? Math.min(this.#clock.monotonic(), advancedAt + HALT_MS) : advancedAt
+  }
+
   /**
    * When the request or its response last advanced, in monotonic ms. The response may wait behind others, so they count
    * too, but only for one session window.
    */
-  get movedAt(): number {
+  #advancedAt(): number {
     const { window, received, receivedAt } = this.#session
     // The answer to a PING also waits behind responses.
-    if (this.#awaitsTurn) return this.#session.movedAt
+    if (this.#awaitsTurn) return Math.max(this.#movedAt, this.#session.movedAt)
     const confirmedAt = this.#receipt && (this.#receipt.at ?? window.confirmedAt)
     const from = Math.max(this.#movedAt, confirmedAt ?? this.#movedAt)
     const upTo = Math.min(received, this.#answerBy)
@@ -59,13 +74,23 @@ export class RequestTransfer {
     session.received += bytes
     session.receivedAt = this.#clock.monotonic()
     this.#answerBy = session.received + WIDE_SESSION_WINDOW
-    if (this.#received >= WIDEN_AFTER_BYTES) session.widen()
+    if (this.#received < WIDEN_AFTER_BYTES || this.#isDownload || this.#isClosed) return
+    this.#isDownload = true
+    session.downloads++
+    this.#stream.once('close', () => session.downloads--)
+    session.widen()
   }
 
   /** Rejects with the error of a streamed body. */
-  async send(body: RequestBody): Promise<void> {
-    if (typeof body === 'string') return this.#write(Buffer.from(body), true)
-    if (body instanceof Uint8Array) return this.#write(body, true)
+  send(body: RequestBody): Promise<void> | undefined {
+    if (!isWhole(body)) return this.#writeAll(body)
+    if (body.length > SMALL_BYTES) return this.#write(typeof body === 'string' ? Buffer.from(body) : body, true)
+    this.#sent = Buffer.byteLength(body)
+    this.#stream.end(body)
+    return undefined
+  }
+
+  async #writeAll(body: AsyncIterable<readonly Uint8Array[]>): Promise<void> {
     for await (const chunks of body) {
       if (this.#isClosed) return
       for (const chunk of chunks) await this.#write(chunk, false)
@@ -76,7 +101,6 @@ export class RequestTransfer {
   async #write(bytes: Uint8Array, isLast: boolean): Promise<void> {
     const { window } = this.#session
     const stream = this.#stream
-    if (isLast && bytes.length === 0) stream.end()
     for (let at = 0; at < bytes.length; ) {
       this.#awaitsTurn = true
       const end = at + (window.take(bytes.length - at) || (await window.wait(bytes.length - at)))

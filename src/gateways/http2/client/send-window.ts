@@ -6,6 +6,8 @@ import type { Clock } from '../../../base/ports.ts'
 const MIN_WINDOW_BYTES = 2 ** 16
 /** The window holds what the peer has confirmed within this time and two round trips. */
 const QUEUE_MS = 500
+/** A body that fits in a packet bypasses the window. The limit on streams bounds such bodies. */
+export const SMALL_BYTES = 1_024
 const RECEIPTS_PER_WINDOW = 4
 /** Node.js refuses new streams while a session buffers 10 MB, and each blocked stream buffers one slice. */
 const MAX_SLICE_BYTES = 2 ** 18
@@ -43,6 +45,10 @@ export class SendWindow {
     this.#ping = ping
   }
 
+  get isBacklogged(): boolean {
+    return this.#unconfirmed - this.#next.bytes >= MIN_WINDOW_BYTES / 2
+  }
+
   /** Returns how many of `wanted` bytes the caller must write now. After 0, it has to `wait`. */
   take(wanted: number): number {
     return this.#waiting.length > 0 || this.#unconfirmed >= this.#size ? 0 : this.#grant(wanted)
@@ -66,6 +72,11 @@ export class SendWindow {
     })
   }
 
+  /** Takes the time of every PING, because those of an idle connection show the round trip without a queue. */
+  measured(roundTrip: number): void {
+    this.#minRoundTrip = Math.min(this.#minRoundTrip, roundTrip)
+  }
+
   #grant(wanted: number): number {
     const share = Math.ceil(this.#size / RECEIPTS_PER_WINDOW)
     const bytes = Math.min(wanted, share, MAX_SLICE_BYTES)
@@ -76,10 +87,8 @@ export class SendWindow {
   }
 
   async #confirm(receipt: Receipt): Promise<void> {
-    const sentAt = this.#clock.monotonic()
     await this.#ping()
     receipt.at = this.confirmedAt = this.#clock.monotonic()
-    this.#minRoundTrip = Math.min(this.#minRoundTrip, receipt.at - sentAt)
     this.#unconfirmed -= receipt.bytes
     this.#recentBytes += receipt.bytes
     this.#recent.push(receipt)
