@@ -50,7 +50,7 @@ export function jobOperations(node: Node): Operations {
       yield await total
     })
   const changeLimit = (action: 'limit' | 'unlimit'): Operation =>
-    call(async (options) => ({ changed: await node.jobs[action](...splitLimit(options)) }))
+    call(async (options) => ({ changed: await node.jobs[action](...splitLimit(bounded(options))) }))
   return {
     jobs: list,
     job: async (params, signal) => {
@@ -99,12 +99,14 @@ export function jobOperations(node: Node): Operations {
     'jobs.limit': changeLimit('limit'),
     'jobs.unlimit': changeLimit('unlimit'),
     'jobs.limits': call((options) => node.jobs.limits(options)),
-    // Without a timeout, `schedule()` would wait for voters indefinitely.
-    'jobs.schedule': call((options: { timeout?: number }, name) =>
-      node.jobs.schedule(name, { ...options, timeout: options.timeout ?? DEFAULT_TIMEOUT_MS } as ScheduleOptions)
-    ),
+    'jobs.schedule': call((options, name) => node.jobs.schedule(name, bounded(options) as ScheduleOptions)),
     'jobs.runSchedule': call((options, name) => node.jobs.runSchedule(name, options))
   }
+}
+
+/** Without a timeout, `schedule()` and `limit()` would wait for voters indefinitely. */
+function bounded(options: { timeout?: number }): object {
+  return { ...options, timeout: options.timeout ?? DEFAULT_TIMEOUT_MS }
 }
 
 /** `name` is that of an agent or a schedule. */
