@@ -8,7 +8,8 @@ import type { LinkTable } from '../links/link-table.ts'
 import { probeBandwidth } from '../links/probe-bandwidth.ts'
 import type { DecisionLog } from './core/decision-log.ts'
 import type { Distance } from './core/distance.ts'
-import { ProbeScheduler } from './core/probe-scheduler.ts'
+import { RETRANSMISSION_MS } from './core/path-stats.ts'
+import { PROBE_TIMEOUT_MS, ProbeScheduler } from './core/probe-scheduler.ts'
 import { LARGE, type Path, scenarioOf, type Traffic } from './core/scenario.ts'
 import { type Selection, TransportSelector } from './core/selector.ts'
 
@@ -57,6 +58,9 @@ export const IDLE_MS = 30_000
 const PROBE_ABOVE_RTT_MS = 2
 /** Size of a bandwidth probe. The first half warms up the connection, and the second is timed. */
 const BURST_BYTES = 2 ** 20
+/** On a slow path, a probe has what the path carries in this time, but enough to outlast a rate limiter's burst. */
+const BURST_MS = 2_000
+const MIN_BURST_BYTES = 2 ** 17
 
 export class PeerPaths {
   readonly #peer: string
@@ -125,13 +129,15 @@ export class PeerPaths {
   }
 
   #probe(transport: StreamTransport, now: number): void {
-    const { lateAt, clock } = this.#components
+    const { lateAt, clock, links } = this.#components
     const probes = this.#probes
     const selector = this.#selector
     const due = probes.due(transport, now)
     if (due === 'lost') {
       // This process has just stalled, so the reply may be waiting unread. Decide at the next poll.
       if (lateAt() === now) return
+      // The probe waits behind data that still moves.
+      if (now - this.#movedAt(transport) < PROBE_TIMEOUT_MS) return
       selector.failed(transport, now)
       probes.over(transport)
     } else if (due === 'send' && !selector.isBarred(transport, now)) {
@@ -139,12 +145,23 @@ export class PeerPaths {
       roundTrip(this.#link(transport))
         .then(
           (ms) => {
-            if (lateAt() < now) selector.recordRoundTrip(transport, ms)
+            const wasQueued = ms > RETRANSMISSION_MS && links.movedAt(this.#peer) >= now
+            if (lateAt() < now) selector.recordRoundTrip(transport, ms, wasQueued)
           },
           () => selector.failed(transport, clock.monotonic())
         )
         .finally(() => probes.over(transport))
     }
+  }
+
+  /** When a backlog last advanced on the transport. Only its own links count, so that a dead transport is noticed. */
+  #movedAt(transport: StreamTransport): number {
+    const { host, links } = this.#components
+    const usual = host.transportTo(this.#peer)
+    const own = Iterator.from(links.all()).filter(
+      (link) => link.peer === this.#peer && (link.transport ?? usual) === transport
+    )
+    return Math.max(...own.map(({ progress }) => progress.movedAt))
   }
 
   /**
@@ -158,8 +175,10 @@ export class PeerPaths {
     try {
       const link = this.#link(transport, 'bulk')
       if (!link.attached) await link.echo()
-      const ms = await probeBandwidth(link, BURST_BYTES / 2)
-      this.#selector.recordProbe(transport, BURST_BYTES / 2, ms, clock.monotonic())
+      const carried = BURST_MS * this.#selector.bestThroughput(clock.monotonic())
+      const half = Math.ceil(Math.min(BURST_BYTES, Math.max(MIN_BURST_BYTES, carried)) / 2)
+      const ms = await probeBandwidth(link, half)
+      this.#selector.recordProbe(transport, half, ms, clock.monotonic())
     } catch {
       this.#selector.failed(transport, clock.monotonic())
     } finally {

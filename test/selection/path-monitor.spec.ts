@@ -141,6 +141,16 @@ describe('PathMonitor', () => {
     assert.match(`${reason} ${runnersUp[0]!.reason}`, /MiB.*MiB/)
   })
 
+  it('keeps a transport whose probes wait behind data', async () => {
+    const { world, a, b, paths, changes, talk } = await fixture([20, 25])
+    await talk(10_000)
+    world.setLink('a', { bandwidth: 32_000 })
+    const link = a.table.to(b.peer, PROTOCOL, 'control', paths.transport(b.peer, 'control'))
+    for (let i = 0; i < 16; i++) link.send(0x10, new Uint8Array(32_768), true)
+    await talk(10_000)
+    assert.deepEqual(changes, [])
+  })
+
   it('stops probing idle peers', async () => {
     const { world, time, b, paths, talk } = await fixture([20, 25])
     await talk(5_000)

@@ -8,7 +8,7 @@ const MIN_SAMPLES = 8
  * Extra delay that indicates a TCP retransmission. Linux's minimum timeout is 200 ms (RFC 6298: 1,000), and event-loop
  * lag is rarely this large.
  */
-const RETRANSMISSION_MS = 150
+export const RETRANSMISSION_MS = 150
 /** The start of a load period is ignored, because buffers fill and the congestion window grows. */
 const WARM_UP_MS = 1_000
 /** An idle time longer than this starts a new load period. */
@@ -27,6 +27,8 @@ export interface Estimate {
 
 export class PathStats {
   readonly #trips = new Float64Array(WINDOW)
+  /** Whether each sample was taken beside a backlog. */
+  readonly #queued: boolean[] = []
   #count = 0
   /** Exponentially weighted, in bytes per ms. */
   #throughput: number | undefined
@@ -41,7 +43,8 @@ export class PathStats {
   }
 
   /** Records a round-trip time in ms. */
-  recordRoundTrip(ms: number): void {
+  recordRoundTrip(ms: number, wasQueued = false): void {
+    this.#queued[this.#count % WINDOW] = wasQueued
     this.#trips[this.#count++ % WINDOW] = ms
   }
 
@@ -82,12 +85,12 @@ export class PathStats {
     return { mean, error: Math.sqrt(squares / (trips.length - 1) / trips.length) }
   }
 
-  /** Share of round trips that waited for a retransmission. */
+  /** Share of round trips that waited for a retransmission. A delay beside a backlog is no sign of one. */
   get delayed(): number {
     if (!this.proven) return 0
     const trips = this.#window.toSorted()
     const limit = trips[trips.length >> 1]! + RETRANSMISSION_MS
-    return trips.filter((trip) => trip > limit).length / trips.length
+    return this.#window.filter((trip, i) => trip > limit && !this.#queued[i]).length / trips.length
   }
 
   get #window(): Float64Array {

@@ -8,7 +8,7 @@ const INTERVAL_MS = 1_000
 /** Probes sent at the initial interval. */
 const INITIAL_PROBES = 8
 /** A path has failed if a probe goes unanswered this long. TCP has retransmitted three times by then. */
-const TIMEOUT_MS = 3_000
+export const PROBE_TIMEOUT_MS = 3_000
 
 interface Path {
   sent: number
@@ -25,7 +25,7 @@ export class ProbeScheduler {
   due(transport: Transport, now: number): 'send' | 'lost' | undefined {
     const path = this.#paths.get(transport)
     if (path === undefined) return 'send'
-    if (path.waiting) return now - path.at > TIMEOUT_MS ? 'lost' : undefined
+    if (path.waiting) return now - path.at > PROBE_TIMEOUT_MS ? 'lost' : undefined
     return now - path.at >= (path.sent < INITIAL_PROBES ? INITIAL_INTERVAL_MS : INTERVAL_MS) ? 'send' : undefined
   }
 

@@ -75,11 +75,11 @@ export class TransportSelector {
     this.#offers.delete(transport)
   }
 
-  recordRoundTrip(transport: Transport, ms: number): void {
+  recordRoundTrip(transport: Transport, ms: number, wasQueued = false): void {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
     if (++offer.answers === ANSWERS_TO_RESET) offer.failures = 0
-    offer.pathStats.recordRoundTrip(ms)
+    offer.pathStats.recordRoundTrip(ms, wasQueued)
   }
 
   /** Records that the saturated transport carried `bytes` during the last `ms`. */
@@ -105,6 +105,11 @@ export class TransportSelector {
     if (unknown === undefined || !transports.some(known)) return undefined
     this.#carried = 0
     return unknown
+  }
+
+  /** The best recent throughput of any transport, in bytes per ms. It is 0 if there is none. */
+  bestThroughput(now: number): number {
+    return Math.max(0, ...this.#offers.values().map(({ pathStats }) => pathStats.throughput(now) ?? 0))
   }
 
   /** Records a failure and avoids the transport for a while. */
