@@ -38,9 +38,13 @@ export class DiscoveryLinks implements LinkHandler {
     link.send(Kind.query, encodeQuery(query), true)
     const answer: PendingAnswer = { ...Promise.withResolvers<Uint8Array>(), chunks: [], bytes: 0 }
     this.#pending.set(link, [...(this.#pending.get(link) ?? []), answer])
-    const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () =>
-      link.abort(new MeshError('ERR_TIMEOUT', `The node did not answer within ${ANSWER_TIMEOUT_MS} ms.`))
-    )
+    const [transfer, since] = [link.progress.mark(), this.#clock.monotonic()]
+    const expire = (): void => {
+      const left = link.progress.timeLeft(transfer, since, ANSWER_TIMEOUT_MS)
+      if (left > 0) timer = this.#clock.after(Math.ceil(left), expire)
+      else link.abort(new MeshError('ERR_TIMEOUT', `The node did not answer within ${ANSWER_TIMEOUT_MS} ms.`))
+    }
+    let timer = this.#clock.after(ANSWER_TIMEOUT_MS, expire)
     return answer.promise.finally(() => timer.cancel())
   }
 

@@ -39,6 +39,16 @@ describe('discovery', () => {
     await assert.rejects(caller.discover({ tags: 'demo' } as never), { code: 'ERR_CONFIG', details: { key: 'tags' } })
   })
 
+  it('gets large contracts over a slow link', async () => {
+    await using mesh = await createMesh({ nodes: 2, bandwidth: 32_000, latency: [300, 300] })
+    const input = z.enum(Array.from({ length: 4_000 }, () => crypto.randomUUID()))
+    for (const name of ['a', 'b', 'c'])
+      await mesh.nodes[0]!.agent(defineAgent({ name, requests: { pick: { input } } }), { handle: { pick: () => {} } })
+    await mesh.advance(5_000)
+    const caller = await mesh.nodes[1]!.agent('caller')
+    assert.deepEqual(summary(await caller.discover()), ['a x1 pick', 'b x1 pick', 'c x1 pick'])
+  })
+
   it('answers from the cache, omits a silent node and recovers', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 2 })
     const node = mesh.nodes[1]!

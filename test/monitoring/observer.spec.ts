@@ -173,6 +173,20 @@ describe('node.observe()', () => {
     assert.ok(!JSON.stringify([observer.snapshot(), traces]).includes(SECRET))
   })
 
+  it('gets a large answer over a slow link, unless the caller sets a timeout', async () => {
+    await using mesh = await createMesh({ nodes: 2, bandwidth: 32_000, latency: [300, 300] })
+    const clerk = await mesh.nodes[1]!.agent('clerk', { receive: (_, context) => context.term('x'.repeat(1_000)) })
+    await Promise.allSettled(Array.from({ length: 400 }, () => clerk.send('clerk', 1)))
+    await using observer = await mesh.nodes[0]!.observe()
+    await mesh.advance(10_000)
+    const states = new Set<NodeState>()
+    observer.onChange(() => states.add(statesOf(observer)[1]!))
+    assert.equal((await observer.deadLetters.list({ limit: 400 })).letters.length, 400)
+    assert.deepEqual([...states], ['up'])
+    const { unreachable } = await observer.deadLetters.list({ limit: 400 }, { timeout: 5_000 })
+    assert.deepEqual(unreachable, [peerOf(mesh, 1)])
+  })
+
   it('lists, replays and drops the dead letters of other nodes', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     let work = (): unknown => Promise.reject(new Error('out of paper'))

@@ -137,6 +137,13 @@ export class MeshState {
     return true
   }
 
+  /** Other data from the node is arriving, so a missing report is not yet silence. */
+  postpone(peer: string, now: Instant): void {
+    const entry = this.#members.get(peer)
+    const interval = entry?.view.health?.interval ?? FIRST_REPORT_MS
+    if (entry !== undefined) entry.deadline = Math.max(entry.deadline, now.monotonic + MISSED_REPORTS * interval)
+  }
+
   /** Applies the deadlines. Returns whether anything changed. */
   tick(now: Instant): boolean {
     let changed = false

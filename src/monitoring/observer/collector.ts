@@ -16,7 +16,7 @@ import type { MeshSnapshot } from '../core/views.ts'
 import { type OperationComponents, perform } from '../reporter/operations.ts'
 import type { Reporter, Watcher } from '../reporter/reporter.ts'
 import { JobRecords } from './job-records.ts'
-import { type CallResult, NodeClient } from './node-client.ts'
+import { CALL_TIMEOUT_MS, type CallResult, NodeClient } from './node-client.ts'
 
 const TICK_MS = 500
 /** How long `answered` waits for the slowest node. */
@@ -112,7 +112,10 @@ export class Collector implements Watcher {
     if (peer === host.peer) {
       const items: unknown[] = []
       const performed = perform(this.#components, operation, (item) => items.push(item))
-      return { items, value: await withDeadline(performed, clock, wait) }
+      return {
+        items,
+        value: await withDeadline(performed, clock, { ...wait, timeout: wait.timeout ?? CALL_TIMEOUT_MS })
+      }
     }
     const client = this.#clients.get(peer)
     if (client === undefined) throw new MeshError('ERR_PEER_UNREACHABLE', `Node ${peer} is not a member of the mesh.`)
@@ -197,7 +200,10 @@ export class Collector implements Watcher {
   #tick(): void {
     const now = this.#now()
     this.#components.reporter.watch(this)
-    for (const client of this.#clients.values()) client.renew(now.monotonic)
+    for (const [peer, client] of this.#clients) {
+      client.renew(now.monotonic)
+      if (client.isReceiving) this.state.postpone(peer, now)
+    }
     if (this.state.tick(now)) this.#changed()
   }
 

@@ -9,6 +9,8 @@ import { PendingCalls } from '../../links/pending-calls.ts'
 import type { Link, Links } from '../../links/types.ts'
 import { RateCap } from '../../telemetry/core/rate-cap.ts'
 
+/** The default timeout of a call, which follows the link's progress. */
+export const CALL_TIMEOUT_MS = 5_000
 /** A lease survives two lost renewals. */
 const RENEW_MS = LEASE_MS / 3
 /** The delay before a closed link is opened again. The link table adds its backoff. */
@@ -51,6 +53,11 @@ export class NodeClient {
     this.#calls = new PendingCalls(components.clock)
   }
 
+  /** The node's reports may be waiting behind a large answer. */
+  get isReceiving(): boolean {
+    return this.#link?.progress.isReceiving === true
+  }
+
   renew(now: number): void {
     if (now < this.#due) return
     this.#due = now + RENEW_MS
@@ -61,12 +68,22 @@ export class NodeClient {
     }
   }
 
-  async call(operation: Operation, { timeout, signal }: WaitBounds): Promise<CallResult> {
+  async call(operation: Operation, wait: WaitBounds): Promise<CallResult> {
+    const { timeout = CALL_TIMEOUT_MS, signal } = wait
+    const items: unknown[] = []
     const id = ++lastCallId
     const link = this.#send(Kind.call, encodeFrame({ ...operation, id }))
     const late = (): MeshError =>
-      new MeshError('ERR_TIMEOUT', `Node ${this.#peer} did not answer within ${timeout} ms.`)
-    const call = this.#calls.add(link, [], { timeout, late }, id)
+      new MeshError(
+        'ERR_TIMEOUT',
+        `Node ${this.#peer} did not answer within ${timeout} ms. It had sent ${items.length} items.`
+      )
+    const call = this.#calls.add(
+      link,
+      items,
+      { timeout, late, link: wait.timeout === undefined ? link : undefined },
+      id
+    )
     abortable(call.promise, signal).catch(call.reject)
     return call.promise
   }

@@ -28,7 +28,6 @@ import type { Collector } from './collector.ts'
 import type { CallResult } from './node-client.ts'
 
 const NOTIFY_MS = 250
-const TIMEOUT_MS = 5_000
 const DEFAULT_LIMIT = 100
 
 /** One user's handle on the node's collector. It validates arguments and fans calls out to the nodes. */
@@ -201,7 +200,7 @@ export class Observer implements MeshObserver {
     checkWait(options)
     if (this.#closed || this.#collector.stopped) throw new MeshError('ERR_STOPPED', 'The observer is closed.')
     if (options.signal?.aborted) throw aborted(options.signal)
-    return { timeout: options.timeout ?? TIMEOUT_MS, signal: options.signal }
+    return { timeout: options.timeout, signal: options.signal }
   }
 }
 
