@@ -59,7 +59,8 @@ export class KeysExchange implements LinkHandler {
    */
   ask(peer: string, agent: string, key?: string): Promise<Uint8Array | undefined> {
     const late = (): MeshError => new MeshError('ERR_TIMEOUT', `no certificate from ${peer} within ${TIMEOUT_MS} ms`)
-    const { id, promise, reject } = this.#asked.add(peer, undefined, { timeout: TIMEOUT_MS, late })
+    const link = this.#linkTo(peer)
+    const { id, promise, reject } = this.#asked.add(peer, undefined, { timeout: TIMEOUT_MS, link, late })
     if (!this.#send(peer, { kind: 'ask', ask: id, agent, key })) reject(unreachable(peer))
     return promise
   }
@@ -156,6 +157,8 @@ export class KeysExchange implements LinkHandler {
     const now = this.#components.clock.monotonic()
     if (theirs === list.fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS)
       return
+    // The fingerprints differ for as long as an earlier list travels.
+    if (this.#listed.has(peer) && now - this.#components.links.movedAt(peer, KEYS) < TIMEOUT_MS) return
     this.#listed.set(peer, now)
     const blobs = Array.from(list, ({ blob }) => blob)
     this.sendRevocations(peer, blobs)
@@ -176,11 +179,16 @@ export class KeysExchange implements LinkHandler {
   }
 
   #send(peer: string, message: KeysMessage): boolean {
+    const link = this.#linkTo(peer)
+    return link !== undefined && trySend(link, message)
+  }
+
+  #linkTo(peer: string): Link | undefined {
     try {
-      return trySend(this.#components.links.to(peer, KEYS, 'control'), message)
+      return this.#components.links.to(peer, KEYS, 'control')
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      return false
+      return undefined
     }
   }
 }

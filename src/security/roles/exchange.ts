@@ -139,7 +139,8 @@ export class ProofExchange implements LinkHandler {
   #sendRequest(request: Request): void {
     const { from, peers, ended } = request
     if (this.#collecting.get(from) === request) this.#collecting.delete(from)
-    const { id, promise, reject } = this.#sent.add(from, peers, { timeout: TIMEOUT_MS })
+    const link = this.#linkTo(from)
+    const { id, promise, reject } = this.#sent.add(from, peers, { timeout: TIMEOUT_MS, link })
     ended.resolve(
       promise.then(
         () => true,
@@ -147,6 +148,15 @@ export class ProofExchange implements LinkHandler {
       )
     )
     if (!this.#send(from, { kind: 'ask', id, peers: [...peers], known: this.#components.knownChains() })) reject()
+  }
+
+  #linkTo(peer: string): Link | undefined {
+    try {
+      return this.#components.links.to(peer, ROLES, 'control')
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      return undefined
+    }
   }
 
   /** Returns false if no link can be opened. */

@@ -19,6 +19,7 @@ import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { PendingCalls } from '../../links/pending-calls.ts'
+import type { Transfer } from '../../links/progress.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { type CallEffect, type CallInput, RetryingCalls } from './core/retrying-calls.ts'
 
@@ -37,6 +38,8 @@ interface PendingRequest {
   readonly question: SealedRequest
   /** Monotonic ms. */
   readonly askedAt: number
+  /** The last transmission. */
+  sent?: { readonly link: Link; readonly transfer: Transfer; readonly at: number }
 }
 
 /** Concurrent requests per peer, each of which may cost a 2 ms key agreement. The peer retries any excess. */
@@ -127,6 +130,12 @@ export class SealedExchange implements LinkHandler {
     }
   }
 
+  /** A busy peer drops requests without notice. So a request is repeated, unless it or its answer waits in a queue. */
+  #isTravelling({ sent }: PendingRequest, link: Link): boolean {
+    if (sent?.link !== link || link.closed) return false
+    return !link.attached || link.progress.timeLeft(sent.transfer, sent.at, 0) > 0
+  }
+
   #handle(input: CallInput): void {
     const effects: CallEffect[] = []
     const { clock, links } = this.#components
@@ -137,7 +146,10 @@ export class SealedExchange implements LinkHandler {
       if (kind === 'say') {
         const message = { ...call.state.question, ask: id } as SealedMessage
         try {
-          send(links.to(peer, SEALED, 'control'), message)
+          const link = links.to(peer, SEALED, 'control')
+          if (this.#isTravelling(call.state, link)) continue
+          send(link, message)
+          call.state.sent = { link, transfer: link.progress.mark(), at: clock.monotonic() }
         } catch (error) {
           // The request will be retried.
           if (!(error instanceof MeshError)) throw error
