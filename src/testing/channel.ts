@@ -6,6 +6,8 @@ import type { Arrival, Stream } from './multiplexer.ts'
 
 /** What a channel needs from its connection. */
 export interface Carrier {
+  /** False once the connection has closed or the host has crashed. */
+  readonly up: boolean
   /** `write` signals backpressure above this many unread bytes, until half of them are read. */
   readonly window: number
   /** Delivers bytes or a signal to the remote side, after the stream's earlier writes. */
@@ -14,8 +16,6 @@ export interface Carrier {
   signal(event: string, protocol: string, arrive: () => void): void
   /** Whether the stream's writes wait for bandwidth. */
   isBacklogged(stream: Stream): boolean
-  /** Runs `fn` now or, if the host is paused, when it resumes. Does nothing once the connection has closed. */
-  whenRunning(fn: () => void): void
   /** Returns the offset at which to split a write, or 0 to keep it whole. */
   splitAt(bytes: number): number
   /** Releases a closed channel. The unsent writes of a `failed` channel are dropped. */
@@ -101,7 +101,7 @@ export class SimulatedChannel implements Channel, Stream {
   transmitted(): void {
     if (!this.#backlogged || this.#carrier.isBacklogged(this)) return
     this.#backlogged = false
-    if (!this.#full) this.#carrier.whenRunning(() => this.#drain())
+    if (!this.#full && this.#carrier.up) this.#drain()
   }
 
   #drain(): void {

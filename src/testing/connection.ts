@@ -50,7 +50,7 @@ class Side implements Carrier {
     this.host = host
     this.#to = to
     this.pipe = new Pipe(medium, transport, host.label, to.label)
-    this.multiplexer = new Multiplexer(medium.time, this.pipe)
+    this.multiplexer = new Multiplexer(this.pipe, (time, fn) => medium.time.at(time, () => host.whenRunning(fn)))
     this.attached.promise.catch(() => undefined)
   }
 
@@ -78,10 +78,6 @@ class Side implements Carrier {
 
   isBacklogged(stream: Stream): boolean {
     return this.multiplexer.isBacklogged(stream)
-  }
-
-  whenRunning(fn: () => void): void {
-    if (this.up) this.host.whenRunning(fn)
   }
 
   splitAt(bytes: number): number {

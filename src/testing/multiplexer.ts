@@ -1,5 +1,4 @@
 import type { Pipe } from './pipe.ts'
-import type { VirtualTime } from './time.ts'
 
 /** The size of a turn on a slow connection. */
 const MIN_TURN_BYTES = 4_096
@@ -15,6 +14,9 @@ export interface Stream {
 /** Receives each piece of a write at the far end, or `undefined` for a signal. */
 export type Arrival = (piece: Uint8Array | undefined) => void
 
+/** Runs `fn` at `time` or, if the sending host is then paused, when it resumes. */
+type Schedule = (time: number, fn: () => void) => void
+
 interface Backlog {
   readonly writes: { bytes: Uint8Array | undefined; readonly arrive: Arrival }[]
   bytes: number
@@ -25,15 +27,15 @@ interface Backlog {
  * waits for one turn of each busy stream. With unlimited bandwidth, writes pass through whole.
  */
 export class Multiplexer {
-  readonly #time: VirtualTime
+  readonly #schedule: Schedule
   readonly #pipe: Pipe
   /** Streams with unsent writes, in the order of their next turns. */
   readonly #backlogs = new Map<Stream, Backlog>()
   #transmitting = false
   #onFlushed: (() => void) | undefined
 
-  constructor(time: VirtualTime, pipe: Pipe) {
-    this.#time = time
+  constructor(pipe: Pipe, schedule: Schedule) {
+    this.#schedule = schedule
     this.#pipe = pipe
     pipe.onRecovered = () => this.#transmit()
   }
@@ -92,7 +94,7 @@ export class Multiplexer {
     }
     if (served.length === 0) return
     this.#transmitting = true
-    this.#time.at(this.#pipe.busyUntil, () => this.#endTurn(served))
+    this.#schedule(this.#pipe.busyUntil, () => this.#endTurn(served))
   }
 
   /** Sends up to `limit` bytes, and returns their number. */

@@ -65,6 +65,18 @@ describe('a simulated connection with limited bandwidth', () => {
     })
   }
 
+  it('sends nothing while its host is paused', async () => {
+    const { world, time, open } = await network({ bandwidth: 100_000 })
+    const { near, far } = await open(0, 1)
+    near.channel.write(new Uint8Array(100_000))
+    world.pause('a')
+    await time.advance(2_000)
+    assert.deepEqual([received(far), near.drains], [4_096, 0])
+    world.resume('a')
+    await time.advance(1_000)
+    assert.deepEqual([received(far), near.drains], [100_000, 1])
+  })
+
   it('carries 1 Gbit/s over 600 ms for a writer that obeys backpressure', async () => {
     const { time, open } = await network({ bandwidth: 125e6, latency: [300, 300] })
     const { near, far } = await open(0, 1)
