@@ -24,6 +24,10 @@ const MESSAGE_BYTES = 2 ** 24
 /** Allowed for the headers and acknowledgements of one call. */
 const HEADER_BYTES = 2_048
 const MAX_OVERHEAD = 1.2
+/** Time for opening links, growing windows and answering calls that run one after another. */
+const SLACK = { ms: 3_000, roundTrips: 12, roundTripsPerCall: 2 }
+/** Packet loss during the first transfer. TCP repairs it, so it counts as no fault. */
+const LOSSES = [0, 0, 0, 0, 0.01, 0.03]
 /** The share of runs with a payload of the largest size. At the lowest rate, it takes nine virtual minutes. */
 const LARGEST_SHARE = 0.05
 /** Other runs send at most this much, which exceeds every default timeout on a slow link. */
@@ -84,6 +88,8 @@ class SlowLinkRun {
     const ping = (): void => void pings.push(...this.#ping())
     const idle = await this.#measure(() => this.#wait(QUIET_MS, ping))
     const sizes = this.#sim.chance.happens(LARGEST_SHARE) ? [this.#largest] : this.#anySizes(USUAL.seconds)
+    const loss = (this.#drawn['loss'] = this.#sim.chance.pick(LOSSES))
+    mesh.setLink(HOME, { ...this.#link, loss })
     let transfers: Transfer[] = []
     const busy = await this.#measure(async () => {
       transfers = this.#begin(sizes)
@@ -91,6 +97,7 @@ class SlowLinkRun {
       await this.#wait(QUIET_MS, ping)
     })
     await this.#sim.ended(mesh, pings, 'every call settles')
+    mesh.setLink(HOME, this.#link)
 
     this.#must(this.#departures.length === 0, 'no live peer is declared dead', { departures: this.#departures })
     this.#checkDelivered(transfers, 'without faults, a call succeeds with default options')
@@ -99,12 +106,13 @@ class SlowLinkRun {
     const background = (idle.bytes * busy.ms) / idle.ms
     const allowed = MAX_OVERHEAD * (payload + background + sizes.length * this.#crossings * HEADER_BYTES)
     this.#must(busy.bytes <= allowed, 'nothing is sent again while its link lives', { payload, background, ...busy })
+    if (loss === 0) this.#checkDuration(transfers, busy.ms - QUIET_MS)
   }
 
   async transferThroughReset(): Promise<void> {
     const mesh = this.#mesh
     const { chance } = this.#sim
-    const roundTrip = 2 * this.#link.latency[1]
+    const roundTrip = this.#roundTrip
     const transfers = this.#begin(this.#anySizes(USUAL.seconds / 10))
     await mesh.advance(chance.between(0, roundTrip + this.#duration(transfers)))
     this.#sim.faults++
@@ -125,6 +133,10 @@ class SlowLinkRun {
 
   get #largest(): number {
     return (this.#kind.maxBytes ?? MESSAGE_BYTES) - HEADER_BYTES
+  }
+
+  get #roundTrip(): number {
+    return 2 * this.#link.latency[1]
   }
 
   get #crossings(): number {
@@ -203,6 +215,12 @@ class SlowLinkRun {
     for await (const event of this.#mesh.nodes[i]!.events()) {
       if (event.kind === 'peer-left') this.#departures.push({ at: this.#mesh.now, seenBy: i, name: event.name })
     }
+  }
+
+  #checkDuration(transfers: readonly Transfer[], took: number): void {
+    const roundTrips = SLACK.roundTrips + SLACK.roundTripsPerCall * transfers.length
+    const allowed = MAX_OVERHEAD * this.#duration(transfers) + SLACK.ms + roundTrips * this.#roundTrip
+    this.#must(took <= allowed, "a transfer uses the link's rate", { took, allowed })
   }
 
   #checkDelivered(transfers: readonly Transfer[], invariant: string): void {
