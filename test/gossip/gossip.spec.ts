@@ -8,7 +8,7 @@ import { BatchWriter, openPacket, packetToSign, sealPacket, signatureInput } fro
 import { DEFAULT_QUEUE_LIMITS } from '../../src/base/core/flow/watermarks.ts'
 import { GossipDriver } from '../../src/gossip/gossip.ts'
 import { GossipSender, type OutgoingGossip } from '../../src/gossip/sender.ts'
-import type { GossipEvent, Rumour } from '../../src/gossip/types.ts'
+import type { GossipComponents, GossipEvent, Rumour } from '../../src/gossip/types.ts'
 import type { Links } from '../../src/links/types.ts'
 import { createMemoryStore } from '../../src/storage/store/memory-store.ts'
 import { codec, createTestMesh, message, type TestMesh, type TestNode } from '../pubsub/mesh.ts'

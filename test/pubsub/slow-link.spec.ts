@@ -109,6 +109,15 @@ describe('publications on a slow link', () => {
     assert.deepEqual(received, [0, 1, 2])
   })
 
+  it('reach a distant queue group member without a round trip for each', async () => {
+    await using mesh = await slowMesh({}, { ...FASTER, roundTrip: 600 })
+    const received = await subscribe(mesh, { ...RELIABLE, queue: 'viewers' })
+    const camera = await mesh.nodes[0]!.agent('camera')
+    for (let i = 0; i < 30; i++) await camera.publish('frames', payload(40_000, i))
+    await mesh.advance(6_000)
+    assert.equal(received.length, 30)
+  })
+
   it('stay with a busy queue group member that has fetched them', async () => {
     await using mesh = await slowMesh({ nodes: 3 })
     const received: number[] = []

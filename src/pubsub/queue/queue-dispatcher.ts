@@ -1,10 +1,11 @@
 /** Drives the publisher side of queue groups. */
 
-import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import { FRAME, MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import { isLongPath } from '../../base/core/flow/adaptive-window.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Transfer } from '../../links/progress.ts'
@@ -317,6 +318,7 @@ export class QueueDispatcher implements WaySender<string> {
       send: (peer, assignment) => this.#send(peer, { ...assignment, session }),
       writable: (peer) => peer === self || outbound.ready([peer]),
       isTransferring: (peer) => this.#isTransferring(peer),
+      batchBytes: (peer) => this.#batchBytes(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
       dropped: (item, reason) => this.#dropped(queue, item, reason),
       gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),
@@ -337,6 +339,14 @@ export class QueueDispatcher implements WaySender<string> {
       const link = outbound.linkTo(peer)
       if (link !== undefined && !this.#isTransferring(peer)) this.#transfers.set(link, link.progress.mark())
     }
+  }
+
+  /** Each assignment costs a round trip, so a distant member gets up to a window of what it has asked for. */
+  #batchBytes(peer: string): number {
+    const { links, outbound, limits } = this.#c
+    const maxFrame = outbound.linkTo(peer)?.remote?.maxFrame
+    if (maxFrame === undefined || !isLongPath(links.roundTripTo(peer))) return MAX_BATCH_BYTES
+    return Math.max(MAX_BATCH_BYTES, Math.min(limits.windowBytes, maxFrame / 4))
   }
 
   #isTransferring(peer: string): boolean {

@@ -29,6 +29,8 @@ export interface QueueGroupPorts {
   writable(peer: string): boolean
   /** Whether the link to the peer is still delivering an assignment. */
   isTransferring?(peer: string): boolean
+  /** The size limit of an assignment with several messages. Default `MAX_BATCH_BYTES`. */
+  batchBytes?(peer: string): number
   /** Whether this node has contact with no other node, so that its own network may be down. */
   isolated(): boolean
   dropped(item: WorkItem, reason: QueueDropReason): void
@@ -635,6 +637,7 @@ export class QueueGroup implements Consumer {
     // Only different work items show whether the pool is failing, so retries wait until new work items have decided that.
     const newFirst = member.judge.hasStreak && !isEjected
     const messages: AssignedMessage[] = []
+    const maxBytes = this.#ports.batchBytes?.(member.peer) ?? MAX_BATCH_BYTES
     let size = 0
     while (messages.length < limit) {
       const item =
@@ -651,7 +654,7 @@ export class QueueGroup implements Consumer {
       }
       size += item.bytes.length
       const isolated = isolate && item.unbatched
-      if ((isolated || size > MAX_BATCH_BYTES) && messages.length > 0) {
+      if ((isolated || size > maxBytes) && messages.length > 0) {
         this.#enqueue(item, 'front', now)
         break
       }
