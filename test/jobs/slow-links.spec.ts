@@ -102,15 +102,17 @@ describe('replicated jobs on a slow link [slow]', () => {
     assert.equal(await within(kit, 1, run(kit, null)), SIZE)
   })
 
-  it('keep their order within one type', async () => {
+  it('keep their order within one type, while another type passes', async () => {
     await using kit = await jobsMesh({ voters: 1 })
     const sizes: number[] = []
-    await kit.mesh.nodes[0]!.agent('worker', { receive: { work: ({ data }) => void sizes.push(data.length) } })
+    const work = ({ data }): void => void sizes.push(data.length)
+    await kit.mesh.nodes[0]!.agent('worker', { receive: { work, small: () => 1 } })
     await slowDown(kit, 1)
-    const sent = [1, SIZE / 2, 2].map((size) => kit.front.send('worker', VALUE.subarray(0, size), REPLICATED))
-    await within(kit, 0.5, Promise.all(sent))
-    await kit.succeeded(3)
-    assert.deepEqual(sizes, [1, SIZE / 2, 2])
+    const given = [1, SIZE / 2, SIZE / 4, 2]
+    const sent = given.map((size) => kit.front.send('worker', VALUE.subarray(0, size), REPLICATED))
+    await within(kit, 0.75, Promise.all(sent), () => assertSmallJobPasses(kit))
+    await kit.succeeded(5)
+    assert.deepEqual(sizes, given)
   })
 
   it('answer more reads than are open at a time', async () => {

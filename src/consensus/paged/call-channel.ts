@@ -46,7 +46,10 @@ interface OpenCall extends Outgoing {
   readonly sentOn: CallingLink
   /** The bulk link on which the callee has announced the reply. */
   movedTo: CallingLink | undefined
-  /** When it last advanced, or else when its reply was due. */
+  /** How long the callee may hold it, in ms. */
+  readonly wait: number
+  /** When its reply was due, and when it last advanced after that. */
+  readonly dueAt: number
   movedAt: number
 }
 
@@ -99,6 +102,7 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     // A peer outside the control plane has no large replies, and must not be able to prolong a call.
     const isOutside = protocol.outside.includes(op)
     const offers = !isOutside && !sentOn.hasOffered
+    const dueAt = clock.monotonic() + wait
     const open: OpenCall = {
       number: 0,
       op,
@@ -108,10 +112,12 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
       largest: isOutside ? FRAME_BYTES : boundsReplies ? limits.messageBytes + SLACK_BYTES : MAX_REPLY_BYTES,
       sentOn,
       movedTo: undefined,
-      movedAt: clock.monotonic() + wait
+      wait,
+      dueAt,
+      movedAt: dueAt
     }
     const pending = this.#pending.add(peer, open, {
-      timeout: wait + (isOutside ? timeout : Math.min(timeout, CHECK_MS)),
+      timeout: (lane === 'bulk' ? 0 : wait) + (isOutside ? timeout : Math.min(timeout, CHECK_MS)),
       extension: () => (isOutside ? 0 : Math.min(CHECK_MS, this.#timeLeft(callee, open, timeout, progress))),
       late: () => stalledError(timeout)
     })
@@ -182,15 +188,20 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
   #timeLeft(callee: Callee, open: OpenCall, timeout: number, progress: CallProgress | undefined): number {
     const { clock, limits } = this.#components
     const now = clock.monotonic()
-    const movedAt = travels(open, now) ? now : callee.advancedAt
-    if (movedAt > open.movedAt) {
-      open.movedAt = movedAt
-      progress?.moved(movedAt)
+    if (travels(open, now)) {
+      // The callee begins to hold a call when it has the last byte.
+      open.movedAt = now + (open.movedTo === undefined ? open.wait : 0)
+      progress?.moved(now)
+    } else if (callee.advancedAt > open.movedAt) {
+      open.movedAt = callee.advancedAt
+      progress?.moved(callee.advancedAt)
     }
     if (needsLeader(open) && open.movedTo === undefined) this.#ask(open.sentOn.link.peer, callee, now)
-    // Repeating a large call is costly, so it waits longer for a callee that is alive.
-    const heardAt = open.bytes.length > FRAME_BYTES ? Math.min(callee.heardAt, open.movedAt + limits.readTimeout) : 0
-    return Math.max(open.movedAt, heardAt) + timeout - now
+    if (open.bytes.length <= FRAME_BYTES && open.movedTo === undefined) return open.movedAt + timeout - now
+    // Repeating a large call is costly. So it waits longer for a callee that is alive, and after a long transfer.
+    const heardAt = Math.min(callee.heardAt, open.movedAt + limits.readTimeout)
+    const grace = Math.min(Math.max(0, open.movedAt - open.dueAt), 2 * timeout)
+    return Math.max(open.movedAt + grace, heardAt) + timeout - now
   }
 
   #ask(peer: string, callee: Callee, now: number): void {

@@ -10,11 +10,17 @@ export class CallProgress {
   movedAt = Number.NEGATIVE_INFINITY
   /** Says how far the open attempt has come, if it waits for a transfer. */
   describe: (() => string | undefined) | undefined
+  readonly #onMoved: (() => void) | undefined
   #hasMoved = false
   #setbacks = 0
 
+  constructor(onMoved?: () => void) {
+    this.#onMoved = onMoved
+  }
+
   moved(at: number): void {
     this.#hasMoved = true
+    this.#onMoved?.()
     if (this.#setbacks < MAX_SETBACKS) this.movedAt = Math.max(this.movedAt, at)
   }
 

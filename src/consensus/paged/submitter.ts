@@ -20,7 +20,7 @@ export interface Submitted {
   reject(error: unknown): void
 }
 
-/** A batching queue. Items leave in order, and a call is repeated until all of its items are settled. */
+/** A batching queue. Related items leave in order, and a call is repeated until all of its items are settled. */
 export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   /** The items that are not settled yet. */
   pending = 0
@@ -49,6 +49,11 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   protected abstract release(item: Item): void
   /** The item's id, and a sentence that says whether it may have been stored. */
   protected abstract describe(item: Item): { id: string; outcome: string }
+
+  /** Chooses the queued items that may pass slow calls. `unsettled` is in order, and starts with the items in calls. */
+  protected overtakers(_unsettled: readonly Item[]): Item[] {
+    return []
+  }
 
   protected checkRunning(): void {
     if (this.#stopped) throw stoppedError()
@@ -93,12 +98,24 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
     while (this.#calls.size < this.#maxCalls) {
       const items = this.nextCall()
       if (items.length === 0) return
-      this.#calls.set(items, new CallProgress())
-      void this.send(items).then(() => {
-        this.#calls.delete(items)
-        this.#schedule()
-      })
+      this.#start(items)
     }
+  }
+
+  #start(items: readonly Item[]): void {
+    this.#calls.set(items, new CallProgress())
+    void this.send(items).then(() => {
+      this.#calls.delete(items)
+      this.#schedule()
+    })
+  }
+
+  /** While slow transfers take all calls, one more carries small items. */
+  #overtake(): void {
+    const items = new Set(this.overtakers(this.#unsettled()))
+    if (items.size === 0) return
+    this.requeue(this.takeWhile(() => true).filter((item) => !items.has(item)))
+    this.#start([...items])
   }
 
   /** Calls `attempt` with the items that are neither settled nor queued again, until there are none. Never rejects. */
@@ -155,8 +172,10 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
   /** The default timeout runs only while no call advances or is answered, so a long queue does not fail. */
   #checkStall(): void {
     const limit = this.clock.monotonic() - DEFAULT_TIMEOUT_MS
-    const movedAt = Math.max(this.answeredAt, ...this.#calls.values().map((progress) => progress.movedAt))
-    const overdue = movedAt <= limit ? this.#unsettled().filter(({ since }) => since <= limit) : []
+    const movedAt = Math.max(...this.#calls.values().map((progress) => progress.movedAt))
+    if (movedAt > limit && this.#calls.size === this.#maxCalls) this.#overtake()
+    const overdue =
+      Math.max(this.answeredAt, movedAt) <= limit ? this.#unsettled().filter(({ since }) => since <= limit) : []
     const cause = overdue.length > 0 ? this.leader.unavailable() : undefined
     for (const item of overdue) this.abandon(item, cause)
     this.#timer = this.pending === 0 ? undefined : this.clock.after(STALL_CHECK_MS, () => this.#checkStall())

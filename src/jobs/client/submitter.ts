@@ -20,6 +20,7 @@ import { Shares } from '../../base/core/flow/fair-share.ts'
 import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
+import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
 import type { LeaderAttemptOptions, LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { type Submitted, Submitter } from '../../consensus/paged/submitter.ts'
 import type { Schedule } from '../../delivery/sender/scheduled/scheduled-send.ts'
@@ -173,12 +174,26 @@ export class JobSubmitter extends Submitter<Call, PendingJob> {
     })
   }
 
+  protected override overtakers(unsettled: readonly PendingJob[]): PendingJob[] {
+    const blocked = new Set<string>()
+    let room = SMALL_BYTES
+    return unsettled.filter((pending) => {
+      const { job, isQueued } = pending
+      const bytes = sizeOf(job) + JOB_BYTES + BATCH_BYTES
+      const passes = isQueued && job.key === undefined && bytes <= room && !blocked.has(flowOf(pending))
+      if (passes) room -= bytes
+      else blocked.add(flowOf(pending))
+      return passes
+    })
+  }
+
   /** A repeated job has the same id, so the leader stores it once. */
   protected async send(all: readonly PendingJob[]): Promise<void> {
     await this.repeat(all, async (jobs, progress) => {
       const batches = batchesOf(jobs)
       if (this.leader.hasTarget) for (const pending of jobs) pending.sends++
-      const reply = await this.#attempt(jobs, encodeBatches(batches), { progress, order: flowsOf(batches) })
+      const order = new Set(batches.map((batch) => flowOf(batch[0]!)))
+      const reply = await this.#attempt(jobs, encodeBatches(batches), { progress, order })
       if (reply === undefined) return
       this.answeredAt = this.clock.monotonic()
       const existing = ((reply[batches.length] ?? []) as readonly ExistingJob[]).values()
@@ -284,8 +299,8 @@ function needsRerun({ rerun }: PendingJob, known: ExistingJob | undefined): bool
 }
 
 /** Jobs start in order only within one agent and type, so others may overtake a large job. */
-function flowsOf(batches: readonly PendingJob[][]): Set<string> {
-  return new Set(batches.map(([first]) => `${first!.attributes.routing!.target} ${first!.attributes.type}`))
+function flowOf({ attributes }: PendingJob): string {
+  return `${attributes.routing!.target} ${attributes.type}`
 }
 
 function batchesOf(jobs: readonly PendingJob[]): PendingJob[][] {

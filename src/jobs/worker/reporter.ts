@@ -12,7 +12,9 @@ import type { ReportedRun } from './job-run.ts'
 
 /** A run that ends within this time is reported once, with its outcome. */
 const START_DELAY_MS = 20
+/** A report is closed at about this size. The link idles for a round trip after each large one. */
 const REPORT_BYTES = 262_144
+const LARGE_REPORT_BYTES = 2 * 2 ** 20
 /** The estimated size of a run without its values. */
 const RUN_BYTES = 64
 /** The pause after a refusal that a quick retry would not change. */
@@ -40,6 +42,7 @@ export interface ReporterComponents<R extends ReportedRun> {
 /** One call to the leader. */
 interface Report<R> {
   readonly isLarge: boolean
+  readonly maxBytes: number
   readonly runs: Map<R, RunReport>
   /** The runs that it lists without their changes. */
   readonly renewals: Set<R>
@@ -196,9 +199,9 @@ export class Reporter<R extends ReportedRun> {
       }
     }
     if (heavy.length === 0 && lightBytes <= SMALL_BYTES) return undefined
-    const report = emptyReport<R>(true)
+    const report = emptyReport<R>(true, heavy.length > 0 ? LARGE_REPORT_BYTES : REPORT_BYTES)
     for (const run of heavy.length > 0 ? heavy : light) {
-      if (isFull(report) || (report.runs.size > 0 && valueBytes(run) > REPORT_BYTES)) break
+      if (isFull(report) || (report.runs.size > 0 && valueBytes(run) > report.maxBytes)) break
       this.#add(report, run, false)
     }
     return report.runs.size > 0 ? report : this.#takeLarge()
@@ -206,7 +209,7 @@ export class Reporter<R extends ReportedRun> {
 
   /** Undefined if there is nothing to tell. */
   #takeSmall(): Report<R> | undefined {
-    const report = emptyReport<R>(false)
+    const report = emptyReport<R>(false, REPORT_BYTES)
     const renews = this.#renews || this.#takesLarge === undefined
     let room = this.#takesLarge === false ? Number.POSITIVE_INFINITY : SMALL_BYTES
     for (const run of this.#due) {
@@ -229,7 +232,7 @@ export class Reporter<R extends ReportedRun> {
     if (!isWanted) this.#unknown?.delete(run)
     else {
       if (isRenewal) report.renewals.add(run)
-      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : REPORT_BYTES))
+      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : report.maxBytes))
     }
   }
 
@@ -299,20 +302,20 @@ export class Reporter<R extends ReportedRun> {
   }
 }
 
-function emptyReport<R>(isLarge: boolean): Report<R> {
-  return { isLarge, runs: new Map(), renewals: new Set(), bytes: 0, parts: 0 }
+function emptyReport<R>(isLarge: boolean, maxBytes: number): Report<R> {
+  return { isLarge, maxBytes, runs: new Map(), renewals: new Set(), bytes: 0, parts: 0 }
 }
 
-function isFull({ runs, bytes, parts }: Report<unknown>): boolean {
-  return bytes >= REPORT_BYTES || parts >= MAX_ITEMS || runs.size >= MAX_ITEMS
+function isFull({ runs, bytes, maxBytes, parts }: Report<unknown>): boolean {
+  return bytes >= maxBytes || parts >= MAX_ITEMS || runs.size >= MAX_ITEMS
 }
 
 /** The size of the run's unreported steps, parts and result. Counting ends beyond the size of a report. */
 function valueBytes({ outcome, parts, steps }: ReportedRun): number {
   const unsaved = steps?.store.unsaved ?? NO_STEPS
   let bytes = outcome?.ok ? outcome.result.data.length : 0
-  for (let i = 0; i < unsaved.length && bytes <= REPORT_BYTES; i++) bytes += unsaved[i]!.length
-  for (let i = 0; i < parts.length && bytes <= REPORT_BYTES; i++) bytes += parts[i]!.data.length
+  for (let i = 0; i < unsaved.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += unsaved[i]!.length
+  for (let i = 0; i < parts.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += parts[i]!.data.length
   return bytes
 }
 

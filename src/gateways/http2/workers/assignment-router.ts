@@ -15,6 +15,7 @@ import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { handled } from '../../../base/deadline.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
 import { type CallChannel, laneOf } from '../../../consensus/paged/call-channel.ts'
+import { CallProgress } from '../../../consensus/paged/call-progress.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
 import { applyRequest, GONE, gone, isWait, refusal, type WorkerRequest } from './assignment-actions.ts'
@@ -79,7 +80,7 @@ export class AssignmentRouter {
     let holder = this.#host.assignments.has(key) ? self : (this.#moved.get(key) ?? ticket.peer)
     let accepted: WorkerAnswer | undefined
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
-      const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, ticket, request))
+      const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, id, ticket, request))
       if (ticket.job === undefined) return answer ?? (departures.isAbsent(holder) ? gone(HOLDER_GONE) : unreachable())
       const mayMove = answer === undefined || answer.status === GONE || (answer.status === 503 && holder !== self)
       // The leader ignores the failure of an assignment that has just moved, and its former holder cannot tell.
@@ -100,7 +101,12 @@ export class AssignmentRouter {
   }
 
   /** Resolves with undefined if the holder has not answered. */
-  async #forward(holder: string, ticket: JobTicket, request: WorkerRequest): Promise<WorkerAnswer | undefined> {
+  async #forward(
+    holder: string,
+    id: string,
+    ticket: JobTicket,
+    request: WorkerRequest
+  ): Promise<WorkerAnswer | undefined> {
     const { departures, discovery } = this.#components
     const { op, caller, path, contentType, dataForm, wait, body, action, signal } = request
     // Dialling a node that has gone can outlast the lease. In a crowded mesh, most nodes are outside the view.
@@ -112,7 +118,16 @@ export class AssignmentRouter {
     const lane = laneOf(body)
     const hold = signal && randomUUID()
     const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
-    const answer = this.#channel.call(holder, call, body, timeout, { lane, wait: held }) as Promise<WorkerAnswer>
+    // The lease must last while the request or its answer travels between the gateways.
+    const progress = new CallProgress(() => {
+      const notice = { op, caller, path: `/jobs/${encodeURIComponent(id)}/extend?transfer=true` }
+      void handled(this.#channel.call(holder, notice, undefined, ANSWER_MS))
+    })
+    const answer = this.#channel.call(holder, call, body, timeout, {
+      lane,
+      wait: held,
+      progress
+    }) as Promise<WorkerAnswer>
     const release = (): void =>
       void handled(this.#channel.call(holder, { op: 'release', hold: hold! }, undefined, ANSWER_MS, { lane }))
     if (signal?.aborted) release()
