@@ -11,7 +11,7 @@ describe('libp2p services on a slow path', () => {
 
   it('pause the source of a circuit while its destination does not read', async () => {
     const relay = await loopback.start()
-    const [fast, slow] = [await loopback.start(), await loopback.start([])]
+    const [fast, slow] = [await loopback.start([]), await loopback.start([])]
     for (const { host } of [fast, slow]) await host.dial(relay.host.addresses()[0]!)
     await until(() => slow.host.addresses().length > 0)
     await connect(fast, slow, '/test')

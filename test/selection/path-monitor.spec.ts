@@ -157,7 +157,9 @@ describe('PathMonitor', () => {
     await time.advance(65_000)
     const before = world.trace.lines.length
     await time.advance(60_000)
-    assert.equal(world.trace.lines.length, before)
+    // The hosts' own connection check goes on while they have two connections. It uses no link.
+    const onLinks = world.trace.lines.slice(before).filter((line) => !/\bp[io]ng\b/.test(line))
+    assert.deepEqual(onLinks, [])
     assert.equal(paths.explain(b.peer, 'normal'), undefined)
   })
 
