@@ -89,6 +89,13 @@ describe('a slow link', () => {
     assert.equal(self.runs, 1)
   })
 
+  it('ends a stream behind a part that is larger than the send queue', async () => {
+    await using self = await pair(50 * MBIT)
+    const parts = Array.fromAsync(self.client.stream('server', LARGEST, { type: 'get' }))
+    await self.timed(parts)
+    assert.equal((await parts)[0].data.length, LARGEST)
+  })
+
   for (const [name, count, call] of [
     ['messages', 12, ({ send }) => send(blob(2e6))],
     ['requests', 12, ({ ask }) => ask('put', blob(2e6))],

@@ -41,6 +41,8 @@ export class LinkSender implements Flushable {
   #counted = 0
   /** The part of `#counted` that is not sent. */
   #expansion = 0
+  /** How far the latest counted frame has taken the queue beyond its limit. */
+  #overshoot = 0
   #scheduled = false
   #flushedIn = -1
   #drained: PromiseWithResolvers<void> | undefined
@@ -153,7 +155,7 @@ export class LinkSender implements Flushable {
   /** Sends a frame in order without using credit or waiting for a full batch. Never throws. */
   sendInOrder(kind: number, body: Uint8Array): void {
     if (this.closed) return
-    if (this.queued > this.#owner.limits.queueBytes + MAX_URGENT) {
+    if (this.queued > this.#owner.limits.queueBytes + this.#overshoot + MAX_URGENT) {
       this.#link.abort(new MeshError('ERR_LIMIT', `${this.#link.peer} does not read its replies`))
       return
     }
@@ -189,12 +191,14 @@ export class LinkSender implements Flushable {
     }
     const { queueBytes } = this.#owner.limits
     // A writable link accepts one more frame of any size. Otherwise large messages would fail unpredictably.
-    if (this.queued + bound > queueBytes && this.queued >= this.#highWater) {
+    const overshoot = Math.max(0, this.queued + bound - queueBytes)
+    if (overshoot > 0 && this.queued >= this.#highWater) {
       throw new MeshError(
         'ERR_QUEUE_FULL',
         `The send queue for ${peer} is full with ${this.queued} bytes. Await earlier sends before sending more.`
       )
     }
+    this.#overshoot = overshoot
     return this.#start(kind, bound)
   }
 

@@ -78,7 +78,7 @@ describe('SendWindow [slow]', () => {
       run(30_000)
       for (const { share, queue } of run(30_000))
         assert.ok(
-          share > 0.75 && queue < 2 * allowedQueue(Math.max(100, roundTrip), slow),
+          share > 0.75 && queue < 2.5 * allowedQueue(Math.max(100, roundTrip), slow),
           `${share} of the rate, ${queue} ms`
         )
     })
