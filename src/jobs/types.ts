@@ -165,8 +165,9 @@ export interface ScheduleRecord {
 /**
  * Reads and controls the jobs sent with `durable: 'replicated'`, from any node.
  *
- * Calls wait for the control plane within their `timeout`, by default 10 s. They then reject with `ERR_NO_CONSENSUS` if
- * the mesh has none, or with `ERR_NO_QUORUM`. Under access rules, a job of another owner rejects with `ERR_FORBIDDEN`.
+ * Calls wait for the control plane within their `timeout`, by default until they have made no progress for 10 s. They
+ * then reject with `ERR_NO_CONSENSUS` if the mesh has none, or with `ERR_NO_QUORUM`. A `timeout` that ends during a
+ * transfer gives `ERR_TIMEOUT`. Under access rules, a job of another owner rejects with `ERR_FORBIDDEN`.
  */
 export interface Jobs {
   /** Resolves with undefined if the job is unknown, or if its finished record has expired. */

@@ -232,7 +232,9 @@ export class Reporter<R extends ReportedRun> {
     if (!isWanted) this.#unknown?.delete(run)
     else {
       if (isRenewal) report.renewals.add(run)
-      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : report.maxBytes))
+      // Readers get a run's output only after its whole report, so each run adds a limited amount.
+      const maxBytes = Math.min(report.maxBytes, report.bytes + REPORT_BYTES)
+      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : maxBytes))
     }
   }
 
