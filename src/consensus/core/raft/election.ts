@@ -52,6 +52,8 @@ export function onVote(state: RaftState, { from, term, pre, lastIndex, lastTerm 
   const granted = (free || (pre && term > state.term)) && state.log.isUpToDate(lastIndex, lastTerm)
   if (pre) {
     state.sendAtOnce(from, { kind: 'vote-reply', pre, granted }, granted ? term : state.term)
+    // On a long path, pre-votes often cross and all succeed, which splits the vote. The higher ID withdraws instead.
+    if (granted && state.role === 'pre-candidate' && state.elapsed > 0 && from < state.id) state.role = 'follower'
     return
   }
   if (granted) {

@@ -186,3 +186,17 @@ describe('an election', () => {
     assert.deepEqual([leader.status.role, leader.status.term], ['follower', term + 1])
   })
 })
+
+describe('pre-votes that cross on a long path', () => {
+  it('leave only the lower ID as a candidate', () => {
+    const roleBeside = (rival: string): string => {
+      const node = new LoneNode({ voters: ['a', rival, 'c'] })
+      node.handle({ kind: 'campaign' })
+      node.ticks(3)
+      node.receive(rival, 1, { kind: 'vote', pre: true, force: false, lastIndex: 0, lastTerm: 0 })
+      node.receive(rival, 1, { kind: 'vote-reply', pre: true, granted: true })
+      return node.status.role
+    }
+    assert.deepEqual([roleBeside('A'), roleBeside('b')], ['follower', 'candidate'])
+  })
+})
