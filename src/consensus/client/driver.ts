@@ -168,11 +168,11 @@ export class ConsensusDriver implements LinkHandler {
   }
 
   #send(peer: string, group: string, all: readonly PendingRequest[]): void {
-    const asks = all.filter((ask) => !this.#isAtReplica(ask))
+    const asks = all.filter((ask) => ask.attempts === 1 || !this.#isAtReplica(ask))
     if (peer === this.#components.self) {
-      for (const { call, transmissions } of asks) {
-        transmissions.push({ peer, link: undefined, transfer: undefined, parts: undefined, bytes: 0 })
-        this.#server.take(group, call, this.#own)
+      for (const ask of asks) {
+        ask.transmitted(peer)
+        this.#server.take(group, ask.call, this.#own)
       }
       return
     }
@@ -183,7 +183,7 @@ export class ConsensusDriver implements LinkHandler {
       const link = this.#link(peer, lane)
       link.send(Kind.call, encodeCalls({ group, calls: some.map(({ call }) => call) }), true)
       const transfer = link.progress.mark()
-      for (const { transmissions } of some) transmissions.push({ peer, link, transfer, parts: undefined, bytes: 0 })
+      for (const ask of some) ask.transmitted(peer, link, transfer)
     }
   }
 

@@ -31,6 +31,8 @@ export interface Transmission {
   bytes: number
 }
 
+const NO_TRANSMISSIONS: readonly Transmission[] = []
+
 /** Sends and retries requests. */
 export interface RequestRoute {
   answered(ask: PendingRequest, peer: string, now: number): void
@@ -54,7 +56,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
   /** The replica of the current attempt. Undefined while queued. */
   peer: string | undefined
   /** A response counts however late it is, but only if it belongs to one of these. */
-  readonly transmissions: Transmission[] = []
+  transmissions = NO_TRANSMISSIONS
   urgency: Urgency | undefined
   /** All replicas that it was sent to. */
   readonly peers: string[] = []
@@ -107,10 +109,16 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
     return this.transmissions.findLast(({ peer }) => peer === this.peer)
   }
 
+  transmitted(peer: string, link?: Link, transfer?: Transfer): void {
+    const sent = { peer, link, transfer, parts: undefined, bytes: 0 }
+    // A literal allocates one slot, where `push` would reserve many.
+    this.transmissions = this.transmissions.length === 0 ? [sent] : [...this.transmissions, sent]
+  }
+
   /** The link has closed or carried a refusal. Returns whether the request was sent on it. */
   endTransmission(link: Link | undefined): boolean {
     const at = this.transmissions.findIndex((sent) => sent.link === link)
-    if (at >= 0) this.transmissions.splice(at, 1)
+    if (at >= 0) this.transmissions = this.transmissions.toSpliced(at, 1)
     return at >= 0
   }
 

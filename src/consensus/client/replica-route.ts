@@ -151,6 +151,8 @@ export class ReplicaRoute implements RequestRoute {
 
   /** Redirects all calls to a leader that the local replica has discovered. */
   led(leader: string): void {
+    // On a long path, the first election and opening a session together take longer than the default timeout.
+    if (this.movedAt === Number.NEGATIVE_INFINITY) this.movedAt = this.#components.clock.monotonic()
     if (!this.search.hint(leader)) return
     for (const ask of this.#inFlight.values()) this.#requeue(ask)
     this.#resume()
