@@ -92,7 +92,7 @@ export interface Limits {
   readTimeout: number
   /** A link is closed after this long without a frame. Default 300,000 ms. */
   idleTimeout: number
-  /** The time within which a dead peer or half-open connection is detected. Default 5,000 ms. */
+  /** The time within which a dead peer or half-open connection is detected, or twice that on a lossy path. Default 5,000 ms. */
   failureTimeout: number
   /**
    * Maximum peers in the membership view. Agents on other peers are found through the directory. The default and
