@@ -131,6 +131,11 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     return this.#owner
   }
 
+  /** Whether the transfer has lasted beyond a sweep. */
+  protected get isSlow(): boolean {
+    return this.transferSince < this.#host.next
+  }
+
   get isBufferingLargeBody(): boolean {
     return this.#chunks !== undefined && this.#held >= WIDEN_AFTER_BYTES
   }
@@ -182,7 +187,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     const { next } = this.#host
     this.recentBytes += bytes
     this.onProgress?.()
-    if (this.transferSince >= next) return
+    if (!this.isSlow) return
     session.moved += bytes
     session.movedAt = creditedUntil(Math.max(session.movedAt, this.transferSince), bytes, next)
   }

@@ -82,7 +82,10 @@ export class Http2Exchange extends HttpExchange {
   }
 
   protected sendHeaders(status: number, headers: ResponseHeaders, onDrain: () => void): void {
-    this.#stream.on('drain', onDrain).respond({ ':status': status, ...headers })
+    // Node.js reads nothing from a connection while it writes. On a slow link, it would not see other requests until
+    // the window is used up, so the next write waits for an iteration in which the socket is polled.
+    const drained = (): void => (this.isSlow ? void setImmediate(() => setImmediate(onDrain)) : onDrain())
+    this.#stream.on('drain', drained).respond({ ':status': status, ...headers })
   }
 
   protected sendChunk(bytes: Uint8Array | string): boolean {
