@@ -19,7 +19,6 @@ import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { PendingCalls } from '../../links/pending-calls.ts'
-import type { Transfer } from '../../links/progress.ts'
 import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { type CallEffect, type CallInput, RetryingCalls } from './core/retrying-calls.ts'
 
@@ -39,11 +38,13 @@ interface PendingRequest {
   /** Monotonic ms. */
   readonly askedAt: number
   /** The last transmission. */
-  sent?: { readonly link: Link; readonly transfer: Transfer; readonly at: number }
+  sent?: { readonly link: Link; readonly at: number }
 }
 
 /** Concurrent requests per peer, each of which may cost a 2 ms key agreement. The peer retries any excess. */
 const MAX_CONCURRENT_REQUESTS = 64
+/** The least wait for an answer on a link that lives. It exceeds the round trip over a satellite. */
+const MIN_ANSWER_MS = 1_000
 const MAX_SILENT_PEERS = 4_096
 
 /** The code that a peer gave for refusing a request, if the error is such a refusal. */
@@ -133,7 +134,7 @@ export class SealedExchange implements LinkHandler {
   /** A busy peer drops requests without notice. So a request is repeated, unless it or its answer waits in a queue. */
   #isTravelling({ sent }: PendingRequest, link: Link): boolean {
     if (sent?.link !== link || link.closed) return false
-    return !link.attached || link.progress.timeLeft(sent.transfer, sent.at, 0) > 0
+    return !link.attached || link.progress.timeLeft(link.progress.mark(), sent.at, MIN_ANSWER_MS) > 0
   }
 
   #handle(input: CallInput): void {
@@ -149,7 +150,7 @@ export class SealedExchange implements LinkHandler {
           const link = links.to(peer, SEALED, 'control')
           if (this.#isTravelling(call.state, link)) continue
           send(link, message)
-          call.state.sent = { link, transfer: link.progress.mark(), at: clock.monotonic() }
+          call.state.sent = { link, at: clock.monotonic() }
         } catch (error) {
           // The request will be retried.
           if (!(error instanceof MeshError)) throw error
