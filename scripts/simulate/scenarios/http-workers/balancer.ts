@@ -12,6 +12,8 @@ const BAD_GATEWAY: Response = { status: 502, headers: {}, body: '' }
 /** The balancer's timeout. The workers ask a gateway to hold a request for 1 s. */
 const TIMEOUT_MS = 6_000
 
+const MAX_BODY_BYTES = 2 ** 24
+
 export interface Response {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
@@ -27,9 +29,9 @@ export class WorkerGateway implements Gateway {
     this.#routes = new WorkerRoutes(components, this.#calls, { [CALLER]: ['*'] })
   }
 
-  async serve(exchange: HttpExchange, body: Uint8Array): Promise<void> {
+  async serve(exchange: HttpExchange): Promise<void> {
     const route = routeOf(exchange.path) as { agent?: string; id: string; action: JobAction }
-    if (route.agent === undefined) await this.#routes!.update(exchange, CALLER, route.id, route.action, body)
+    if (route.agent === undefined) await this.#routes!.update(exchange, CALLER, route.id, route.action, MAX_BODY_BYTES)
     else this.#routes!.pull(exchange, CALLER, route.agent)
   }
 
@@ -70,14 +72,14 @@ export class Balancer {
       path,
       headers: { 'content-type': 'application/json', prefer: `wait=${wait}` },
       over: false,
+      body: async () => Buffer.from(JSON.stringify(data) ?? ''),
       answer: (status: number, headers: Response['headers'], body: string): void => {
         timer.cancel()
         exchange.over = true
         resolve(this.reachable.get(host) === gateway ? { status, headers, body } : BAD_GATEWAY)
       }
     }
-    const body = Buffer.from(JSON.stringify(data) ?? '')
-    gateway.serve(exchange as unknown as HttpExchange, body).catch(() => exchange.answer(503, {}, ''))
+    gateway.serve(exchange as unknown as HttpExchange).catch(() => exchange.answer(503, {}, ''))
     return promise
   }
 }
