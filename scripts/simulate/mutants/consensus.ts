@@ -68,8 +68,8 @@ export const consensus: readonly Mutant[] = [
     scenario,
     seed: 9,
     file: 'src/consensus/lock-lease.ts',
-    find: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt })',
-    replace: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt: clock.monotonic() })'
+    find: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt, isFenced })',
+    replace: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt: clock.monotonic(), isFenced })'
   },
   {
     name: 'a lock holder times its lease from the renewal reply',

@@ -27,6 +27,7 @@ import { recovery } from './recovery.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics.ts'
 import { rollingUpdate } from './rolling-update.ts'
+import { slowLinks } from './slow-links.ts'
 import { topicViews } from './topic-views.ts'
 import { totalOrder } from './total-order.ts'
 import type { Mutant } from './types.ts'
@@ -62,5 +63,6 @@ export const mutants: readonly Mutant[] = [
   ...gossip,
   ...keys,
   ...protection,
-  ...overlay
+  ...overlay,
+  ...slowLinks
 ]

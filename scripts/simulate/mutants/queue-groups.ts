@@ -29,7 +29,7 @@ export const queueGroups: readonly Mutant[] = [
     guarantee,
     scenario,
     file: 'src/pubsub/queue/core/queue-worker.ts',
-    find: "if (this.#canReturn(task)) this.settle(task, 'returned')",
+    find: "if (!isKept && this.#canReturn(task)) this.settle(task, 'returned')",
     replace: "if (this.state === 'closed') this.settle(task, 'returned')"
   },
   {

@@ -30,6 +30,7 @@ export type Invariant =
   | 'replicated topics survive faults'
   | 'a lost payload affects nothing else'
   | 'full disks do not stop the backlog'
+  | 'a slow link breaks nothing'
   | 'gossip converges'
   | 'the overlay stays connected'
   | 'revocations are permanent'

@@ -36,6 +36,8 @@ const USUAL = { bytes: 2 ** 22, seconds: 45 }
 /** Long enough for an election, and for a needless retry to show. */
 const QUIET_MS = 6_000
 const PING_INTERVAL_MS = 1_000
+/** The default request timeout. It follows progress, so a request that waits behind a transfer would still succeed. */
+const MAX_PING_MS = 5_000
 const SETTLE_MS = 120_000
 /** After a reset, a node dials again and its peers test their old connections within this time. */
 const RECONNECT = { ms: 3_000, roundTrips: 5 }
@@ -106,7 +108,11 @@ class SlowLinkRun {
     const background = (idle.bytes * busy.ms) / idle.ms
     const allowed = MAX_OVERHEAD * (payload + background + sizes.length * this.#crossings * HEADER_BYTES)
     this.#must(busy.bytes <= allowed, 'nothing is sent again while its link lives', { payload, background, ...busy })
-    if (loss === 0) this.#checkDuration(transfers, busy.ms - QUIET_MS)
+    if (loss > 0) return
+    this.#checkDuration(transfers, busy.ms - QUIET_MS)
+    for (const { what, began, took } of pings) {
+      this.#must(took <= MAX_PING_MS, 'small requests do not wait for a transfer', { what, began, took })
+    }
   }
 
   async transferThroughReset(): Promise<void> {
