@@ -72,5 +72,5 @@ export class DrainingLinks {
 /** Whether two links share one message order. */
 function sharesOrder(link: StreamLink, next: StreamLink): boolean {
   if (link.peer !== next.peer || link.protocol !== next.protocol || link.lane !== next.lane) return false
-  return link.forAnswers === next.forAnswers && link.security?.securitySpec?.id === next.security?.securitySpec?.id
+  return link.secondary === next.secondary && link.security?.securitySpec?.id === next.security?.securitySpec?.id
 }

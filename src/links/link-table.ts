@@ -157,10 +157,10 @@ export class LinkTable implements Links, LinkOwner {
     lane: Lane,
     transport?: ConnectionTransport,
     securitySpec?: ChannelSecuritySpec,
-    forAnswers = false
+    secondary = false
   ): StreamLink {
-    const link = this.#outbound.get(peer, protocol, lane, transport, securitySpec, forAnswers)
-    return link ?? this.#begin(peer, protocol, lane, transport, securitySpec, forAnswers)
+    const link = this.#outbound.get(peer, protocol, lane, transport, securitySpec, secondary)
+    return link ?? this.#begin(peer, protocol, lane, transport, securitySpec, secondary)
   }
 
   #begin(
@@ -169,14 +169,14 @@ export class LinkTable implements Links, LinkOwner {
     lane: Lane,
     transport: ConnectionTransport | undefined,
     securitySpec: ChannelSecuritySpec | undefined,
-    forAnswers: boolean
+    secondary: boolean
   ): StreamLink {
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
     const handler = this.#handlers.get(protocol)
     if (handler === undefined) throw new MeshError('ERR_UNSUPPORTED', `no handler for ${protocol}`)
     const security = securitySpec && this.#options.secureChannels?.link(securitySpec)
     const link = new StreamLink(this, handler, peer, lane, 'outbound', transport, security)
-    link.forAnswers = forAnswers
+    link.secondary = secondary
     this.#outbound.set(link)
     void this.#opener.open(link)
     return link

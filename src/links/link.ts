@@ -44,8 +44,8 @@ export class StreamLink implements Link {
   readonly direction: 'inbound' | 'outbound'
   /** The requested transport. Undefined means any. */
   readonly transport: ConnectionTransport | undefined
-  /** Whether the link is reserved for large answers, which then delay neither small calls nor uploads. */
-  forAnswers = false
+  /** Whether it is the second link of its lane, which keeps two kinds of traffic from waiting for each other. */
+  secondary = false
   /** Agent-to-agent protection. Undefined if the link relies on the connection's encryption. */
   readonly security: LinkSecurity | undefined
   /** Header compression state for each direction. */

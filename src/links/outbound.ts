@@ -52,7 +52,7 @@ class OutboundLinks {
   }
 }
 
-/** Default links have their own index. Each combination of requested transport, protection and `forAnswers` has another. */
+/** Default links have their own index. Each combination of requested transport, protection and `secondary` has another. */
 export class OutboundLinkTable {
   readonly #defaultLinks = new OutboundLinks()
   readonly #chosen = new Map<string, OutboundLinks>()
@@ -63,28 +63,28 @@ export class OutboundLinkTable {
     lane: Lane,
     transport: ConnectionTransport | undefined,
     securitySpec: ChannelSecuritySpec | undefined,
-    forAnswers: boolean
+    secondary: boolean
   ): StreamLink | undefined {
-    return this.#linksFor(transport, securitySpec, forAnswers)?.get(peer, protocol, lane)
+    return this.#linksFor(transport, securitySpec, secondary)?.get(peer, protocol, lane)
   }
 
   set(link: StreamLink): void {
-    const { transport, security, forAnswers } = link
-    let links = this.#linksFor(transport, security?.securitySpec, forAnswers)
+    const { transport, security, secondary } = link
+    let links = this.#linksFor(transport, security?.securitySpec, secondary)
     if (links === undefined) {
       links = new OutboundLinks()
-      this.#chosen.set(keyOf(transport, security?.securitySpec, forAnswers), links)
+      this.#chosen.set(keyOf(transport, security?.securitySpec, secondary), links)
     }
     links.set(link)
   }
 
   /** Does nothing if the link has been replaced. */
   delete(link: StreamLink): void {
-    const { transport, security, forAnswers } = link
-    const links = this.#linksFor(transport, security?.securitySpec, forAnswers)
+    const { transport, security, secondary } = link
+    const links = this.#linksFor(transport, security?.securitySpec, secondary)
     links?.delete(link)
     if (links !== this.#defaultLinks && links?.empty)
-      this.#chosen.delete(keyOf(transport, security?.securitySpec, forAnswers))
+      this.#chosen.delete(keyOf(transport, security?.securitySpec, secondary))
   }
 
   *to(peer: string): Iterable<StreamLink> {
@@ -100,19 +100,19 @@ export class OutboundLinkTable {
   #linksFor(
     transport: ConnectionTransport | undefined,
     securitySpec: ChannelSecuritySpec | undefined,
-    forAnswers: boolean
+    secondary: boolean
   ): OutboundLinks | undefined {
-    if (transport === undefined && securitySpec === undefined && !forAnswers) return this.#defaultLinks
-    return this.#chosen.get(keyOf(transport, securitySpec, forAnswers))
+    if (transport === undefined && securitySpec === undefined && !secondary) return this.#defaultLinks
+    return this.#chosen.get(keyOf(transport, securitySpec, secondary))
   }
 }
 
 function keyOf(
   transport: ConnectionTransport | undefined,
   securitySpec: ChannelSecuritySpec | undefined,
-  forAnswers: boolean
+  secondary: boolean
 ): string {
-  if (forAnswers) return `${keyOf(transport, securitySpec, false)}\0answers`
+  if (secondary) return `${keyOf(transport, securitySpec, false)}\0secondary`
   if (securitySpec === undefined) return transport ?? ''
   return transport === undefined ? securitySpec.id : `${securitySpec.id}\0${transport}`
 }

@@ -123,6 +123,8 @@ describe('a slow link', () => {
   for (const [name, load] of Object.entries({
     'large replies': ({ ask }) => times(3, () => ask('get', 9e6)),
     'many medium replies': ({ ask }) => times(100, () => ask('get', 50_000)),
+    'many medium requests': ({ ask }) => times(100, () => ask('put', blob(50_000))),
+    'a reply with a short timeout': ({ ask }) => assert.rejects(ask('get', 5e6, { timeout: 3_000 })),
     'a stream': (self) => CALLS['a stream of replies'](self, 5e6),
     'an upload': ({ ask }) => ask('put', blob(5e6))
   })) {
@@ -191,6 +193,28 @@ describe('a slow link', () => {
     await self.mesh.advance(15_000)
     const took = await self.timed(times(2, () => self.client.send('pool', blob(1e6), { type: 'job' })))
     assert.ok(took < 60_000, `took ${took} ms`)
+  })
+
+  it('is free at once when its uploads and downloads are cancelled', async () => {
+    await using self = await pair(256 * KBIT)
+    const options = { timeout: 2_000 }
+    await self.timed(Promise.allSettled([self.ask('put', blob(2e6), options), self.ask('get', 2e6, options)]))
+    assert.ok((await self.timed(self.ask('echo', blob(100_000)))) < 8_000)
+    assert.equal(self.runs, 2)
+  })
+
+  it('does not start a request that was cancelled while it was queued', async () => {
+    await using self = await pair(2 * MBIT)
+    const put = (options) => self.ask('put', blob(1e6), options)
+    await self.timed(Promise.all([put(), assert.rejects(put({ timeout: 2_000 })), put()]))
+    assert.equal(self.runs, 2)
+  })
+
+  it('repeats an idempotent download after a router restart', async () => {
+    await using self = await pair(256 * KBIT)
+    void self.mesh.sleep(7_000).then(() => self.mesh.forgetConnections(0))
+    await self.timed(self.ask('get', 500_000, { idempotent: true }))
+    assert.equal(self.runs, 2)
   })
 
   it('lets a stopping node finish a reply', async () => {

@@ -42,7 +42,8 @@ export function failOver(
   const { router, clock, limits } = components
   const { template, options } = failed
   const request = { ...failed, waitsFor: undefined, copied: false }
-  if (options.timeout === undefined && request.deadline !== undefined) request.deadline += call.transferTime ?? 0
+  if (options.timeout === undefined && request.timeout !== undefined && call.wasDelayed)
+    request.deadline = clock.monotonic() + request.timeout
   const code = codeOf(error)
   const now = clock.monotonic()
   if (code === 'ERR_RETURNED') return { ...request, data: call.data, waitsFor: 'offer', backlogged: true }

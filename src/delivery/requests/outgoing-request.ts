@@ -103,8 +103,8 @@ export interface OpenCall {
   readonly transmitted: boolean
   /** Whether the handler has started. Undefined if that is unknown. */
   readonly started: boolean | undefined
-  /** How long it has waited for the network, in ms. */
-  readonly transferTime?: number
+  /** Whether it has waited for the network. A retry then gets the whole default timeout again. */
+  readonly wasDelayed?: boolean
   /** The ms that are left of a default `timeout`, if the network has held the call up. */
   timeLeft(timeout: number, now: number): number
   /** How far an unfinished transfer has come. */

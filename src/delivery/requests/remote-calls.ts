@@ -1,4 +1,4 @@
-import type { Lane } from '../../../protocols/framing/constants.ts'
+import { type Lane, PROGRESS_BYTES } from '../../../protocols/framing/constants.ts'
 import { senderOf } from '../../../protocols/point-to-point/messages.ts'
 import { PROTOCOL } from '../../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../links/link.ts'
@@ -35,7 +35,10 @@ export class RemoteCalls {
     const forBulk = paths.transport(peer, 'bulk')
     // High priority keeps its lane, but a streamed body needs the transport for bulk data.
     const transport = source === undefined ? paths.transport(peer, lane) : forBulk
-    const link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec)
+    let link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec)
+    // Many requests that are too small for the bulk lane can still fill a slow link.
+    if (lane === 'normal' && link.progress.isSending && draft.data.length <= PROGRESS_BYTES)
+      link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec, true)
     messageBuilder.fit(draft, link)
     const streamed = source !== undefined
     const answerLink = streamed ? undefined : this.#answerLink

@@ -93,9 +93,9 @@ export class ClientCall implements Due, HasId, Answered {
     return this.#draft.attributes.routing?.target
   }
 
-  /** How long the request has waited for the network, in ms. */
-  get transferTime(): number {
-    return this.transfer === undefined ? 0 : Math.max(0, this.link.progress.travelledUntil(this.transfer) - this.sentAt)
+  /** Whether the request or its answer has waited for the network. */
+  get wasDelayed(): boolean {
+    return this.transfer !== undefined && this.link.progress.movedAt > this.sentAt
   }
 
   /**
@@ -119,7 +119,9 @@ export class ClientCall implements Due, HasId, Answered {
     const sending = reportOn({ link, transfer, bytes })
     const receivedBytes = this.receivedBytes + link.held
     if (sending !== undefined || (receivedBytes === 0 && !this.hasMoved)) return sending
-    return { text: `So far ${receivedBytes} bytes of an answer had arrived.`, details: { receivedBytes } }
+    // An incomplete frame may belong to any call of the link.
+    const owner = link.held > 0 && link.handler.busy?.(link) ? 'its answer, or of one ahead of it,' : 'its answer'
+    return { text: `So far ${receivedBytes} bytes of ${owner} had arrived.`, details: { receivedBytes } }
   }
 
   cancel(reason: unknown): void {

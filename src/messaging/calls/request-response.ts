@@ -25,6 +25,7 @@ import {
   PROTOCOL,
   RequestFlag
 } from '../../../protocols/request-response/constants.ts'
+import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { IdTable } from '../../base/core/collections/id-table.ts'
 import type { Random } from '../../base/core/machine.ts'
 import { type DecodeBudget, DecodeReservation } from '../../base/decode-budget.ts'
@@ -44,6 +45,9 @@ import { ServedRemoteCall, whenWritable, writeMessage } from './served-remote-ca
 
 /** Calls that are answered faster than this mostly cost no progress report. */
 const REPORT_DELAY_MS = 25
+/** A link counts as slow for this long after a backlog has advanced. */
+const SLOW_MS = 1_000
+const MAX_EARLY_CANCELS = 1_024
 
 interface Calls {
   next: number
@@ -55,6 +59,8 @@ interface Calls {
   reporting: boolean
   /** The link stays open until this monotonic time, because closing it would cancel a call that is moving away. */
   keepUntil: number
+  /** Calls that were not open when they were cancelled. Their requests may still be on their way. */
+  cancelled?: BoundedSet<number>
 }
 
 export interface RequestOptions {
@@ -160,8 +166,15 @@ export class RequestResponse implements LinkHandler {
   /** Cancels the call and aborts the remote handler's signal. */
   cancel(call: ClientCall, reason: unknown): void {
     if (!this.#settle(call)) return
-    if (!call.link.closed) call.link.sendInOrder(Kind.cancel, encodeNumber(call.number))
+    const { link, number } = call
+    const isSlow = link.progress.isSending || this.#clock.monotonic() - link.progress.movedAt < SLOW_MS
+    // The first copy overtakes a request that is still queued, so that its handler never starts.
+    if (isSlow) link.send(Kind.cancel, encodeNumber(number), false)
+    link.sendInOrder(Kind.cancel, encodeNumber(number))
     call.reject(reason)
+    // A queued frame cannot be withdrawn. Resetting a link that no call needs frees the network at once.
+    if (isSlow && link.lane === 'bulk' && !this.busy(link))
+      link.abort(new MeshError('ERR_LINK_CLOSED', 'Every call of the link was cancelled.'))
   }
 
   /** When a link last advanced a backlog while it carried a request to the agent, but at least `since`. */
@@ -208,7 +221,9 @@ export class RequestResponse implements LinkHandler {
         const id = decodeNumber(body)
         if (outbound) this.#end(calls, id, answerLost(link))
         this.#moves.discard(link, id)
-        calls.server.get(id)?.cancel(cancelled())
+        const call = calls.server.get(id)
+        if (call !== undefined) call.cancel(cancelled())
+        else (calls.cancelled ??= new BoundedSet(MAX_EARLY_CANCELS)).add(id)
         break
       }
       case Kind.expired:
@@ -295,7 +310,8 @@ export class RequestResponse implements LinkHandler {
     call.isMovable = (flags & RequestFlag.movable) !== 0
     if ((flags & RequestFlag.elastic) !== 0 && timeout > 0) call.timeout = timeout
     calls.server.add(call)
-    this.#serve(call)
+    if (calls.cancelled?.delete(id)) call.cancel(cancelled())
+    else this.#serve(call)
     if (call.finished) return isSpent
     if (timeout !== 0) this.#timerQueue.add(call)
     if (!calls.reporting) this.#scheduleReport(link, calls)
@@ -389,7 +405,11 @@ export class RequestResponse implements LinkHandler {
       // The node is stopping.
     }
     const deadline = call.timeout === undefined ? call.at : call.sentAt + call.timeout
-    this.#opening.wait(link, deadline, (open) => this.#resume(call, open ? link : call.link, ticket))
+    // Only another transport may fail to open, and so endanger the deadline.
+    const isOther = link.transport !== call.link.transport
+    this.#opening.wait(link, isOther ? deadline : Number.POSITIVE_INFINITY, (open) =>
+      this.#resume(call, open ? link : call.link, ticket)
+    )
   }
 
   #resume(call: ClientCall, link: StreamLink, ticket: number): void {
