@@ -25,6 +25,7 @@
  * The exit code is 1 if a case failed to run. A missed goal is marked in the output only.
  */
 import { enableCompileCache } from 'node:module'
+import { constants } from 'node:os'
 import { argumentsOf } from '../arguments.ts'
 import { agentCases } from './cases/agents.ts'
 import { cases, kinds } from './cases/index.ts'
@@ -90,6 +91,10 @@ if (options.profile !== undefined) enableProfiles(options.profile)
 // Every measurement starts new processes. A shared compile cache shortens their startup, which is not measured.
 const { directory } = enableCompileCache()
 if (directory !== undefined) process.env['NODE_COMPILE_CACHE'] ??= directory
+
+// The default action would skip the exit handlers, which delete the network namespaces.
+for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  process.once(signal, () => process.exit(128 + constants.signals[signal]))
 
 const command = `npm run bench -- ${process.argv.slice(2).join(' ')}`
 const results =

@@ -1,5 +1,6 @@
-import { execFile, spawn } from 'node:child_process'
+import { execFile, spawn, spawnSync } from 'node:child_process'
 import { connect } from 'node:net'
+import { constants, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { temporaryFolder } from './folder.ts'
@@ -7,6 +8,12 @@ import { until } from './until.ts'
 
 const run = promisify(execFile)
 let made = 0
+
+/** A namespace outlives its creator, so an early exit must delete those that are left. */
+const existing = new Set<string>()
+process.once('exit', () => {
+  for (const name of existing) spawnSync('ip', ['netns', 'del', name])
+})
 
 /** Creates network namespaces and deletes them on disposal. Needs root, `ip` and `nft`. */
 export class Namespaces implements AsyncDisposable {
@@ -31,6 +38,7 @@ export class Namespaces implements AsyncDisposable {
 
   async add(place: string | number): Promise<void> {
     this.#places.push(place)
+    existing.add(this.nameOf(place))
     await run('ip', ['netns', 'add', this.nameOf(place)])
     await this.ip(place, 'link set lo up')
   }
@@ -102,7 +110,9 @@ export class Namespaces implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#helpers.disposeAsync()
-    await Promise.allSettled(this.#places.splice(0).map((place) => run('ip', ['netns', 'del', this.nameOf(place)])))
+    const names = this.#places.splice(0).map((place) => this.nameOf(place))
+    await Promise.allSettled(names.map((name) => run('ip', ['netns', 'del', name])))
+    for (const name of names) existing.delete(name)
   }
 
   #portOf(place: string | number, name: string): string {
@@ -119,6 +129,12 @@ export class Namespaces implements AsyncDisposable {
       child.kill('SIGKILL')
       await exited
     })
+    try {
+      // A link that waits for a core has more delay than was asked for.
+      if (child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_HIGH)
+    } catch {
+      // A container may forbid this. The link still works.
+    }
   }
 }
 

@@ -70,7 +70,8 @@ export const linkCases: readonly Case[] = [
   ...transfers('256k', { link: { ...SLOW, bitsPerSecond: 256e3 }, bytes: 400e3 }),
   ...transfers('2m', { link: SLOW, bytes: 3e6 }),
   ...transfers('lossy', { link: LOSSY, bytes: 3e6 }),
-  ...transfers('600ms', { link: { bitsPerSecond: 20e6, roundTrip: 600 }, bytes: 16e6 }),
+  // More links of this rate at once would slow each other down.
+  ...transfers('600ms', { link: { bitsPerSecond: 20e6, roundTrip: 600 }, bytes: 16e6 }, 3),
   ...transfers('1g', { link: { bitsPerSecond: 1e9 }, bytes: 16e6, messages: 12, inFlight: 3 }, 1),
   ...smallCalls('2m', SLOW),
   ...smallCalls('lossy', LOSSY),
