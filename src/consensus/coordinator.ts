@@ -137,9 +137,11 @@ export class GroupCoordinator implements Coordinator {
     let signal: AbortSignal | undefined
     const overdue = (): void => {
       signal = run.signal
-      if (signal.aborted) return giveUp()
-      signal.addEventListener('abort', giveUp)
-      stalled()
+      if (signal.aborted) giveUp()
+      else {
+        signal.addEventListener('abort', giveUp)
+        stalled()
+      }
     }
     try {
       return await mapTimeout(call({ signal: over.signal, timeout: TIMEOUT_MS, followsProgress: true, overdue }), what)

@@ -32,6 +32,7 @@ export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing 
   helloOf(peer: string): Hello | undefined
   linkClosed(link: StreamLink, error: Error | undefined): void
   slowConsumer(link: StreamLink): void
+  movedAt(peer: string): number
   linksOf(peer: string): Iterable<StreamLink>
 }
 

@@ -4,7 +4,7 @@ import { Kind, PROGRESS_BYTES, PROGRESS_FEATURE, PROGRESS_INTERVAL_MS } from '..
 import { encodeProgress, type Hello, type ProgressReport } from '../../protocols/framing/messages.ts'
 import { creditedUntil } from '../base/core/flow/least-rate.ts'
 import type { Clock, Timer } from '../base/ports.ts'
-import { type SendPosition, SendProgress, type Transfer } from './core/send-progress.ts'
+import { type Probe, type SendPosition, SendProgress, type Transfer } from './core/send-progress.ts'
 
 export type { Transfer }
 
@@ -14,11 +14,16 @@ const MAX_FRAMES_AHEAD = 16
 const MIN_HELD_BYTES = 1_024
 /** How long a rate is remembered. A fast start is forgotten within the default `readTimeout`. */
 const RATE_PERIOD_MS = 3_000
+/** A backlog advances within this time. A full Noise message takes 2 s at 256 kbit/s. */
+const ADVANCE_MS = 3_000
+/** The largest stream window drains within this time at 256 kbit/s. A peer that takes longer ignores echoes. */
+const MAX_PROBE_MS = 600_000
 
 export interface ProgressOwner {
   readonly clock: Clock
   readonly limits: { readonly maxFrame: number; readonly readTimeout: number }
   roundTripTo(peer: string): number | undefined
+  movedAt(peer: string): number
 }
 
 export interface ProgressLink extends SendPosition {
@@ -65,6 +70,7 @@ export class LinkProgress {
   #wasHolding = false
   /** When the unanswered echo was sent. */
   #echoAt: number | undefined
+  #probe: Probe | undefined
 
   constructor(owner: ProgressOwner, link: ProgressLink) {
     this.#owner = owner
@@ -92,6 +98,13 @@ export class LinkProgress {
   /** A rate that the link has recently achieved towards the peer, in bytes per ms. */
   get sendRate(): number {
     return this.#owner.clock.monotonic() - this.#peakAt < RATE_PERIOD_MS ? this.#peakBytes / PROGRESS_INTERVAL_MS : 0
+  }
+
+  /** The bytes that probably wait in the link or the network: those unconfirmed, less what reports have yet to cover. */
+  get backlog(): number {
+    const { written, queued } = this.#link
+    const unreported = this.sendRate * (this.#roundTrip + PROGRESS_INTERVAL_MS)
+    return queued + (this.isReported ? Math.max(0, written - this.#sent.delivered - unreported) : 0)
   }
 
   /** How long the frame that is being handled took to arrive. It is 0 for a small one. */
@@ -129,14 +142,43 @@ export class LinkProgress {
     if (left >= 1) return left
     const { read } = this.#link
     transfer.answerBy ??= read + MAX_FRAMES_AHEAD * this.#owner.limits.maxFrame
-    return read <= transfer.answerBy && this.isReceiving ? PROGRESS_INTERVAL_MS : 0
+    return read <= transfer.answerBy && this.isReceiving
+      ? PROGRESS_INTERVAL_MS
+      : this.#timeBehindOthers(transfer, timeout)
+  }
+
+  /**
+   * Frames can wait in the connection behind those of other links, as after a sudden fall of its rate. One echo shows
+   * that. The wait lasts until its answer, and then as long again, because the call itself may only just have arrived.
+   */
+  #timeBehindOthers(transfer: Transfer, timeout: number): number {
+    const { peer, closed } = this.#link
+    const now = this.#owner.clock.monotonic()
+    const { sentAt = 0, answeredAt } = transfer.probe ?? {}
+    if (answeredAt !== undefined) return Math.max(0, answeredAt + Math.min(timeout, answeredAt - sentAt) - now)
+    if (closed || this.#owner.movedAt(peer) <= Math.max(this.movedAt, now - ADVANCE_MS)) return 0
+    if (now - (this.#probe?.sentAt ?? now) > MAX_PROBE_MS) return 0
+    if (this.#probe === undefined) {
+      const probe: Probe = { end: this.#link.written + this.#link.queued, sentAt: now, answeredAt: undefined }
+      const answered = (): void => {
+        probe.answeredAt = this.#owner.clock.monotonic()
+        this.#probe = undefined
+      }
+      this.#probe = probe
+      this.#latestTraffic = Number.NEGATIVE_INFINITY
+      this.#link.echo().then(answered, () => {})
+    }
+    if (transfer.end <= this.#probe.end) transfer.probe = this.#probe
+    return PROGRESS_INTERVAL_MS
   }
 
   /** Like `timeLeft`, without regard to what arrives. */
   timeLeftToSend(transfer: Transfer, since: number, timeout: number): number {
     const left = Math.max(since, this.travelledUntil(transfer)) + timeout - this.#owner.clock.monotonic()
     if (left >= 1) return left
-    return transfer.arrivedAt === undefined && this.isSending ? PROGRESS_INTERVAL_MS : 0
+    const awaitsEcho =
+      this.#needsEcho && !this.#sent.has(this.#link.written) && this.#isRecent(this.#echoAt ?? Infinity)
+    return transfer.arrivedAt === undefined && (this.isSending || awaitsEcho) ? PROGRESS_INTERVAL_MS : 0
   }
 
   /** The last time at which the transfer is known to have been on its way. */

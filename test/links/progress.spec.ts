@@ -36,6 +36,30 @@ describe("a link's progress", () => {
     assert.equal(await secondsUntilTimeout(hosts, 320_000), 12)
   })
 
+  it('waits for the first echo if a transfer is marked only when it is overdue', async () => {
+    const { time, a, b, all } = await linkHosts(2, {}, { bandwidth: 32_000 })
+    for (const { table } of all) table.hello.features = []
+    const { progress } = a.to(b)
+    a.to(b).send(WORD, new Uint8Array(320_000), true)
+    await time.advance(5_000)
+    assert.ok(progress.timeLeft(progress.mark(), 0, 2_000) > 0)
+  })
+
+  it('covers a call that waits behind the bytes of another link, and no other', async () => {
+    const hosts = await linkHosts(2, {}, { bandwidth: 32_000 })
+    const { time, a, b } = hosts
+    const { host } = a.place.network
+    const open = host.open.bind(host)
+    let channel
+    host.open = async (...args) => (channel = await open(...args))
+    a.to(b, 'bulk').send(WORD, new Uint8Array(1e6), true)
+    await time.advance(1_000)
+    assert.ok((await secondsUntilTimeout(hosts, 10)) <= 3)
+    channel.pause()
+    a.place.clock.after(10_000, () => channel.resume())
+    assert.equal(await secondsUntilTimeout(hosts, 10), 12)
+  })
+
   it('ignores traffic that the link carries promptly', async () => {
     const { time, a, b } = await linkHosts(2)
     for (let i = 0; i < 20; i++) {

@@ -14,7 +14,10 @@ const times = (count, make) => Promise.all(Array.from({ length: count }, make))
 async function pair(bandwidth, roundTrip = 40, nodes = 2) {
   const mesh = await createMesh({ nodes: Array(nodes).fill({ logger: false }), latency: [0, 0], disks: true })
   const self = { mesh, runs: 0, [Symbol.asyncDispose]: () => mesh[Symbol.asyncDispose]() }
-  const counted = (handler) => (message) => (self.runs++, handler(message.data))
+  const counted = (handler) => (message) => {
+    self.runs++
+    return handler(message.data)
+  }
   self.server = await mesh.nodes[1].agent('server', {
     receive: { put: counted(() => {}) },
     handle: {

@@ -36,7 +36,7 @@ export async function advanceUntil(mesh: Mesh, isDone: () => boolean, limit = 12
 }
 
 /** All bytes that node 1 has received. */
-export function downloaded(mesh: Mesh): number {
+function downloaded(mesh: Mesh): number {
   const lines = mesh.trace.lines.map((line) => line.split(' '))
   return lines.reduce((sum, [, from, to, , , bytes]) => sum + (to === 'node-1' && from !== to ? Number(bytes) : 0), 0)
 }

@@ -8,6 +8,15 @@ export interface Transfer {
   arrivedAt: number | undefined
   /** The received position up to which an overdue answer may still come. */
   answerBy: number | undefined
+  /** Set once its answer is overdue beside a transfer on another link. */
+  probe: Probe | undefined
+}
+
+/** An echo that follows the link's bytes up to `end`. Times are monotonic ms. */
+export interface Probe {
+  readonly end: number
+  readonly sentAt: number
+  answeredAt: number | undefined
 }
 
 /** How far a link has come with sending. */
@@ -36,7 +45,7 @@ export class SendProgress {
   }
 
   follow(end: number): Transfer {
-    const transfer: Transfer = { end, arrivedAt: undefined, answerBy: undefined }
+    const transfer: Transfer = { end, arrivedAt: undefined, answerBy: undefined, probe: undefined }
     if (this.has(end)) transfer.arrivedAt = this.movedAt
     else this.#open.push(transfer)
     return transfer

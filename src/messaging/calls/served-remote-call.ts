@@ -181,7 +181,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
       this.#answerBytes = bytes
       if (bytes <= PROGRESS_BYTES) return false
     }
-    const backlog = Math.max(this.#answerBytes, link.queued + bytes)
+    const backlog = Math.max(this.#answerBytes, link.progress.backlog + bytes)
     if (backlog <= MOVE_ABOVE_BYTES && !link.progress.isSending) return false
     const isPrompt = ({ progress }: StreamLink): boolean => backlog <= progress.sendRate * MAX_DELAY_MS
     return !isPrompt(link) && !link.siblings().some(isPrompt)

@@ -51,7 +51,7 @@ export class SendWindow {
   /** The confirmations of the last round trip, and the one before them. */
   readonly #history: Point[] = []
   #roundTrip = Number.POSITIVE_INFINITY
-  #periodStart: Point = { position: 0, at: Number.NEGATIVE_INFINITY }
+  #periodStart = Number.NEGATIVE_INFINITY
   /** When the round trip was last measured without a queue, and the position at which the current drain began. */
   #measuredAt = 0
   #drainFrom: number | undefined
@@ -98,7 +98,7 @@ export class SendWindow {
     const sample = now - ping.at
     if (this.isFull && !this.#wasFull) {
       this.#wasFull = true
-      this.#periodStart = { position: this.sent, at: now }
+      this.#periodStart = now
     }
     this.#measure(ping, now, returnDelay)
     // The window is twice this span, so it covers the return delay once.
@@ -106,11 +106,10 @@ export class SendWindow {
     const recent = this.#confirm(ping, now, span)
     // Answers that have waited behind data arrive in bursts, so only the mean of a whole round trip shows the rate.
     this.#peak = Math.max(this.#peak, returnDelay > SLACK_MS ? (ping.inFlight * span) / Math.max(span, sample) : recent)
-    const elapsed = now - this.#periodStart.at
-    const isMeasured = elapsed > PERIOD_ROUNDS * span && this.confirmed > this.#periodStart.position
-    if (this.#wasFull && isMeasured && this.#drainFrom === undefined) {
+    const elapsed = now - this.#periodStart
+    if (this.#wasFull && elapsed > PERIOD_ROUNDS * span) {
       const isDue = now - this.#measuredAt > Math.max(MIN_DRAIN_INTERVAL_MS, DRAIN_ROUNDS * span)
-      if (isDue && this.#isInDoubt(span) && returnDelay <= SLACK_MS) this.#drainFrom = this.sent
+      if (isDue && this.#isInDoubt(span) && returnDelay <= SLACK_MS) this.#drainFrom ??= this.sent
       this.#beginPeriod(now, this.#peak)
     } else if (!this.#wasFull && elapsed > EXPIRY_MS) this.#beginPeriod(now, Math.max(this.#peak, INITIAL_BYTES / 2))
     this.#resize()
@@ -122,7 +121,7 @@ export class SendWindow {
     return this.#periodLowest > EXPLAINED_ROUNDS * span || this.#roundTrip > this.#lowest + SLACK_MS
   }
 
-  #measure({ position, at }: Ping, now: number, returnDelay: number): void {
+  #measure({ position, at, inFlight }: Ping, now: number, returnDelay: number): void {
     const sample = now - at
     if (sample < this.#roundTrip + SLACK_MS) this.#measuredAt = now
     this.#lowest = Math.min(this.#lowest, sample)
@@ -130,7 +129,9 @@ export class SendWindow {
     // The peer's queue reaches twice its mean, and is no part of the path.
     const own = Math.max(this.#lowest, sample - 2 * returnDelay)
     this.#roundTrip = Math.min(this.#roundTrip, own)
-    if (position <= (this.#drainFrom ?? position)) return
+    // Small writes go on during a drain, so only a ping that left after the backlog had arrived ends it.
+    const from = this.#drainFrom ?? Number.POSITIVE_INFINITY
+    if (position <= from || position - inFlight < from - MIN_STEP_BYTES) return
     this.#roundTrip = own
     this.#measuredAt = now
     this.#drainFrom = undefined
@@ -151,7 +152,7 @@ export class SendWindow {
   }
 
   #beginPeriod(now: number, formerPeak: number): void {
-    this.#periodStart = { position: this.sent, at: now }
+    this.#periodStart = now
     this.#formerPeak = formerPeak
     this.#peak = 0
     this.#periodLowest = Number.POSITIVE_INFINITY

@@ -94,6 +94,14 @@ describe('SendWindow [slow]', () => {
     assert.ok(run(5_000)[0].share > 0.9)
   })
 
+  it('does not refill its queue after a sudden fall', () => {
+    const { run, ends } = path(200, 2_500, 2_500)
+    run(10_000)
+    ends[0].rate = 32
+    run(15_000)
+    assert.ok(ends[0].window.size < 65_536)
+  })
+
   it("keeps its rate when other traffic fills a router's queue", () => {
     check(fc.integer({ min: 250, max: 12_500 }), fc.integer({ min: 50, max: 600 }), (rate, delayed) => {
       const link = path(20, rate, rate)

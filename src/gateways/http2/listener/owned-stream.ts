@@ -15,7 +15,7 @@ export const STREAM_WINDOW = 2 ** 20
 export const SESSION_WINDOW = 2 ** 22
 
 /** The windows while a large body is buffered whole. They exceed those of TCP, so a long round trip costs no more. */
-export const WIDE_STREAM_WINDOW = 2 ** 23
+const WIDE_STREAM_WINDOW = 2 ** 23
 export const WIDE_SESSION_WINDOW = 2 ** 24
 export const WIDEN_AFTER_BYTES = 2 ** 16
 
