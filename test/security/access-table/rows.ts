@@ -513,7 +513,7 @@ export const ROWS: Record<string, Row> = {
 
   /** An admin also needs the right to subscribe. */
   'join a queue group': {
-    covers: ['topics pull', 'topics report', 'topics release', 'topics skipped'],
+    covers: ['topics pull', 'topics report', 'topics renew', 'topics release', 'topics skipped'],
     allowed: OWNER,
     given: position,
     ...ONLY_API,
