@@ -14,6 +14,7 @@ const MAX_FRAMES_AHEAD = 16
 const MIN_HELD_BYTES = 1_024
 /** How long a rate is remembered. A fast start is forgotten within the default `readTimeout`. */
 const RATE_PERIOD_MS = 3_000
+const PROMPT_MS = 60
 /** A backlog advances within this time. A full Noise message takes 2 s at 256 kbit/s. */
 const ADVANCE_MS = 3_000
 /** The largest stream window drains within this time at 256 kbit/s. A peer that takes longer ignores echoes. */
@@ -96,14 +97,19 @@ export class LinkProgress {
   }
 
   /** A rate that the link has recently achieved towards the peer, in bytes per ms. */
-  get sendRate(): number {
+  get #sendRate(): number {
     return this.#owner.clock.monotonic() - this.#peakAt < RATE_PERIOD_MS ? this.#peakBytes / PROGRESS_INTERVAL_MS : 0
+  }
+
+  /** Whether the link has recently been fast enough for `bytes` not to delay the frames behind them noticeably. */
+  carriesPromptly(bytes: number): boolean {
+    return bytes <= this.#sendRate * PROMPT_MS
   }
 
   /** The bytes that probably wait in the link or the network: those unconfirmed, less what reports have yet to cover. */
   get backlog(): number {
     const { written, queued } = this.#link
-    const unreported = this.sendRate * (this.#roundTrip + PROGRESS_INTERVAL_MS)
+    const unreported = this.#sendRate * (this.#roundTrip + PROGRESS_INTERVAL_MS)
     return queued + (this.isReported ? Math.max(0, written - this.#sent.delivered - unreported) : 0)
   }
 
@@ -229,7 +235,7 @@ export class LinkProgress {
     const wasBacklogged = this.#sent.backlogged
     const advance = this.#sent.reported(received, this.#link, now, this.#roundTrip)
     if (advance === 0) return
-    if (advance >= this.sendRate * PROGRESS_INTERVAL_MS) {
+    if (advance >= this.#sendRate * PROGRESS_INTERVAL_MS) {
       this.#peakBytes = advance
       this.#peakAt = now
     }

@@ -115,6 +115,20 @@ describe('replicated jobs on a slow link [slow]', () => {
     assert.deepEqual(sizes, given)
   })
 
+  it('keep the order of one key across types', async () => {
+    await using kit = await jobsMesh({ voters: 1 })
+    const types: string[] = []
+    const note = ({ type }): void => void types.push(type)
+    await kit.mesh.nodes[0]!.agent('worker', { receive: { work: note, small: note } })
+    await slowDown(kit, 1)
+    const keyed = { ...REPLICATED, key: 'chat' }
+    const large = kit.front.send('worker', VALUE.subarray(0, SIZE / 4), keyed)
+    await kit.mesh.advance(500)
+    await kit.mesh.run(Promise.all([large, kit.front.send('worker', null, { ...keyed, type: 'small' })]))
+    await kit.succeeded(2)
+    assert.deepEqual(types, ['work', 'small'])
+  })
+
   it('answer more reads than are open at a time', async () => {
     await using kit = await jobsMesh({ voters: 1 })
     await kit.workers[0]!.agent('worker', { handle: { work: () => VALUE.subarray(0, SIZE / 200), small: () => 1 } })

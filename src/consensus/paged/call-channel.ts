@@ -60,10 +60,6 @@ class CallingLink extends CallLink {
   partner: CallingLink | undefined
 }
 
-export function laneOf(body: Uint8Array | undefined): Lane {
-  return body !== undefined && body.length > SMALL_BYTES ? 'bulk' : 'normal'
-}
-
 /** Calls and replies of any size. Large ones take the bulk lane, and a call times out only while nothing advances it. */
 export class CallChannel<Call extends AnyCall> implements LinkHandler {
   readonly protocol: string
@@ -95,7 +91,7 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
   ): Promise<unknown> {
     const { self, clock, limits, protocol, boundsReplies } = this.#components
     if (peer === self) return this.#callSelf(call as Call, body ?? EMPTY, timeout, options)
-    const { lane = laneOf(body), wait = 0, progress } = options
+    const { lane = this.laneOf(peer, body), wait = 0, progress } = options
     const { op } = call
     const sentOn = this.#linkTo(peer, lane)
     const callee = this.#calleeOf(peer)
@@ -145,6 +141,13 @@ export class CallChannel<Call extends AnyCall> implements LinkHandler {
     const { code, message } = reply.error
     if (code !== 'ERR_NOT_LEADER') throw meshErrorOf(code, message)
     throw new MeshError(code, message, { details: { leader: reply.leader } })
+  }
+
+  /** A batch of small items stays on a fast link, because ordered calls have to wait at each change of lane. */
+  laneOf(peer: string, { length }: Uint8Array = EMPTY): Lane {
+    if (length <= SMALL_BYTES || peer === this.#components.self) return 'normal'
+    const isPrompt = (link: Link): boolean => link.peer === peer && link.progress.carriesPromptly(length)
+    return this.#links.keys().some(isPrompt) ? 'normal' : 'bulk'
   }
 
   #callSelf(call: Call, body: Uint8Array, timeout: number, { wait = 0, progress }: AttemptOptions): Promise<unknown> {

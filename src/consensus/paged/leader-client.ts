@@ -9,7 +9,7 @@ import type { Clock } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import type { Lane } from '../../links/types.ts'
 import type { CompanionLocator } from '../companion-types.ts'
-import { type AttemptOptions, type CallChannel, laneOf } from './call-channel.ts'
+import type { AttemptOptions, CallChannel } from './call-channel.ts'
 import { CallProgress } from './call-progress.ts'
 
 /** How long a call without a `timeout` may lack progress. It covers the forming of a group, or a few elections. */
@@ -134,7 +134,7 @@ export class LeaderClient<Call extends AnyCall> {
     const timeout = backoff(ATTEMPT_MS, Math.floor(this.#timeouts / 2), MAX_ATTEMPT_MS)
     const precedes = (open: OrderedCall): boolean => open.order.values().some((key) => order!.has(key))
     const earlier = order === undefined ? [] : [...this.#ordered].filter(precedes)
-    const lane = earlier.some((open) => open.lane === 'bulk') ? 'bulk' : (options.lane ?? laneOf(body))
+    const lane = earlier.some((open) => open.lane === 'bulk') ? 'bulk' : (options.lane ?? channel.laneOf(peer, body))
     const waits = earlier.flatMap((open) => (open.lane === lane ? (open.held ?? []) : open.reply.catch(() => {})))
     if (peer !== this.#confirmed && (body?.length ?? 0) > UNCONFIRMED_BYTES) waits.push(channel.ping(peer, timeout))
     const send = (): Promise<unknown> => channel.call(peer, call, body, timeout, { lane, wait, progress })

@@ -21,9 +21,6 @@ import type { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import { AbortableCall, type ServedCall } from './served-call.ts'
 
-/** An answer moves if other calls would wait for it longer than this. */
-const MAX_DELAY_MS = 60
-
 /** The server's state for a request received over a link, until it is answered. */
 export class ServedRemoteCall extends AbortableCall implements ServedCall, MovingCall, HasId {
   /** Both change if the call moves to another link. */
@@ -183,7 +180,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
     }
     const backlog = Math.max(this.#answerBytes, link.progress.backlog + bytes)
     if (backlog <= MOVE_ABOVE_BYTES && !link.progress.isSending) return false
-    const isPrompt = ({ progress }: StreamLink): boolean => backlog <= progress.sendRate * MAX_DELAY_MS
+    const isPrompt = ({ progress }: StreamLink): boolean => progress.carriesPromptly(backlog)
     return !isPrompt(link) && !link.siblings().some(isPrompt)
   }
 
