@@ -4,7 +4,7 @@
 
 import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../../protocols/causality/codec.ts'
 import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/causality/constants.ts'
-import type { IncomingStamp, OutgoingStamp } from '../../protocols/causality/messages.ts'
+import type { IncomingStamp, Missing, OutgoingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
 import { BoundedSet } from '../base/core/collections/bounded-map.ts'
@@ -49,6 +49,8 @@ export interface CausalTopics {
   unreceived(peer: string): number
   /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
   broadcastingSince(): number
+  /** Returns true if the missing broadcasts may still reach the peer, and calls `synced` once they cannot. */
+  syncBroadcasts(peer: string, missing: Missing, synced: () => void): boolean
   /** Called when sending can resume after `full` returned true. */
   resume(): void
 }
@@ -58,11 +60,14 @@ const NO_TOPICS: CausalTopics = {
   retained: () => false,
   unreceived: () => Number.POSITIVE_INFINITY,
   broadcastingSince: () => Number.POSITIVE_INFINITY,
+  syncBroadcasts: () => false,
   resume: () => {}
 }
 
 /** The tick period while any message is held or unconfirmed. */
 const TICK_MS = 10
+/** The tick period while the history has only lingering broadcasts. */
+const IDLE_TICK_MS = 1_000
 /** Departed peers remembered. A forgotten one only costs a request if a dependency names it again. */
 const MAX_GONE = 4_096
 
@@ -82,6 +87,7 @@ export class CausalDriver implements LinkHandler {
   readonly #incarnations = new WeakMap<Destination, number>()
   readonly #unsubscribe: () => void
   #timer: Timer | undefined
+  #idleTimer: Timer | undefined
   #whenWritable: PromiseWithResolvers<void> | undefined
   /** A sender has seen `full`, so `resume` must be called. */
   #senderBlocked = false
@@ -102,7 +108,9 @@ export class CausalDriver implements LinkHandler {
         retained: (peer) => this.#topics.retained(peer),
         unreceived: (peer) => this.#topics.unreceived(peer),
         movedAt: (peer, way) => links.movedAt(peer, way === DeliveryPath.link ? undefined : PUBLISH_SUBSCRIBE),
-        broadcastingSince: () => this.#topics.broadcastingSince()
+        broadcastingSince: () => this.#topics.broadcastingSince(),
+        syncBroadcasts: (peer, missing) =>
+          this.#topics.syncBroadcasts(peer, missing, () => this.#handle({ kind: 'synced', peer, missing }))
       },
       limits
     )
@@ -198,8 +206,9 @@ export class CausalDriver implements LinkHandler {
   }
 
   /** Like `stamp`, for a publication. */
-  stampPublication(): OutgoingStamp {
-    return this.#order.sending.stampMany()
+  stampPublication(kind: DestinationKind, topic: string): OutgoingStamp {
+    const { sending } = this.#order
+    return sending.stampMany(sending.destination(kind, topic))
   }
 
   /**
@@ -315,11 +324,18 @@ export class CausalDriver implements LinkHandler {
   }
 
   #arm(): void {
-    if (!this.#order.active || this.#stopped) return
-    this.#timer = this.#components.clock.after(TICK_MS, () => {
-      this.#timer = undefined
-      this.#handle({ kind: 'tick' })
-    })
+    if (this.#stopped) return
+    if (this.#order.active) {
+      this.#timer = this.#components.clock.after(TICK_MS, () => {
+        this.#timer = undefined
+        this.#handle({ kind: 'tick' })
+      })
+    } else if (this.#order.sending.history.lingering.size > 0) {
+      this.#idleTimer ??= this.#components.clock.after(IDLE_TICK_MS, () => {
+        this.#idleTimer = undefined
+        this.#handle({ kind: 'tick' })
+      })
+    }
   }
 
   #resumeSenders(): void {
@@ -334,6 +350,7 @@ export class CausalDriver implements LinkHandler {
     this.#stopped = true
     this.#out.stop()
     this.#timer?.cancel()
+    this.#idleTimer?.cancel()
     this.#unsubscribe()
     this.#whenWritable?.resolve()
   }

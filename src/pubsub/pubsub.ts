@@ -149,6 +149,7 @@ export class PubSub {
       retained: (peer) => this.#reliable.publisher.retains(peer),
       unreceived: (peer) => this.#reliable.publisher.unreceived(peer),
       broadcastingSince: () => this.#broadcast.publisher.travellingSince(),
+      syncBroadcasts: (...request) => this.#broadcast.publisher.syncMissing(...request),
       resume: () => publisher.pump()
     })
     links.register(

@@ -251,7 +251,7 @@ class CausalStamper {
     // A run is one causal message, so it must travel in one frame.
     const runs = legs.length === 1 && publication.tokens === undefined ? first.sender : undefined
     if (runs?.extendRun?.(first.targets, publication, order.version)) return
-    const outgoing = order.stampPublication()
+    const outgoing = order.stampPublication(this.#kind, publication.topic)
     publication.stamp = encodeStamp(this.#kind, outgoing)
     publication.causalNumber = outgoing.number
     for (const { sender, targets } of legs) sender.add(targets, publication)

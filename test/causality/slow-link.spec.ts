@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { advanceUntil, indexOf, payload, slowMesh } from '../pubsub/slow-link.ts'
+import type { Mesh } from '../../src/testing/mesh.ts'
+import { advanceUntil, assertCrossedOnce, indexOf, payload, slowMesh } from '../pubsub/slow-link.ts'
 
 const CAUSAL = { ordering: 'causal' } as const
 
@@ -29,4 +30,64 @@ describe('causal order on a slow link', () => {
       assert.deepEqual(received, [0, 1])
     })
   }
+})
+
+describe('causal order after a relayed broadcast', () => {
+  const NOTE = { ...CAUSAL, type: 'note', delivery: 'at-most-once' } as const
+  const FRAMES = 10
+
+  function broadcastMesh(type: 'full-mesh' | 'hyparview'): Promise<Mesh> {
+    const options = { limits: { directFanout: 0 }, overlay: { type } }
+    return slowMesh({ nodes: [options, options, options] })
+  }
+
+  async function watch(mesh: Mesh, node: number, name: string) {
+    const received: number[] = []
+    const take = (message: { data?: unknown }): void => void received.push(indexOf(message))
+    const agent = await mesh.nodes[node]!.agent(name, { receive: { note: take } })
+    void (async () => {
+      for await (const message of agent.subscribe('frames', { delivery: 'at-most-once' })) take(message)
+    })().catch(() => {})
+    return { agent, received }
+  }
+
+  const cases = [
+    ['full-mesh', 'subscriber', 'publisher', 1_000],
+    ['full-mesh', 'subscriber', 'witness', 8_000],
+    ['full-mesh', 'publisher', 'publisher', 8_000],
+    ['hyparview', 'subscriber', 'witness', 1_000]
+  ] as const
+  for (const [overlay, slow, sender, delay] of cases) {
+    it(`holds for the ${sender}'s message ${delay} ms later, with a slow ${slow} in ${overlay}`, async () => {
+      await using mesh = await broadcastMesh(overlay)
+      const camera = await mesh.nodes[slow === 'publisher' ? 1 : 0]!.agent('camera')
+      const { received } = await watch(mesh, slow === 'publisher' ? 0 : 1, 'viewer')
+      const witness = await watch(mesh, 2, 'witness')
+      await mesh.advance(12_000)
+      for (let i = 0; i < FRAMES; i++) {
+        const { path } = await mesh.run(camera.publish('frames', payload(50_000, i), CAUSAL))
+        assert.equal(path, 'gossip')
+      }
+      await mesh.advance(delay)
+      await mesh.run((sender === 'witness' ? witness.agent : camera).send('viewer', payload(1, FRAMES), NOTE))
+      await advanceUntil(mesh, () => received.length > FRAMES)
+      assert.deepEqual(received, [...Array(FRAMES + 1).keys()])
+      if (overlay === 'full-mesh' && slow === 'subscriber') await assertCrossedOnce(mesh, FRAMES * 50_000)
+    })
+  }
+
+  it('costs a new subscriber only one request', async () => {
+    await using mesh = await broadcastMesh('full-mesh')
+    const camera = await mesh.nodes[0]!.agent('camera')
+    await watch(mesh, 1, 'witness')
+    camera.subscribe('frames')
+    await mesh.advance(12_000)
+    assert.equal((await mesh.run(camera.publish('frames', payload(1), CAUSAL))).path, 'gossip')
+    await mesh.advance(8_000)
+    const { received } = await watch(mesh, 2, 'viewer')
+    await mesh.advance(1_000)
+    await mesh.run(camera.send('viewer', payload(1, 1), NOTE))
+    await mesh.advance(150)
+    assert.deepEqual(received, [1])
+  })
 })

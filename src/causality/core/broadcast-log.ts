@@ -1,4 +1,4 @@
-/** Records when broadcasts were sent. They are never confirmed, so they count as in flight for a fixed time. */
+/** Records when broadcasts were sent. Most receivers never confirm them, so they count as in flight for a fixed time. */
 
 /** How long a broadcast counts as in flight, in ms. This exceeds its repair time of 50 ms doubled five times. */
 export const BROADCAST_LIFETIME_MS = 3_000

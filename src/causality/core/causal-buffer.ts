@@ -110,7 +110,9 @@ export class CausalBuffer<T> {
     const isDeferred = stamp.repeats && stamp.elsewhere
     if (count > 0 && !isDeferred && !this.#transitive.met(stamp.changes, count)) return 'wait'
     source.passed = number
+    if (way === DeliveryPath.broadcast) source.noteBroadcast(now)
     if (source.waiting.size > 0) this.#markAdvanced(source, now)
+    source.delivered = number
     if (isDeferred) this.#transitive.defer(stamp, now)
     else if (count > 0) stamp.elsewhere = this.#transitive.inherit(stamp.changes, count, now)
     return 'pass'
@@ -124,6 +126,21 @@ export class CausalBuffer<T> {
     this.#transitive.inherit(stamp.changes, stamp.count, now)
     const source = this.source(peer, stamp.epoch, DeliveryPath.link, true)
     return source !== undefined && source.passed < stamp.number
+  }
+
+  /**
+   * Returns true if an arriving broadcast was given up or follows a later message of its producer, and the caller must
+   * report that. One report covers all broadcasts that the same message has overtaken.
+   */
+  noteOvertaken(peer: string, { epoch, number }: IncomingStamp): boolean {
+    const sources = this.#sources.get(peer) ?? []
+    const source = sources[DeliveryPath.broadcast]
+    if (source?.epoch !== epoch || number <= source.reported) return false
+    let overtaken = source.passed
+    for (const { delivered } of sources) overtaken = Math.max(overtaken, delivered - 1)
+    if (number > overtaken) return false
+    source.reported = overtaken
+    return true
   }
 
   /** Whether the other copy of a dual-path publication is still expected here. */
@@ -211,6 +228,7 @@ export class CausalBuffer<T> {
       if (source.waiting.size > 0) this.#markAdvanced(source, now)
     }
     if (what.kind === 'void') return
+    if (!late) source.delivered = number
     source.held.delete(what)
     if (source.ended && source.waiting.size > 0) this.#advanced.push(source)
     this.#waiting--
@@ -274,6 +292,7 @@ export class CausalBuffer<T> {
       this.wait([{ source, number: 0 }], waiting.what, now)
       return number
     }
+    source.reported = Math.max(source.reported, number)
     source.passed = Math.max(source.passed, number)
     this.#markAdvanced(source, now)
     return number

@@ -7,9 +7,22 @@
  * messages.
  */
 
-import { DestinationKind, LOG_SIZE } from '../../../protocols/causality/constants.ts'
+import {
+  DeliveryPath,
+  DestinationKind,
+  deliveryPathOf,
+  LOG_SIZE,
+  MAX_ENTRIES
+} from '../../../protocols/causality/constants.ts'
 import type { ChangeLog, Dependency, Keeper } from '../../../protocols/causality/messages.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { type Destination, Entry } from './destination.ts'
+
+/** How long a broadcast lingers, in ms. This is the default validity of a relayed packet. */
+const LINGER_MS = 60_000
+/** Each lingering entry adds about 80 bytes to the next message for every destination. */
+const MAX_LINGERING = 8
+const MAX_EXPIRED = 1_024
 
 /**
  * Ring buffer of the latest `LOG_SIZE` changes to the history. Stamps are delta-encoded per stream, so a stream's
@@ -47,7 +60,11 @@ class ChangeRing implements ChangeLog {
  * has received. Sending to a destination replaces its inherited entries with the own entry, because the new message
  * waits there for the inherited ones (Schiper, Eggli and Sandoz, 1989).
  *
+ * A broadcast is retired without proof of delivery, and a slow link may still carry it. Its entry therefore *lingers*:
+ * it stays in the history, but needs no confirmation and gives way to other entries.
+ *
  * Invariants:
+ * - No entry lingers in a history that is more than half full, so lingering never blocks sending.
  * - An entry's `historyIndex` is its index in `entries`, or -1 while it is not in the history.
  * - An entry's `slot`, its index in every stream's compression table, is unique and does not change until the entry is
  *   dropped. It is -1 until a stamp first includes the entry.
@@ -57,6 +74,9 @@ class ChangeRing implements ChangeLog {
  */
 export class CausalHistory {
   readonly entries: Entry[] = []
+  readonly lingering = new Set<Entry>()
+  /** The numbers that have lingered for the full time, by `keyOf`. Hosts would otherwise pass them around forever. */
+  readonly #expired = new BoundedMap<string, number>(MAX_EXPIRED)
   /** Inherited entries by `keyOf`, so that a dependency that arrives on several streams has one entry. */
   readonly #inherited = new Map<string, Entry>()
   /** The slots of dropped entries. They are reused first, because a stream's table has only `MAX_SLOTS`. */
@@ -96,13 +116,40 @@ export class CausalHistory {
       if (isTopic(entry)) this.#topicCount++
       entry.historyIndex = this.entries.push(entry) - 1
       entry.addedAt = now
+      if (this.lingering.size > 0 && this.#isCrowded) this.#dropOldestLingering()
     }
+  }
+
+  get #isCrowded(): boolean {
+    return this.entries.length > MAX_ENTRIES / 2
+  }
+
+  /** Drops an entry that needs no further confirmation, or lets it linger if it is a broadcast. */
+  retire(entry: Entry): void {
+    if (deliveryPathOf(entry.kind) === DeliveryPath.broadcast && !this.#isCrowded) this.lingering.add(entry)
+    else this.drop(entry, entry === entry.target.own)
+  }
+
+  /** Applies the limits on the age and number of lingering entries. */
+  trimLingering(now: number): void {
+    for (const entry of this.lingering) {
+      if (now - entry.updatedAt < LINGER_MS) continue
+      this.#expired.touch(keyOf(entry.kind, entry.destination, entry.producer, entry.epoch), entry.number)
+      this.drop(entry, entry === entry.target.own)
+    }
+    while (this.lingering.size > MAX_LINGERING) this.#dropOldestLingering()
+  }
+
+  #dropOldestLingering(): void {
+    const oldest = [...this.lingering].reduce((a, b) => (a.changed < b.changed ? a : b))
+    this.drop(oldest, oldest === oldest.target.own)
   }
 
   #setNumber(entry: Entry, number: number, now: number): void {
     this.log.add(entry, number - entry.number)
     entry.number = number
     entry.updatedAt = now
+    if (this.lingering.size > 0 && this.lingering.delete(entry)) entry.addedAt = now
   }
 
   /** Finds or creates the entry for a received dependency. Pass it to `inherit`, which adds it to the history. */
@@ -132,6 +179,13 @@ export class CausalHistory {
       if (number > entry.number) this.#setNumber(entry, number, now)
       return
     }
+    if (deliveryPathOf(entry.kind) === DeliveryPath.broadcast) {
+      const key = keyOf(entry.kind, entry.destination, entry.producer, entry.epoch)
+      if (number <= (this.#expired.get(key) ?? 0)) {
+        this.#inherited.delete(key)
+        return
+      }
+    }
     entry.target.inherited++
     this.set(entry, number, now)
   }
@@ -156,7 +210,10 @@ export class CausalHistory {
     const { historyIndex, slot } = entry
     if (historyIndex < 0) return
     entry.historyIndex = -1
-    if (isTopic(entry)) this.#topicCount--
+    if (isTopic(entry)) {
+      this.#topicCount--
+      this.lingering.delete(entry)
+    }
     const last = this.entries.pop()!
     if (last !== entry) {
       this.entries[historyIndex] = last

@@ -167,14 +167,23 @@ export class CausalSender {
     return stamp
   }
 
-  /** Stamps the next publication. The stamp is self-contained. */
-  stampMany(): OutgoingStamp {
+  /**
+   * Stamps the next publication. The stamp is self-contained, except that it omits the lingering entries for which the
+   * topic's previous publication already waits.
+   */
+  stampMany(topic?: Destination): OutgoingStamp {
     const stamp = this.#stamp
     stamp.number = this.#last + 1
     stamp.previous = 0
     stamp.own = undefined
     stamp.again = NOTHING
     this.#attachHistory(stamp)
+    const { entries, lingering } = this.history
+    if (topic !== undefined && lingering.size > 0) {
+      // A channel keeps its own packets in order, but a copy on another path could overtake them.
+      const firstNew = topic.own.changed + (isDualPath(topic.kind) ? 0 : 1)
+      stamp.dependencies = entries.filter((entry) => entry.changed >= firstNew || !lingering.has(entry))
+    }
     return stamp
   }
 

@@ -11,6 +11,14 @@ export class CausalSource {
   readonly epoch: number
   readonly way: DeliveryPath
   passed = 0
+  /** The number of the last delivered message. Unlike `passed`, it ignores fills. */
+  delivered = 0
+  /** When a broadcast last arrived in order, in monotonic ms. */
+  arrivedAt = Number.NEGATIVE_INFINITY
+  /** How long that broadcast had been awaited, in ms. */
+  pace = 0
+  /** A gap has been reported for the messages up to this number. */
+  reported = 0
   /** Waiters on this source, ordered by the sequence number that they need. */
   readonly waiting = new DeadlineHeap<Waiting>()
   /** This source's held messages. */
@@ -37,6 +45,11 @@ export class CausalSource {
     this.peer = peer
     this.epoch = epoch
     this.way = way
+  }
+
+  noteBroadcast(now: number): void {
+    this.pace = this.waiting.size > 0 ? now - this.stalled : 0
+    this.arrivedAt = now
   }
 
   hold(held: Held): void {

@@ -82,6 +82,7 @@ export class ConfirmationTracker {
     const delay = full ? 0 : history.entries.length > MAX_ENTRIES / 2 ? BUSY_ASK_DELAY_MS : ASK_DELAY_MS
     for (let i = history.entries.length - 1; i >= 0; i--) {
       const entry = history.entries[i]!
+      if (history.lingering.has(entry)) continue
       if (entry.target.unorderedUntil > now) {
         history.drop(entry, entry === entry.target.own)
         continue
@@ -91,7 +92,7 @@ export class ConfirmationTracker {
         // ask.
         if (now - entry.updatedAt < BROADCAST_LIFETIME_MS) continue
         if (entry.kind === DestinationKind.broadcast) {
-          history.drop(entry, false)
+          history.retire(entry)
           continue
         }
       }
@@ -100,11 +101,12 @@ export class ConfirmationTracker {
       const pause = isUnchanged ? delay : REPEAT_MS
       if (entry !== entry.target.own) askOthers(entry, pause, now, sink)
       else if (entry.kind === DestinationKind.host) this.#askReceiver(entry.target, entry.number, pause, now, sink)
-      else if (this.#isDelivered(entry, entry.number, now)) history.drop(entry, true)
+      else if (this.#isDelivered(entry, entry.number, now)) history.retire(entry)
       else if (deliveryPathOf(entry.kind) === DeliveryPath.link) {
         for (const receiver of entry.linked) this.#askReceiver(receiver, entry.number, pause, now, sink)
       }
     }
+    history.trimLingering(now)
     this.#release(now, sink)
     this.#answerListeners(now, sink)
   }
@@ -165,7 +167,8 @@ export class ConfirmationTracker {
   }
 
   #allDelivered(number: number, now: number): boolean {
-    return this.#sending.history.entries.every((entry) => !isOwnTopic(entry) || this.#isDelivered(entry, number, now))
+    const { entries, lingering } = this.#sending.history
+    return entries.every((entry) => !isOwnTopic(entry) || lingering.has(entry) || this.#isDelivered(entry, number, now))
   }
 
   #answerListeners(now: number, sink: Effects): void {
@@ -191,7 +194,7 @@ export class ConfirmationTracker {
       if (entry.producer !== producer || entry.epoch > epoch) continue
       const responsible = entry.kind === DestinationKind.host ? entry.destination : producer
       if (responsible !== peer) continue
-      if (entry.number <= number) history.drop(entry, false)
+      if (entry.number <= number) history.retire(entry)
       else entry.answered = Math.max(entry.answered, number)
     }
   }
@@ -200,7 +203,7 @@ export class ConfirmationTracker {
   #settle(now: number, sink: Effects): void {
     const { history } = this.#sending
     for (const entry of [...history.entries]) {
-      if (isOwnTopic(entry) && this.#isDelivered(entry, entry.number, now)) history.drop(entry, true)
+      if (isOwnTopic(entry) && this.#isDelivered(entry, entry.number, now)) history.retire(entry)
     }
     this.#answerListeners(now, sink)
   }

@@ -5,6 +5,7 @@ import type { Dependency, Fill, IncomingStamp, Missing, Statement } from '../../
 import { creditedUntil } from '../../base/core/flow/least-rate.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { BROADCAST_LIFETIME_MS } from './broadcast-log.ts'
 import { CausalBuffer } from './causal-buffer.ts'
 import { CausalSender } from './causal-sender.ts'
 import type { CausalSource } from './causal-source.ts'
@@ -29,6 +30,8 @@ export interface CausalHost {
   movedAt?(peer: string, way: DeliveryPath): number
   /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
   broadcastingSince?(): number
+  /** Returns true if the missing broadcasts may still reach the peer. The input `synced` follows once they cannot. */
+  syncBroadcasts?(peer: string, missing: Missing): boolean
 }
 
 /** A publication's origin. `kind` gives all its delivery paths, and `way` the path of this copy. */
@@ -44,6 +47,8 @@ export type CausalInput =
   | { kind: 'ask'; peer: string; statement: Statement }
   | { kind: 'passed'; peer: string; statement: Statement }
   | { kind: 'missing'; peer: string; missing: Missing }
+  /** The peer has received or given up the broadcasts that it had reported as missing. */
+  | { kind: 'synced'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
   | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
   /** A link that carried ordered messages to the peer has closed. */
@@ -114,9 +119,10 @@ export class CausalOrder<T> {
     )
   }
 
-  /** True while the machine needs ticks. */
+  /** True while the machine needs frequent ticks. Lingering entries need only occasional ones. */
   get active(): boolean {
-    return this.sending.history.entries.length > 0 || this.arrivals.stalled.size > 0 || this.#confirmations.awaited
+    const { entries, lingering } = this.sending.history
+    return entries.length > lingering.size || this.arrivals.stalled.size > 0 || this.#confirmations.awaited
   }
 
   /** Handles an arriving message. If this returns true, the caller delivers it now and then calls `release`. */
@@ -140,6 +146,8 @@ export class CausalOrder<T> {
     now: number,
     sink: Sink<CausalEffect<T>>
   ): boolean {
+    if (way === DeliveryPath.broadcast && this.arrivals.noteOvertaken(producer, stamp))
+      sink.push({ kind: 'gap', producer, number: stamp.number, reason: 'timeout' })
     return this.#arrive(publicationStamp(stamp, kind, topic, producer), way, producer, item, bytes, now, sink)
   }
 
@@ -180,7 +188,8 @@ export class CausalOrder<T> {
         this.#confirmations.confirmed(input.peer, input.statement, now, sink)
         break
       case 'missing':
-        this.#missing(input.peer, input.missing, now, sink)
+      case 'synced':
+        this.#missing(input, now, sink)
         break
       case 'fill':
         this.#fill(input.peer, input.fill, now)
@@ -235,12 +244,21 @@ export class CausalOrder<T> {
     }
   }
 
-  #missing(peer: string, missing: Missing, now: number, sink: Sink<CausalEffect<T>>): void {
+  #missing(
+    { kind, peer, missing }: Extract<CausalInput, { missing: Missing }>,
+    now: number,
+    sink: Sink<CausalEffect<T>>
+  ): void {
     const { sending } = this
     const { epoch, way } = missing
     if (epoch !== sending.epoch) return
     const stream = { retained: this.#host.retained(peer), unreceived: this.#host.unreceived(peer) }
     const { runs, coming } = sending.fill(peer, missing, stream, now)
+    const needsSync = way === DeliveryPath.broadcast && runs.length > 0 && kind !== 'synced'
+    if (needsSync && this.#host.syncBroadcasts?.(peer, missing)) {
+      sink.push({ kind: 'coming', peer, epoch, way })
+      return
+    }
     const target: Destination | undefined = sending.host(peer)
     for (let i = 0; i < runs.length; i += 2) {
       const cuts = target?.cut(runs[i]!, runs[i + 1]!) ?? [runs[i]!, runs[i + 1]!]
@@ -275,8 +293,15 @@ export class CausalOrder<T> {
       sink.push({ kind: 'gap', producer, number, reason: 'full' })
     }
     const { gapTimeout } = this.#limits
+    // Asking for broadcasts that are still arriving would send them over a slow link twice.
+    const silence = Math.min(BROADCAST_LIFETIME_MS, gapTimeout / 2)
     for (const source of [...this.arrivals.stalled]) {
       if (source.waiting.size === 0) continue
+      if (now - source.arrivedAt < Math.min(2 * source.pace, gapTimeout * COMING_TIMEOUT_FACTOR)) {
+        // The next broadcast is not due yet, which is as good as the answer `coming`.
+        source.promisedAt = now
+        continue
+      }
       const stalled = now - source.stalled
       const isPromised = now - source.promisedAt < gapTimeout
       const isOverdue = isPromised
@@ -287,6 +312,7 @@ export class CausalOrder<T> {
       if (isOverdue && this.arrivals.causeOf(source) === source) this.#force(source, 'timeout', now, sink)
       else if (
         !source.ended &&
+        now - source.arrivedAt >= silence &&
         now - Math.max(source.stalled, source.askedAt) >=
           backoff(ASK_DELAY_MS, Math.min(source.asked, MAX_ASK_DOUBLINGS))
       ) {

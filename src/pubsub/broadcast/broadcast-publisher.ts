@@ -1,6 +1,7 @@
 /** Publishes over broadcast channels (gossipsub or Plumtree). */
 
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
+import type { Missing } from '../../../protocols/causality/messages.ts'
 import { joinedLength } from '../../../protocols/envelope/header/head.ts'
 import {
   BatchWriter,
@@ -42,6 +43,7 @@ interface Draft {
   batch: BatchWriter
   /** The routes of its topics. They are shared with the route cache, so retaining them is cheap. */
   routes: Set<Route>
+  causalNumbers: number[]
 }
 
 const NO_PEERS: readonly string[] = []
@@ -94,6 +96,8 @@ export class BroadcastPublisher implements WaySender<Route> {
   readonly #before = new Map<string, number>()
   /** The packets that links may still be delivering, oldest first. */
   readonly #travelling = new Set<{ link: Link; transfer: Transfer; sentAt: number }>()
+  /** The peers whose answer `syncMissing` awaits. */
+  readonly #syncing = new Set<string>()
   #packets = 0
 
   constructor(context: WayContext) {
@@ -163,11 +167,13 @@ export class BroadcastPublisher implements WaySender<Route> {
     if (full || token !== undefined) this.#flushChannel(channel, state)
     state.draft ??= {
       batch: new BatchWriter({ compact: head !== undefined && this.#compact.universal }),
-      routes: new Set()
+      routes: new Set(),
+      causalNumbers: []
     }
     const { draft } = state
     draft.batch.add(topic, rest, stamp, head)
     draft.routes.add(route)
+    if (publication.causalNumber > 0) draft.causalNumbers.push(publication.causalNumber)
     if (token !== undefined) this.#flushChannel(channel, state, { token, peers: [] })
     else if (draft.batch.count >= MAX_BATCH_MESSAGES || draft.batch.length >= MAX_BATCH_BYTES)
       this.#flushChannel(channel, state)
@@ -225,7 +231,7 @@ export class BroadcastPublisher implements WaySender<Route> {
     state.tail = this.#c.clock.after(this.#c.limits.tail * 4 ** tailPackets, () => {
       if (state.draft !== undefined) return
       state.tailPackets++
-      state.draft = { batch: new BatchWriter(), routes }
+      state.draft = { batch: new BatchWriter(), routes, causalNumbers: [] }
       this.#flushChannel(channel, state)
     })
   }
@@ -254,6 +260,7 @@ export class BroadcastPublisher implements WaySender<Route> {
       order: ++this.#packets,
       sealed,
       intended: draft.routes,
+      causalNumbers: draft.causalNumbers,
       broadcastAt,
       sentAt
     }
@@ -284,6 +291,49 @@ export class BroadcastPublisher implements WaySender<Route> {
     return [...tails.values()]
   }
 
+  /**
+   * Asks the peer to confirm that it has received or given up the packets with the missing causal numbers, which makes it
+   * repair them. Returns false if no such packet is retained. An unanswered request ends without a call of `synced`.
+   */
+  syncMissing(peer: string, missing: Missing, synced: () => void): boolean {
+    if (this.#syncing.has(peer)) return true
+    const { acknowledgements, outbound, limits } = this.#c
+    const packets = [...this.#history.all()].filter((packet) => this.#isMissing(packet, peer, missing))
+    if (packets.length === 0) return false
+    if (!outbound.ready([peer])) return true
+    const channels = new Set(packets.map(({ channel }) => channel))
+    let hasExpired = false
+    this.#syncing.add(peer)
+    for (const channel of channels) {
+      const ofChannel = packets.filter((packet) => packet.channel === channel)
+      // A receiver that has no packet of the channel would confirm at once.
+      if (this.#isIntended(ofChannel[0]!, peer)) this.#resend(peer, ofChannel.slice(0, 1))
+      const finish = (): void => {
+        channels.delete(channel)
+        if (channels.size > 0) return
+        this.#syncing.delete(peer)
+        if (!hasExpired) synced()
+      }
+      const token = acknowledgements.askFor(limits.stall, [peer], finish, () => {
+        hasExpired = true
+        finish()
+      })
+      outbound.send([peer], FRAME.sync, encodeSync({ token, channel, number: ofChannel.at(-1)!.number }))
+    }
+    return true
+  }
+
+  /** A partial view may omit the peer, but it subscribes to the topic of the number that it waits for. */
+  #isMissing(packet: RetainedPacket, peer: string, { passed, number }: Missing): boolean {
+    const { causalNumbers } = packet
+    if ((causalNumbers.at(-1) ?? 0) <= passed || causalNumbers[0]! > number) return false
+    return this.#isIntended(packet, peer) || (this.#c.view.partial && causalNumbers.includes(number))
+  }
+
+  #isIntended({ order, intended }: RetainedPacket, peer: string): boolean {
+    return order > (this.#before.get(peer) ?? 0) && concerns(intended, peer)
+  }
+
   /** Records that the peer has a new incarnation. */
   newIncarnation(peer: string): void {
     this.#before.delete(peer)
@@ -299,11 +349,10 @@ export class BroadcastPublisher implements WaySender<Route> {
     const { outbound, peerClocks } = this.#c
     // Link credit bounds the cost of repair requests. A blocked peer will ask again.
     if (repair.epoch !== this.#epoch || !outbound.ready([peer])) return
-    const before = this.#before.get(peer) ?? 0
     const { channel, from, to, joined, since = Number.POSITIVE_INFINITY } = repair
     const retained = (): RetainedPacket[] =>
       Array.from({ length: to - from + 1 }, (_, i) => this.#history.get(channel, from + i) ?? []).flat()
-    const isIntended = ({ order, intended }: RetainedPacket): boolean => order > before && concerns(intended, peer)
+    const isIntended = (packet: RetainedPacket): boolean => this.#isIntended(packet, peer)
     const isForOthers = (packet: RetainedPacket): boolean => packet.broadcastAt !== undefined && !isIntended(packet)
     const finish = (isOwed: (packet: RetainedPacket) => boolean): void => {
       const packets = retained()
@@ -338,7 +387,8 @@ export class BroadcastPublisher implements WaySender<Route> {
     packet.links ??= new WeakSet()
     packet.links.add(link)
     this.travellingSince()
-    if (this.#travelling.size < MAX_TRAVELLING)
+    // A repair for one slow peer must not keep later broadcasts in the causal history, where they could block sending.
+    if (!this.#syncing.has(peer) && this.#travelling.size < MAX_TRAVELLING)
       this.#travelling.add({ link, transfer: link.progress.mark(), sentAt: packet.sentAt })
     return true
   }

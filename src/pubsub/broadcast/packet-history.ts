@@ -11,6 +11,8 @@ export interface RetainedPacket {
   order: number
   /** The routes at the time of publishing, which identify the intended receivers. */
   intended: ReadonlySet<Route>
+  /** The causal sequence numbers of its messages, in ascending order. */
+  causalNumbers: readonly number[]
   /** The time in the packet, or undefined if it was sent only over links. */
   broadcastAt: number | undefined
   /** Monotonic ms. */

@@ -251,7 +251,7 @@ export class World {
           others.filter((host) => host.reliable.has(topic))
         )
       const event = this.#record(from, [from.name, ...[...ways.values()].flat().map(({ name }) => name)], true)
-      const stamp = sending.stampMany()
+      const stamp = sending.stampMany(sending.destination(kind, topic))
       this.#measured(stamp)
       const block = encodeStamp(kind, stamp)
       this.#count(block.length)

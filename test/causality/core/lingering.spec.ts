@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
+import { encodeStamp } from '../../../protocols/causality/block-encoder.ts'
+import { DestinationKind, deliveryPathOf, MAX_ENTRIES } from '../../../protocols/causality/constants.ts'
+import { CausalOrder } from '../../../src/causality/core/order.ts'
+import type { CausalEffect } from '../../../src/causality/core/types.ts'
+
+type Order = CausalOrder<string>
+
+function host(self: string): Order {
+  return new CausalOrder({
+    self,
+    epoch: 1,
+    wants: () => false,
+    alive: () => true,
+    retained: () => false,
+    unreceived: () => Number.POSITIVE_INFINITY
+  })
+}
+
+function publish({ sending }: Order, topic: string, now: number, kind: DestinationKind = DestinationKind.broadcast) {
+  const target = sending.destination(kind, topic)
+  const block = encodeStamp(kind, sending.stampMany(target))
+  sending.published(target, [], [], now)
+  return { block, source: { kind, way: deliveryPathOf(kind), topic, producer: sending.self } }
+}
+
+function arrive(order: Order, { block, source }: ReturnType<typeof publish>, now: number): CausalEffect<string>[] {
+  const effects: CausalEffect<string>[] = []
+  order.arrivePublication(decodeStamp(block).stamp, source, source.topic, 1, now, effects)
+  return effects
+}
+
+describe('core/causality: lingering broadcasts', () => {
+  it('are few, and only one publication of a topic carries them', () => {
+    const a = host('a')
+    for (let i = 0; i < 20; i++) publish(a, `t${i}`, 0)
+    a.handle({ kind: 'tick' }, 4_000, [])
+    assert.equal(a.active, false)
+    assert.equal(decodeStamp(publish(a, 'busy', 4_000).block).stamp.count, 8)
+    assert.equal(decodeStamp(publish(a, 'busy', 4_000).block).stamp.count, 1)
+  })
+
+  it('never fill the history', () => {
+    const a = host('a')
+    publish(a, 'old', 0)
+    a.handle({ kind: 'tick' }, 4_000, [])
+    for (let i = 0; i < MAX_ENTRIES; i++) publish(a, `t${i}`, 4_000)
+    assert.equal(a.sending.full, false)
+  })
+
+  it('expire, and are not inherited again', () => {
+    const [a, b, c] = [host('a'), host('b'), host('c')]
+    const first = publish(a, 'old', 0)
+    arrive(b, first, 0)
+    arrive(c, first, 30_000)
+    b.handle({ kind: 'tick' }, 60_000, [])
+    arrive(b, publish(c, 'new', 60_000), 60_000)
+    assert.deepEqual(
+      b.sending.history.entries.map(({ destination }) => destination),
+      ['new']
+    )
+  })
+
+  it('raise one gap if they arrive after a later message of their publisher', () => {
+    const [a, b] = [host('a'), host('b')]
+    const [first, second] = [publish(a, 'old', 0), publish(a, 'old', 0)]
+    a.handle({ kind: 'tick' }, 60_000, [])
+    arrive(b, publish(a, 'new', 60_000, DestinationKind.topic), 60_000)
+    assert.deepEqual(arrive(b, first, 61_000), [{ kind: 'gap', producer: 'a', number: 1, reason: 'timeout' }])
+    assert.deepEqual(arrive(b, second, 61_000), [])
+  })
+})
