@@ -14,7 +14,7 @@ import { routeOf } from '../../../../protocols/http2/resources.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { handled } from '../../../base/deadline.ts'
 import { DecodeReservation } from '../../../base/decode-budget.ts'
-import { type CallChannel, laneOf } from '../../../consensus/paged/call-channel.ts'
+import type { CallChannel } from '../../../consensus/paged/call-channel.ts'
 import { CallProgress } from '../../../consensus/paged/call-progress.ts'
 import type { GatewayComponents } from '../../gateway.ts'
 import { type Assignment, leaseKeyOf, STORE_MS } from './assignment.ts'
@@ -115,7 +115,7 @@ export class AssignmentRouter {
     const held = action === 'extend' ? (wait ?? 0) : mayHold ? (wait ?? STORE_MS) : 0
     const timeout = ticket.job === undefined ? MAX_FORWARD_MS : ANSWER_MS
     // A release must not overtake its request.
-    const lane = laneOf(body)
+    const lane = this.#channel.laneOf(holder, body)
     const hold = signal && randomUUID()
     const call = { op, caller, path, contentType, dataForm, wait, hold, canTake: !this.#host.isLeaving }
     // The lease must last while the request or its answer travels between the gateways.
