@@ -12,6 +12,7 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'protocols/replicated-topics/constants.ts': { MAX_PRODUCERS: 16 },
   'src/base/core/flow/keyed-buckets.ts': { SOFT_MAX_KEYS: 16 },
   'src/causality/core/causal-buffer.ts': { MAX_ENDED: 16 },
+  'src/causality/core/causal-history.ts': { MAX_EXPIRED: 16 },
   'src/causality/driver.ts': { MAX_GONE: 16 },
   'src/consensus/core/state/sessions.ts': { MAX_SESSIONS: 16 },
   'src/delivery/receiver/idempotent-receiver.ts': { MAX_PRODUCERS: 16 },
