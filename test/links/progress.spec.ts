@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { COUNTED, Kind, PROGRESS_FEATURE } from '../../protocols/framing/constants.ts'
 import { encodeProgress } from '../../protocols/framing/messages.ts'
+import type { Channel } from '../../src/base/ports.ts'
 import { PendingCalls } from '../../src/links/pending-calls.ts'
 import { framed, hello, linkHosts, rogue, WORD } from './fixtures.ts'
 
@@ -50,7 +51,7 @@ describe("a link's progress", () => {
     const { time, a, b } = hosts
     const { host } = a.place.network
     const open = host.open.bind(host)
-    let channel
+    let channel!: Channel
     host.open = async (...args) => (channel = await open(...args))
     a.to(b, 'bulk').send(WORD, new Uint8Array(1e6), true)
     await time.advance(1_000)
