@@ -26,7 +26,7 @@ export interface ReplicaComponents extends RecoveryComponents {
 
 /** The default of `RaftOptions.electionTicks`. */
 const ELECTION_TICKS = 10
-/** A transfer counts as under way for this long after an advance. It is the longest election timeout. */
+/** A transfer counts as active for this long after its last progress. It is the longest election timeout. */
 const MOVING_MS = 2_000
 
 export class Replica {
