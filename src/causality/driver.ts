@@ -26,8 +26,11 @@ export type CausalEvent = {
   /** The producer and sequence number of the message that is no longer awaited. */
   producer: string
   number: number
-  /** `timeout`: the producer did not account for it in time. `full`: too many messages were held or unconfirmed. */
-  reason: 'timeout' | 'full'
+  /**
+   * `timeout`: the producer did not account for it in time. `full`: too many messages were held or unconfirmed. `late`: it
+   * is a broadcast that took so long that its successors may have overtaken it.
+   */
+  reason: 'timeout' | 'full' | 'late'
 }
 
 export interface CausalDriverComponents {

@@ -76,6 +76,37 @@ describe('causal order after a relayed broadcast', () => {
     })
   }
 
+  /** The witness answers the last frame after `delay` ms. Its history has no room for that frame to linger. */
+  async function answerFromBusyWitness(delay: number) {
+    await using mesh = await broadcastMesh('full-mesh')
+    const gaps: string[] = []
+    void (async () => {
+      for await (const event of mesh.nodes[1]!.events()) if (event.kind === 'causal-gap') gaps.push(event.reason)
+    })()
+    const camera = await mesh.nodes[0]!.agent('camera')
+    const { received } = await watch(mesh, 1, 'viewer')
+    const witness = await watch(mesh, 2, 'witness')
+    const others = Array.from({ length: 9 }, (_, i) => `other-${i}`)
+    for (const agent of [camera, witness.agent])
+      for (const topic of others) agent.subscribe(topic, { delivery: 'at-most-once' })
+    await mesh.advance(12_000)
+    for (let i = 0; i < FRAMES; i++) await mesh.run(camera.publish('frames', payload(50_000, i), CAUSAL))
+    await advanceUntil(mesh, () => witness.received.length === FRAMES)
+    for (const topic of others) await mesh.run(witness.agent.publish(topic, 0, CAUSAL))
+    await mesh.advance(delay)
+    await mesh.run(witness.agent.send('viewer', payload(1, FRAMES), NOTE))
+    await advanceUntil(mesh, () => received.length > FRAMES)
+    return { isInOrder: received.at(-1) === FRAMES, gaps }
+  }
+
+  it('raises one event if a message that no longer names the broadcast overtakes it', async () => {
+    assert.deepEqual(await answerFromBusyWitness(5_000), { isInOrder: false, gaps: ['late'] })
+  })
+
+  it('raises no event for a slow broadcast that nothing overtakes', async () => {
+    assert.deepEqual(await answerFromBusyWitness(1_000), { isInOrder: true, gaps: [] })
+  })
+
   it('costs a new subscriber only one request', async () => {
     await using mesh = await broadcastMesh('full-mesh')
     const camera = await mesh.nodes[0]!.agent('camera')

@@ -52,7 +52,8 @@ export class CausalChecker {
       for await (const event of node.events()) {
         if (event.kind === 'causal-gap') {
           this.#sim.must(!this.#calm, 'without faults there is no gap', { node: node.name, event })
-          this.#unawaited(this.#indexes.get(event.producer), i)
+          // A late broadcast skips nothing, so it excuses nothing.
+          if (event.reason !== 'late') this.#unawaited(this.#indexes.get(event.producer), i)
         } else if (event.kind === 'peer-left') this.#left(node, i, this.#indexes.get(event.peer))
         else if (event.kind === 'peer-joined') this.#lifeOf(node).gone.delete(this.#indexes.get(event.peer) ?? -1)
       }

@@ -7,6 +7,7 @@ import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../base/core/flow/adaptive-window.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { CausalSource, type Held, type Need, type Waiting } from './causal-source.ts'
+import { LateBroadcasts } from './late-broadcasts.ts'
 import { TransitiveDependencies, type TransitiveDependenciesHost } from './transitive-dependencies.ts'
 import type { CausalEffect, CausalLimits } from './types.ts'
 
@@ -17,6 +18,7 @@ const DELIVERY_PATHS = [DeliveryPath.link, DeliveryPath.reliable, DeliveryPath.b
 
 /** Delivers a message once all its causal predecessors addressed to this host have been delivered. */
 export class CausalBuffer<T> {
+  readonly lateBroadcasts = new LateBroadcasts()
   readonly #transitive: TransitiveDependencies
   readonly #limits: CausalLimits
   /** Indexed by peer, then by delivery path. */
@@ -113,6 +115,7 @@ export class CausalBuffer<T> {
     if (way === DeliveryPath.broadcast) source.noteBroadcast(now)
     if (source.waiting.size > 0) this.#markAdvanced(source, now)
     source.delivered = number
+    this.lateBroadcasts.delivered(peer, now)
     if (isDeferred) this.#transitive.defer(stamp, now)
     else if (count > 0) stamp.elsewhere = this.#transitive.inherit(stamp.changes, count, now)
     return 'pass'
@@ -124,6 +127,7 @@ export class CausalBuffer<T> {
    */
   admitUnsequenced(stamp: IncomingStamp, peer: string, now: number): boolean {
     this.#transitive.inherit(stamp.changes, stamp.count, now)
+    this.lateBroadcasts.delivered(peer, now)
     const source = this.source(peer, stamp.epoch, DeliveryPath.link, true)
     return source !== undefined && source.passed < stamp.number
   }
@@ -149,7 +153,7 @@ export class CausalBuffer<T> {
   }
 
   /** Holds a message for which `admit` returned `wait`. */
-  hold(stamp: IncomingStamp, item: T, bytes: number, now: number): void {
+  hold(stamp: IncomingStamp, item: T, bytes: number, now: number, sentAt?: number): void {
     const source = stamp.source as CausalSource
     const dependencies = stamp.changes.slice(0, stamp.count).map((dependency) => ({ ...dependency, entry: undefined }))
     const { number, previous } = stamp
@@ -167,6 +171,7 @@ export class CausalBuffer<T> {
       source,
       number,
       previous,
+      sentAt,
       dependencies,
       blocked: undefined
     }
@@ -236,6 +241,9 @@ export class CausalBuffer<T> {
     this.#exempt.messages -= what.exempt
     this.#exempt.bytes -= what.exempt * what.bytes
     this.#transitive.inherit(what.dependencies, what.dependencies.length, now)
+    this.lateBroadcasts.delivered(source.peer, now)
+    if (this.lateBroadcasts.needsReport(source, what.sentAt))
+      sink.push({ kind: 'gap', producer: source.peer, number, reason: 'late' })
     sink.push(
       late
         ? { kind: 'late', item: what.item as T }

@@ -19,6 +19,8 @@ export class CausalSource {
   pace = 0
   /** A gap has been reported for the messages up to this number. */
   reported = 0
+  /** When a late broadcast was last reported, in monotonic ms. */
+  lateAt = Number.NEGATIVE_INFINITY
   /** Waiters on this source, ordered by the sequence number that they need. */
   readonly waiting = new DeadlineHeap<Waiting>()
   /** This source's held messages. */
@@ -110,6 +112,8 @@ export interface Held {
   readonly source: CausalSource
   readonly number: number
   readonly previous: number
+  /** See `PublicationSource`. */
+  readonly sentAt: number | undefined
   /** Its waiter, and the source in whose heap that is. */
   blocked: { readonly waiting: Waiting; readonly by: CausalSource } | undefined
   /** Its dependencies as received. */

@@ -40,6 +40,8 @@ export interface PublicationSource {
   readonly way: DeliveryPath
   readonly topic: string
   readonly producer: string
+  /** For a broadcast: when it was sent, in this host's monotonic ms. */
+  readonly sentAt?: number | undefined
 }
 
 /** Control frames from peers, and changes to hosts and links. */
@@ -140,7 +142,7 @@ export class CausalOrder<T> {
   /** Like `arrive`, for a publication. */
   arrivePublication(
     stamp: IncomingStamp,
-    { kind, way, topic, producer }: PublicationSource,
+    { kind, way, topic, producer, sentAt }: PublicationSource,
     item: T,
     bytes: number,
     now: number,
@@ -148,7 +150,7 @@ export class CausalOrder<T> {
   ): boolean {
     if (way === DeliveryPath.broadcast && this.arrivals.noteOvertaken(producer, stamp))
       sink.push({ kind: 'gap', producer, number: stamp.number, reason: 'timeout' })
-    return this.#arrive(publicationStamp(stamp, kind, topic, producer), way, producer, item, bytes, now, sink)
+    return this.#arrive(publicationStamp(stamp, kind, topic, producer), way, producer, item, bytes, now, sink, sentAt)
   }
 
   #arrive(
@@ -158,15 +160,20 @@ export class CausalOrder<T> {
     item: T,
     bytes: number,
     now: number,
-    sink: Sink<CausalEffect<T>>
+    sink: Sink<CausalEffect<T>>,
+    sentAt?: number
   ): boolean {
     const admission = this.arrivals.admit(stamp, peer, way, now)
-    if (admission === 'pass') return true
+    if (admission === 'pass') {
+      if (this.arrivals.lateBroadcasts.needsReport(stamp.source as CausalSource, sentAt))
+        sink.push({ kind: 'gap', producer: peer, number: stamp.number, reason: 'late' })
+      return true
+    }
     if (admission === 'late') {
       sink.push({ kind: 'late', item })
       return false
     }
-    this.arrivals.hold(stamp, item, bytes, now)
+    this.arrivals.hold(stamp, item, bytes, now, sentAt)
     sink.push({ kind: 'wait', item, crowded: this.arrivals.halfFull })
     let source = this.arrivals.crowded()
     for (; source !== undefined; source = this.arrivals.crowded()) this.#force(source, 'full', now, sink)

@@ -31,5 +31,5 @@ export type CausalEffect<T> =
   | { kind: 'missing'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
   | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
-  /** The producer's message `number` was skipped, because the wait timed out or a limit was reached. */
-  | { kind: 'gap'; producer: string; number: number; reason: 'timeout' | 'full' }
+  /** The producer's message `number` was skipped at a timeout or a limit, or is a late broadcast. */
+  | { kind: 'gap'; producer: string; number: number; reason: 'timeout' | 'full' | 'late' }

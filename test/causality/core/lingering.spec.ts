@@ -7,11 +7,13 @@ import type { CausalEffect } from '../../../src/causality/core/types.ts'
 
 type Order = CausalOrder<string>
 
-function host(self: string): Order {
+const LATE = { kind: 'gap', producer: 'a', number: 1, reason: 'late' }
+
+function host(self: string, topics: string[] = []): Order {
   return new CausalOrder({
     self,
     epoch: 1,
-    wants: () => false,
+    wants: (_kind, topic) => topics.includes(topic),
     alive: () => true,
     retained: () => false,
     unreceived: () => Number.POSITIVE_INFINITY
@@ -22,7 +24,7 @@ function publish({ sending }: Order, topic: string, now: number, kind: Destinati
   const target = sending.destination(kind, topic)
   const block = encodeStamp(kind, sending.stampMany(target))
   sending.published(target, [], [], now)
-  return { block, source: { kind, way: deliveryPathOf(kind), topic, producer: sending.self } }
+  return { block, source: { kind, way: deliveryPathOf(kind), topic, producer: sending.self, sentAt: now } }
 }
 
 function arrive(order: Order, { block, source }: ReturnType<typeof publish>, now: number): CausalEffect<string>[] {
@@ -60,6 +62,31 @@ describe('core/causality: lingering broadcasts', () => {
       b.sending.history.entries.map(({ destination }) => destination),
       ['new']
     )
+  })
+
+  for (const delay of [0, 2_900, 3_100, 59_000, 61_000, 500_000]) {
+    it(`precede an answer that is sent ${delay} ms later, or are reported`, () => {
+      const [a, b, c] = [host('a'), host('b'), host('c', ['question'])]
+      const question = publish(a, 'question', 0)
+      arrive(b, question, 0)
+      b.handle({ kind: 'tick' }, delay, [])
+      const effects = [...arrive(c, publish(b, 'answer', delay), delay), ...arrive(c, question, delay + 1)]
+      const expected = delay < 60_000 ? { kind: 'wait', item: 'answer', crowded: false } : LATE
+      assert.deepEqual(effects, [expected])
+    })
+  }
+
+  it('are reported if they arrive in time, but are overtaken while they are held', () => {
+    const [a, b, c, d] = [host('a'), host('b'), host('c', ['cause', 'question']), host('d')]
+    const cause = publish(d, 'cause', 0)
+    arrive(a, cause, 0)
+    const question = publish(a, 'question', 0)
+    for (const receiver of [b, c]) arrive(receiver, question, 0)
+    b.handle({ kind: 'tick' }, 61_000, [])
+    arrive(c, publish(b, 'answer', 61_000), 61_000)
+    const effects = arrive(c, cause, 62_000)
+    c.release(62_000, effects)
+    assert.deepEqual(effects.slice(0, 2), [{ ...LATE, producer: 'd' }, LATE])
   })
 
   it('raise one gap if they arrive after a later message of their publisher', () => {
