@@ -27,6 +27,8 @@ export interface CompanionLocator {
   readonly disks: VoterDisks
   /** The peers that may lead the group, possibly including this node. Empty while none is known. */
   members(): readonly string[]
+  /** When the forming of the group last advanced, in monotonic ms. It has four stages, so it prolongs no wait for long. */
+  formingAt(): number
   /** The voters of the control plane, whether they run or not. */
   voters(): readonly string[]
   /** The highest version of commands that the peer is known to read. */

@@ -81,6 +81,18 @@ export class Announcements {
     return latest?.voters ?? nodes.map(({ peer }) => peer)
   }
 
+  /** Counts these stages: all founders run, they have agreed, they hold an election, the companion group has a member. */
+  formingStage(companion: string): number {
+    const nodes = this.all()
+    const stages = [
+      nodes.some(({ expect }) => expect !== undefined && nodes.length >= expect),
+      nodes.some(({ id }) => id !== undefined),
+      nodes.some(({ term }) => term > 0),
+      nodes.some(({ companions }) => companions?.[companion]?.member)
+    ]
+    return stages.lastIndexOf(true) + 1
+  }
+
   /** Announces this node, unless nothing has changed. */
   publish(own: Announcement): void {
     const { self, membership } = this.#components

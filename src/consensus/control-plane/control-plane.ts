@@ -122,7 +122,13 @@ export class ControlPlane {
   addCompanion(companion: Companion): CompanionLocator {
     const { name } = companion
     this.#companions.push(companion)
+    const forming = { stage: 0, at: Number.NEGATIVE_INFINITY }
+    this.#listeners.push(() => {
+      const stage = this.#announcements.formingStage(name)
+      if (stage > forming.stage) Object.assign(forming, { stage, at: this.#components.clock.monotonic() })
+    })
     return {
+      formingAt: () => forming.at,
       disks: this.disks,
       members: () => this.#nodes().flatMap(({ peer, companions }) => (companions?.[name]?.member ? peer : [])),
       voters: () => this.#situation.voters,

@@ -26,7 +26,7 @@ export class WaitingCalls {
     return this.#calls.size
   }
 
-  /** Runs `call` at the next `resume`, with the rest of its timeout. */
+  /** Runs `call` at the next `resume`, with the rest of its timeout. One that follows progress starts again. */
   async add<T>({ signal, timeout, followsProgress }: Wait, call: (rest: Wait) => Promise<T>): Promise<T> {
     const end = timeout === undefined ? undefined : this.#clock.monotonic() + timeout
     const { promise, resolve, reject } = Promise.withResolvers<{ result: Promise<T> }>()
@@ -34,7 +34,7 @@ export class WaitingCalls {
       const result = call({
         signal,
         followsProgress,
-        timeout: end && Math.max(1, Math.ceil(end - this.#clock.monotonic()))
+        timeout: followsProgress ? timeout : end && Math.max(1, Math.ceil(end - this.#clock.monotonic()))
       })
       // The caller may have given up in this event loop iteration.
       result.catch(() => {})

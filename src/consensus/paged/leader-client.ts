@@ -12,7 +12,7 @@ import type { CompanionLocator } from '../companion-types.ts'
 import type { AttemptOptions, CallChannel } from './call-channel.ts'
 import { CallProgress } from './call-progress.ts'
 
-/** How long a call without a `timeout` may lack progress. It covers the forming of a group, or a few elections. */
+/** How long a call without a `timeout` may lack progress. It covers a few elections. */
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long one member has to answer before another is asked. It grows with each timeout in a row. */
 const ATTEMPT_MS = 2_000
@@ -101,6 +101,10 @@ export class LeaderClient<Call extends AnyCall> {
   /** Whether `attempt` has a member to call. */
   get hasTarget(): boolean {
     return this.#leader !== undefined || this.#components.locator.members().length > 0
+  }
+
+  get formingAt(): number {
+    return this.#components.locator.formingAt()
   }
 
   /** Says why calls do not get through. */
@@ -229,7 +233,7 @@ export class LeaderClient<Call extends AnyCall> {
       isQueued ? Math.max(this.#readAt, ...this.#reading.values().map((ahead) => ahead.movedAt)) : progress.movedAt
     const bounds =
       timeout === undefined
-        ? { timeout: stallTimeout, movedAt, signal }
+        ? { timeout: stallTimeout, movedAt: () => Math.max(movedAt(), this.formingAt), signal }
         : { timeout: timeout === Number.POSITIVE_INFINITY ? undefined : timeout, signal }
     try {
       return (await withDeadline(repeat(), clock, bounds, late)) as Reply

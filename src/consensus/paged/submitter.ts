@@ -174,8 +174,8 @@ export abstract class Submitter<Call extends AnyCall, Item extends Submitted> {
     const limit = this.clock.monotonic() - DEFAULT_TIMEOUT_MS
     const movedAt = Math.max(...this.#calls.values().map((progress) => progress.movedAt))
     if (movedAt > limit && this.#calls.size === this.#maxCalls) this.#overtake()
-    const overdue =
-      Math.max(this.answeredAt, movedAt) <= limit ? this.#unsettled().filter(({ since }) => since <= limit) : []
+    const isStalled = Math.max(this.answeredAt, movedAt, this.leader.formingAt) <= limit
+    const overdue = isStalled ? this.#unsettled().filter(({ since }) => since <= limit) : []
     const cause = overdue.length > 0 ? this.leader.unavailable() : undefined
     for (const item of overdue) this.abandon(item, cause)
     this.#timer = this.pending === 0 ? undefined : this.clock.after(STALL_CHECK_MS, () => this.#checkStall())

@@ -48,6 +48,22 @@ describe('controlPlane.expect', () => {
     assert.deepEqual(cluster.leader!.notes.list, ['first', 'second'])
   })
 
+  it('restarts the default timeout of early calls at each stage', async () => {
+    await using cluster = new Cluster()
+    await startAll(cluster, 'ab')
+    const { node } = await cluster.start('client', CLIENT)
+    const agent = await cluster.run(node.agent('front'))
+    const outcomes: unknown[] = []
+    const note = (call: Promise<unknown>) => call.then(() => 'done', String).then((outcome) => outcomes.push(outcome))
+    void note(agent.send('worker', 1, { durable: 'replicated' }))
+    void note(agent.publish('news', 1, { durable: 'replicated' }))
+    void note(node.jobs.counts())
+    await cluster.advance(9_000)
+    await cluster.start('c', THREE)
+    await cluster.until('the calls end', () => outcomes.length === 3)
+    assert.deepEqual(outcomes, ['done', 'done', 'done'])
+  })
+
   it('forms at once on a single node', async () => {
     await using cluster = new Cluster()
     await cluster.start('a', ONE)
