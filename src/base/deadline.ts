@@ -16,15 +16,25 @@ export interface ProgressBounds extends WaitBounds {
 
 type DeadlineClock = Pick<Clock, 'after' | 'monotonic'>
 
-/** Calls `fn` once `timeout` ms have passed since both this call and `movedAt()`, which is in monotonic ms. */
-export function afterStall(clock: DeadlineClock, timeout: number, movedAt: () => number, fn: () => void): Timer {
+/** Calls `fn` after `timeout` ms, or later for as long as `timeLeft` returns at least 1 ms more. */
+export function afterTimeLeft(
+  clock: Pick<Clock, 'after'>,
+  timeout: number,
+  timeLeft: () => number,
+  fn: () => void
+): Timer {
   const check = (): void => {
-    const left = movedAt() + timeout - clock.monotonic()
+    const left = timeLeft()
     if (left >= 1) timer = clock.after(Math.ceil(left), check)
     else fn()
   }
   let timer = clock.after(timeout, check)
   return { cancel: () => timer.cancel() }
+}
+
+/** Calls `fn` once `timeout` ms have passed since both this call and `movedAt()`, which is in monotonic ms. */
+export function afterStall(clock: DeadlineClock, timeout: number, movedAt: () => number, fn: () => void): Timer {
+  return afterTimeLeft(clock, timeout, () => movedAt() + timeout - clock.monotonic(), fn)
 }
 
 /**

@@ -2,6 +2,7 @@ import { decodeQuery, encodeDescription, encodeQuery } from '../../protocols/dis
 import { DISCOVERY, Kind, MAX_ANSWER_BYTES, MAX_FRAME_BYTES } from '../../protocols/discovery/constants.ts'
 import type { Query } from '../../protocols/discovery/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { afterTimeLeft } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { Catalog } from './catalog.ts'
@@ -39,12 +40,10 @@ export class DiscoveryLinks implements LinkHandler {
     const answer: PendingAnswer = { ...Promise.withResolvers<Uint8Array>(), chunks: [], bytes: 0 }
     this.#pending.set(link, [...(this.#pending.get(link) ?? []), answer])
     const [transfer, since] = [link.progress.mark(), this.#clock.monotonic()]
-    const expire = (): void => {
-      const left = link.progress.timeLeft(transfer, since, ANSWER_TIMEOUT_MS)
-      if (left > 0) timer = this.#clock.after(Math.ceil(left), expire)
-      else link.abort(new MeshError('ERR_TIMEOUT', `The node did not answer within ${ANSWER_TIMEOUT_MS} ms.`))
-    }
-    let timer = this.#clock.after(ANSWER_TIMEOUT_MS, expire)
+    const timeLeft = (): number => link.progress.timeLeft(transfer, since, ANSWER_TIMEOUT_MS)
+    const timer = afterTimeLeft(this.#clock, ANSWER_TIMEOUT_MS, timeLeft, () =>
+      link.abort(new MeshError('ERR_TIMEOUT', `The node did not answer within ${ANSWER_TIMEOUT_MS} ms.`))
+    )
     return answer.promise.finally(() => timer.cancel())
   }
 

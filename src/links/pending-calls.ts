@@ -1,6 +1,7 @@
 /** Numbers the calls that a protocol sends to peers, matches their answers and times them out. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { afterTimeLeft } from '../base/deadline.ts'
 import { microtask } from '../base/microtask.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Transfer } from './progress.ts'
@@ -54,13 +55,13 @@ export class PendingCalls<Target, Reply, State = undefined> {
     let transfer: Transfer | undefined
     // The owner needs the id before it can send the call.
     if (link !== undefined) microtask(() => void (transfer = link.progress.mark()))
-    const expire = (): void => {
-      const left = transfer === undefined ? 0 : link!.progress.timeLeft(transfer, since, timeout!)
-      const more = Math.max(left, extension?.() ?? 0)
-      if (more >= 1) timer = this.#clock.after(Math.ceil(more), expire)
-      else call.reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The call timed out after ${timeout} ms.`))
+    if (timeout !== undefined) {
+      const timeLeft = (): number =>
+        Math.max(transfer === undefined ? 0 : link!.progress.timeLeft(transfer, since, timeout), extension?.() ?? 0)
+      timer = afterTimeLeft(this.#clock, timeout, timeLeft, () =>
+        call.reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The call timed out after ${timeout} ms.`))
+      )
     }
-    if (timeout !== undefined) timer = this.#clock.after(timeout, expire)
     this.#byTarget.set(target, calls.set(id, call))
     return call
   }

@@ -11,9 +11,9 @@ import {
   PUBLISH_SUBSCRIBE
 } from '../../../protocols/publish-subscribe/constants.ts'
 import type { LinkHeads } from '../../../protocols/publish-subscribe/head-slots.ts'
+import { afterTimeLeft } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Link, Links } from '../../links/types.ts'
-import { afterTimeLeft } from './transit.ts'
 
 interface Peer {
   link: Link

@@ -1,5 +1,6 @@
 /** Timeouts that follow the progress of the publish-subscribe links. */
 
+import { afterTimeLeft } from '../../base/deadline.ts'
 import type { Broadcast, Clock, Timer } from '../../base/ports.ts'
 import type { Transfer } from '../../links/progress.ts'
 import type { Link } from '../../links/types.ts'
@@ -12,17 +13,6 @@ export interface TransitComponents {
 
 /** Returns the ms that a wait for one peer has left. Ask again after them. */
 type TimeLeft = () => number
-
-/** Calls `expired` after `timeout` ms, or later for as long as `timeLeft` returns more time. */
-export function afterTimeLeft(clock: Clock, timeout: number, timeLeft: TimeLeft, expired: () => void): Timer {
-  const check = (): void => {
-    const left = timeLeft()
-    if (left >= 1) timer = clock.after(Math.ceil(left), check)
-    else expired()
-  }
-  let timer = clock.after(timeout, check)
-  return { cancel: () => timer.cancel() }
-}
 
 /**
  * A request and its answer may travel on this node's link to the peer, on the peer's link to this node and in the
