@@ -4,6 +4,7 @@ import { promisify } from 'node:util'
 import { needs } from '../kit/programs.ts'
 
 const run = promisify(execFile)
+const CASE_TIMEOUT_MS = 300_000
 
 /** The cases depend on the programs found at import, so they are listed in a process with the same PATH as the run. */
 const LIST_CASES = `
@@ -15,8 +16,12 @@ const LIST_CASES = `
 describe('npm run bench -- --short --json', () => {
   // A run fails if the counts or checksums of the sent and received data differ.
   needs('epmd', 'erl', 'openssl').it('runs every kind of case and loses nothing [slow]', async function () {
-    this.timeout(600_000)
-    const { stdout } = await run(process.execPath, ['scripts/bench/main.ts', '--short', '--json'])
+    this.timeout(0)
+    const running = run(process.execPath, ['scripts/bench/main.ts', '--short', '--json'])
+    // The error of a killed run shows its progress. A run that outlived this test would starve the later ones.
+    using stall = setTimeout(() => running.child.kill(), CASE_TIMEOUT_MS)
+    running.child.stdout!.on('data', () => stall.refresh())
+    const { stdout } = await running
     const rows = stdout
       .trim()
       .split('\n')

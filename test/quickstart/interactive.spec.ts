@@ -12,7 +12,7 @@ const BUNDLED_MAIN = fileURLToPath(bundled(new URL('../../scripts/quickstart/mai
 
 describe('npm start [slow]', () => {
   it('stays up, serves the dashboard, prints example commands and cleans up after Ctrl-C', async function () {
-    this.timeout(240_000)
+    this.timeout(600_000)
     const folder = await mkdtemp(join(tmpdir(), 'phoenix-test-'))
     // This is the only test that runs the demo from its source, as `npm start` does.
     const child = spawn(process.execPath, ['scripts/quickstart/main.ts'], {
@@ -24,7 +24,9 @@ describe('npm start [slow]', () => {
     let output = ''
     child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text))
     try {
-      await until('the invitation', () => output.includes('Press Ctrl-C') || child.exitCode !== null, 220_000)
+      // Its total time depends on the tests that run beside it, so only a lack of progress fails.
+      for (let seen = ''; !output.includes('Press Ctrl-C') && child.exitCode === null; seen = output)
+        await until(`more output after:\n${seen}`, () => output !== seen || child.exitCode !== null, 150_000)
       assert.match(await (await fetch(/http:\S+/.exec(output)![0])).text(), /<title>phoenix-mesh/)
     } finally {
       // A terminal sends the signal to every process of the group.

@@ -62,6 +62,7 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
     warmUp: share(job.warmUp),
     ...(seconds && { seconds: { warmUp: seconds.warmUp / divisor, measured: seconds.measured / divisor } }),
     ...(job.backlog && { backlog: share(job.backlog) }),
+    ...(job.link && { bytes: Math.ceil(job.bytes / divisor) }),
     size: Math.min(job.size, maxSize),
     used: used && !job.released && !job.isolated
   }

@@ -1,6 +1,7 @@
 /** A child process that answers calls. */
 
 import { type ChildProcess, fork } from 'node:child_process'
+import { bundled } from '../../../test/kit/bundled.ts'
 import type { Answer, Call } from './calls.ts'
 import type { NetworkLocation } from './lossy.ts'
 
@@ -17,7 +18,7 @@ export class Forked<Calls> {
   /** `deadline` is the timeout per call, in ms. `where` defaults to this process's command line. */
   constructor(entry: URL, deadline = DEADLINE, where?: Partial<NetworkLocation>) {
     this.#deadline = deadline
-    this.#child = fork(entry, {
+    this.#child = fork(bundled(entry), {
       serialization: 'advanced',
       execPath: where?.execPath ?? process.execPath,
       ...(where?.execArgv && { execArgv: [...where.execArgv] }),

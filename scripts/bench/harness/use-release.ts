@@ -12,3 +12,6 @@ registerHooks({
     return isSource ? { ...resolved, url: released + resolved.url.slice(current.length) } : resolved
   }
 })
+
+// A bundle contains the working tree's sources.
+delete process.env['TEST_BUNDLES']
