@@ -6,8 +6,13 @@ const INITIAL_BYTES = 32_768
 /** A ping follows each step. The smallest takes 128 ms at 256 kbit/s. */
 const STEPS_PER_WINDOW = 8
 const MIN_STEP_BYTES = 4_096
+/** The window for a nearby peer is mostly slack, and each answer costs two system calls. */
+const NEARBY_STEPS = 3
 /** Added to the round trip, so that a nearby peer stays busy through scheduling delays. */
 const SLACK_MS = 20
+/** A traffic shaper passes a smaller or shorter burst at more than its rate. */
+const MIN_BURST_BYTES = 49_152
+const MIN_BURST_MS = 1
 /** The window shrinks only after this many round trips at a lower rate. */
 const PERIOD_ROUNDS = 4
 /** The least distance between two drains, in round trips and in ms. Each leaves the link idle for up to two round trips. */
@@ -28,6 +33,8 @@ interface Ping extends Point {
   readonly id: number
   /** The unconfirmed bytes when it was sent. */
   readonly inFlight: number
+  /** The start of its burst: a point before which none of the later bytes was sent. */
+  readonly burst: Point
 }
 
 /**
@@ -72,11 +79,12 @@ export class SendWindow {
     return this.sent - this.#pinged >= this.step
   }
 
-  /** Records a ping whose answer confirms everything sent so far. */
-  pinged(id: number, now: number): void {
+  /** Records a ping whose answer confirms everything sent so far. The last `bytes` of that leave with the ping. */
+  pinged(id: number, now: number, bytes = 0): void {
     this.expire(now)
     this.#pinged = this.sent
-    this.#pings.push({ id, position: this.sent, at: now, inFlight: this.sent - this.confirmed })
+    const burst = this.#pings.at(-1)?.burst ?? { position: this.sent - bytes, at: now }
+    this.#pings.push({ id, position: this.sent, at: now, inFlight: this.sent - this.confirmed, burst })
   }
 
   /** Starts again from the initial size if nothing has been measured for a while. */
@@ -106,6 +114,7 @@ export class SendWindow {
     const recent = this.#confirm(ping, now, span)
     // Answers that have waited behind data arrive in bursts, so only the mean of a whole round trip shows the rate.
     this.#peak = Math.max(this.#peak, returnDelay > SLACK_MS ? (ping.inFlight * span) / Math.max(span, sample) : recent)
+    this.#peak = Math.max(this.#peak, burstRate(ping, now) * SLACK_MS)
     const elapsed = now - this.#periodStart
     if (this.#wasFull && elapsed > PERIOD_ROUNDS * span) {
       const isDue = now - this.#measuredAt > Math.max(MIN_DRAIN_INTERVAL_MS, DRAIN_ROUNDS * span)
@@ -161,7 +170,17 @@ export class SendWindow {
 
   #resize(): void {
     this.size = Math.max(MIN_BYTES, Math.ceil(2 * Math.max(this.#peak, this.#formerPeak)))
-    this.step = Math.max(MIN_STEP_BYTES, Math.floor(this.size / STEPS_PER_WINDOW))
+    const steps = this.#roundTrip < SLACK_MS ? NEARBY_STEPS : STEPS_PER_WINDOW
+    this.step = Math.max(MIN_STEP_BYTES, Math.floor(this.size / steps))
     if (this.#drainFrom !== undefined) this.size = this.step = MIN_STEP_BYTES
   }
+}
+
+/**
+ * The rate that a short burst proves, in bytes per ms. A sender with pauses shows the link's rate in no other way, and a
+ * window for its mean rate would cost many pings.
+ */
+function burstRate({ position, burst }: Ping, now: number): number {
+  const [bytes, ms] = [position - burst.position, now - burst.at]
+  return bytes >= MIN_BURST_BYTES && ms < SLACK_MS ? bytes / Math.max(ms, MIN_BURST_MS) : 0
 }

@@ -145,7 +145,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     this.#hasSent = true
     this.window.sent += body.length
     // The peer decrypts a Noise message whole, so a ping at its start confirms the body too.
-    if (this.window.pingDue) return this.#write(this.#batch.before(this.#withPing(header)), body)
+    if (this.window.pingDue) return this.#write(this.#batch.before(this.#withPing(header, body.length)), body)
     if (isOpening && !this.saturated && this.#batch.hold(header, body)) return true
     return this.#write(this.#batch.before(header), body)
   }
@@ -199,17 +199,17 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
     this.sendControl(FrameType.ping, Flag.syn, 0, this.#nextPing())
   }
 
-  #withPing(frameHeader: Uint8Array): Uint8Array {
-    writeHeader(twoHeaders, FrameType.ping, Flag.syn, 0, this.#nextPing())
+  #withPing(frameHeader: Uint8Array, bytes: number): Uint8Array {
+    writeHeader(twoHeaders, FrameType.ping, Flag.syn, 0, this.#nextPing(bytes))
     twoHeaders.set(frameHeader, HEADER_BYTES)
     return twoHeaders
   }
 
-  #nextPing(): number {
+  #nextPing(bytes = 0): number {
     const now = performance.now()
     const id = pingIdAt(now)
     this.#pings++
-    this.window.pinged(id, now)
+    this.window.pinged(id, now, bytes)
     return id
   }
 

@@ -27,7 +27,7 @@ function path(roundTrip, ...rates) {
   const send = (end, other, bytes) => {
     const id = pingIdAt(self.now + end.skew)
     end.window.sent += bytes
-    end.window.pinged(id, self.now)
+    end.window.pinged(id, self.now, bytes)
     end.queue += bytes * Math.max(0, end.busy - self.now)
     carry(end, bytes, () => {
       end.bytes += bytes
@@ -111,6 +111,22 @@ describe('SendWindow [slow]', () => {
       const [{ share }] = link.run(20_000)
       assert.ok(share > 0.8, `${share} of the rate`)
     })
+  })
+
+  it('takes the rate from a burst, unless a traffic shaper may have let it pass', () => {
+    const sizeAfter = (sent, inBurst, ms) => {
+      const window = new SendWindow()
+      window.pinged(1, 0)
+      window.answered(1, 0.5, 0)
+      window.sent = sent
+      window.pinged(2, 100, inBurst)
+      window.answered(2, 100 + ms, 0)
+      return window.size
+    }
+    assert.ok(sizeAfter(65_536, 65_536, 2) > 2 ** 20)
+    assert.equal(sizeAfter(32_768, 32_768, 2), 65_536)
+    assert.equal(sizeAfter(65_536, 65_536, 130), 32_768)
+    assert.equal(sizeAfter(65_536, 100, 2), 131_072, 'bytes that left earlier are no part of the burst')
   })
 
   it('does not limit a peer that answers no ping, and ignores an answer to none', () => {
