@@ -141,7 +141,7 @@ export const COSTS: Tables = {
 
 const AGAINST_RELEASE = [
   ...['peer-one-way', 'peer-acknowledged', 'peer-durable', 'peer-requests', 'peer-lone-warm', 'peer-publish'],
-  ...['agent-fan-out', 'agent-tokens', 'agent-map-60k', 'replicated-jobs', 'replicated-topics'],
+  ...['peer-bulk', 'agent-fan-out', 'agent-tokens', 'agent-map-60k', 'replicated-jobs', 'replicated-topics'],
   ...['consensus-etcd', 'consensus-lone-etcd', 'consensus-reads-etcd'],
   ...['replicated-steps', 'replicated-steps-lone', 'replicated-job-lone']
 ]
