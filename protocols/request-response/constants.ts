@@ -30,7 +30,9 @@ export const Kind = {
   /** Client to server: continues a moving call on this stream, under a new number. Body: call, ticket, parts, bytes. */
   resume: 0x1a,
   /** Server to client, for a call with the `elastic` flag: its timeout has passed. Body: call. */
-  expired: 0x1b
+  expired: 0x1b,
+  /** The server has started an elastic deadline again, for a transfer that the client cannot see. */
+  renewed: 0x1c
 } as const
 
 /** Flags of a request. */
@@ -43,7 +45,7 @@ export const RequestFlag = {
   movable: 0x04,
   /** The client understands `move`, and wants it for an answer that would delay other calls. */
   separable: 0x08,
-  /** The timeout does not run while the call waits for the network. The client understands `expired`. */
+  /** The timeout does not run while the call waits for the network. The client understands `expired` and `renewed`. */
   elastic: 0x10
 } as const
 

@@ -40,7 +40,7 @@ export class ClientCall implements Due, HasId, Answered {
   /** The end of what was last sent on `link`, and the bytes of the request so far. Not for datagrams. */
   transfer: Transfer | undefined
   bytes = 0
-  /** When the request or its latest part was queued, in monotonic ms. */
+  /** When the request or its latest part was queued, or the server last renewed it, in monotonic ms. */
   sentAt = 0
   /** Set for a default timeout, which does not run while the call waits for the network. */
   timeout: number | undefined

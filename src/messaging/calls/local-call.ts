@@ -25,8 +25,6 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
   setIndex = -1
   streamed = false
   transfer: GatewayTransfer | undefined
-  /** Set for a default timeout, which does not run while `transfer` advances. */
-  timeout: number | undefined
   /** Undefined for a host outside the mesh, which reports nothing. */
   started: boolean | undefined
   /** Called on any completion. Set by the writer of a streamed request body. */
@@ -74,7 +72,11 @@ export class LocalCall extends AbortableCall implements ServedCall, IntrusiveSet
   }
 
   timeLeft(timeout: number, now: number): number {
-    return this.transfer === undefined ? 0 : this.transfer.movedAt + timeout - now
+    return Math.max(this.renewedAt, this.transfer?.movedAt ?? this.renewedAt) + timeout - now
+  }
+
+  renewTimeout(now: number): void {
+    this.renewedAt = now
   }
 
   report(): TransferReport | undefined {

@@ -229,6 +229,11 @@ export class RequestResponse implements LinkHandler {
       case Kind.expired:
         this.#end(calls, decodeNumber(body), noReply())
         break
+      case Kind.renewed: {
+        const call = calls.client.get(decodeNumber(body))
+        if (call !== undefined) call.sentAt = link.heardAt
+        break
+      }
       case Kind.move:
         this.#move(calls, decodeMove(this.#cursor.open(body)))
         break

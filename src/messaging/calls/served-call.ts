@@ -42,6 +42,8 @@ export interface ServedCall {
   /** Set for a replicated job. Its handler may both yield parts and return a value. */
   readonly job?: JobOutput | undefined
   readonly control?: JobControl | undefined
+  /** Starts a default timeout again, because the data is travelling to or from a worker. `now` is in monotonic ms. */
+  renewTimeout?(now: number): void
   /** The handler is about to start. */
   start?(): void
   /** Set by a queue. Tells whether its slots hold answers that wait for the network, which stops a default timeout. */
@@ -79,6 +81,9 @@ export abstract class AbortableCall implements Due {
   /** The deadline in monotonic ms, or Infinity. */
   at: number
   slot = -1
+  /** Set for a default timeout, in ms. It starts again at the monotonic time `renewedAt`. */
+  timeout: number | undefined
+  renewedAt = Number.NEGATIVE_INFINITY
   finished = false
   onCancel: (() => void) | undefined
   /** Why the call ended early. */

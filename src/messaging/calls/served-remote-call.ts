@@ -30,9 +30,6 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   moves: CallMoves | undefined
   /** Whether every large answer moves, and not only one that would delay other calls. */
   isMovable = false
-  /** Set for an elastic timeout, in ms. It starts again at the monotonic time `renewedAt`. */
-  timeout: number | undefined
-  renewedAt = Number.NEGATIVE_INFINITY
   isHeldUp: (() => boolean) | undefined
   readonly arrivalTime: number
   /** Set while frames are held for a move. */
@@ -122,6 +119,12 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
     const awaitsBody = this.streamed && !this.#hasBody && this.link.progress.isReceiving
     if (this.#hasAnswer || awaitsBody || (!this.#started && this.isHeldUp?.())) this.renewedAt = now
     return this.renewedAt + timeout - now
+  }
+
+  renewTimeout(now: number): void {
+    if (this.finished || this.timeout === undefined || now - this.renewedAt < PROGRESS_INTERVAL_MS) return
+    this.renewedAt = now
+    this.link.send(Kind.renewed, encodeNumber(this.number), false)
   }
 
   expire(): void {

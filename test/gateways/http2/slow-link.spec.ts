@@ -171,6 +171,32 @@ describe('a transfer that outlasts its timeout [slow]', () => {
     assert.equal((await reply).body.length, LARGE.length)
   })
 
+  for (const place of ['the gateway', 'another node']) {
+    it(`stops the default timeout of a request from ${place} to a worker`, async () => {
+      const limits = { requestTimeout: 3_000 }
+      await using holder = await plainNode({}, { limits })
+      await using other = await plainNode({}, { limits, bootstrap: holder.node.multiaddrs })
+      using link = await slowLink(holder.url)
+      const { node } = place === 'the gateway' ? holder : other
+      const front = await node.agent('front')
+      const body = JSON.stringify(LARGE.repeat(3))
+      const ask = async (answers: boolean, options = {}) => {
+        const pulled = holder.post('/agents/worker/jobs')
+        await until('the agent', () => node.agents('worker').length > 0)
+        const outcome = front.request('worker', 1, { type: 'work', ...options }).then(
+          ({ data }) => data.length,
+          ({ code }) => code
+        )
+        const url = `${link.url}/jobs/${(await pulled).body.id}/reply`
+        if (answers) await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
+        return outcome
+      }
+      assert.equal(await ask(true), 3 * LARGE.length)
+      assert.equal(await ask(true, { timeout: 3_000 }), 'ERR_TIMEOUT')
+      assert.equal(await ask(false), 'ERR_TIMEOUT')
+    })
+  }
+
   needs('openssl').it('reaches another mesh and returns, unless the caller has set the timeout', async () => {
     await using stack = new AsyncDisposableStack()
     const { node, url, trust } = await http2Node()

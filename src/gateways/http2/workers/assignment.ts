@@ -157,9 +157,10 @@ export class Assignment {
     this.#afterSilence(ms, () => this.#expire())
   }
 
-  /** Restarts the lease without confirming the assignment. Returns false if the run has ended. */
+  /** Restarts the lease and a request's default timeout, but confirms nothing. Returns false if the run has ended. */
   transferAdvanced(): boolean {
     this.#movedAt = this.#host.clock.monotonic()
+    if (this.context instanceof CallContext) this.context.call.renewTimeout?.(this.#movedAt)
     return !this.#over
   }
 
