@@ -18,6 +18,8 @@ import { rows } from '../kit/markdown.ts'
 
 describe('the generated tables of docs/speed.md', () => {
   const page = readFileSync('docs/speed.md', 'utf8')
+  /** A run replaces all tables of this page, because none names a command of its own. */
+  const ofOneRun = page.replaceAll('| Command |', '| Run |')
   const readme = readFileSync('README.md', 'utf8')
   const usage = { value: 1, baseline: 1 }
   const row: Row = {
@@ -68,7 +70,7 @@ describe('the generated tables of docs/speed.md', () => {
   })
 
   it('keep the prose and no figure of an earlier run', () => {
-    const text = renderPage(renderPage(page, results), { ...results, rows: [] })
+    const text = renderPage(renderPage(ofOneRun, results), { ...results, rows: [] })
     const prose = (markdown: string): string[] => markdown.split('\n').filter((line) => /^[^|!]/.test(line))
     assert(!text.includes('12,300'))
     assert.deepEqual(prose(text), prose(page))
@@ -190,7 +192,7 @@ describe('the generated tables of docs/speed.md', () => {
 
   it('name the versions that were measured', () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
-    const text = renderPage(page, { ...results, versions: '2.0.0 : 1.0.0' })
+    const text = renderPage(ofOneRun, { ...results, versions: '2.0.0 : 1.0.0' })
     assert(regionOf(text, 'run').includes(`| phoenix-mesh ${version}, `))
     assert(regionOf(text, 'release').includes('| Ratio, 2.0.0 : 1.0.0 |'))
   })
