@@ -149,6 +149,15 @@ describe('a slow link', () => {
     })
   }
 
+  it('lets a small request pass medium ones that were sent in the same moment', async () => {
+    await using self = await pair(2 * MBIT)
+    await self.timed(Promise.all([self.ask('ping'), self.ask('put', blob(1))]))
+    const uploads = times(30, () => self.ask('put', blob(50_000)))
+    const took = await self.timed(self.ask('ping'))
+    assert.ok(took < 500, `took ${took} ms`)
+    await self.timed(uploads)
+  })
+
   it('does not prolong the wait for a hung handler by a transfer beside it', async () => {
     await using self = await pair(2 * MBIT)
     settlementOf(self.ask('get', 5e6))

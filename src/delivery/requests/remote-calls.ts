@@ -1,7 +1,8 @@
 import { type Lane, PROGRESS_BYTES } from '../../../protocols/framing/constants.ts'
 import { senderOf } from '../../../protocols/point-to-point/messages.ts'
-import { PROTOCOL } from '../../../protocols/request-response/constants.ts'
+import { MOVE_ABOVE_BYTES, PROTOCOL } from '../../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../links/link.ts'
+import type { Transfer } from '../../links/progress.ts'
 import type { ClientCall, Requester } from '../../messaging/calls/client-call.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
@@ -13,6 +14,8 @@ import { type CallerComponents, leave, type OutgoingRequest, streamOf } from './
 /** Sends requests to other nodes over links or datagrams. A call fails when its link closes. */
 export class RemoteCalls {
   readonly #components: CallerComponents
+  /** The end of each link's latest request that was not small. */
+  readonly #latestLarger = new WeakMap<StreamLink, Transfer>()
 
   constructor(components: CallerComponents) {
     this.#components = components
@@ -36,8 +39,8 @@ export class RemoteCalls {
     // High priority keeps its lane, but a streamed body needs the transport for bulk data.
     const transport = source === undefined ? paths.transport(peer, lane) : forBulk
     let link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec)
-    // Many requests that are too small for the bulk lane can still fill a slow link.
-    if (lane === 'normal' && link.progress.isSending && draft.data.length <= PROGRESS_BYTES)
+    const isSmall = draft.data.length <= PROGRESS_BYTES
+    if (lane === 'normal' && isSmall && this.#hasBacklog(link))
       link = links.to(peer, PROTOCOL, lane, transport, template.securitySpec, true)
     messageBuilder.fit(draft, link)
     const streamed = source !== undefined
@@ -52,9 +55,18 @@ export class RemoteCalls {
         ? new LinkFullError(error as Error, link, draft.size, senderOf(template.attributes))
         : error
     }
+    if (!isSmall) this.#latestLarger.set(link, link.progress.mark())
     if (!options.internal) sent.asked(draft, peer, link.transport)
     if (source !== undefined) void this.#pump(call, template, source)
     return call
+  }
+
+  /** Requests that are too small for the bulk lane can still fill a slow link, which needs a round trip to notice that. */
+  #hasBacklog(link: StreamLink): boolean {
+    const { progress } = link
+    const latest = this.#latestLarger.get(link)
+    const ahead = latest === undefined ? 0 : progress.undelivered(latest)
+    return progress.isSending || (ahead > MOVE_ABOVE_BYTES && !progress.carriesPromptly(ahead))
   }
 
   /** Opens the link for a large answer, on the transport that bulk data takes by then. */
