@@ -5,7 +5,7 @@ import * as b from '../envelope/control/binary-fields.ts'
 import { MeshError } from '../errors.ts'
 import { DeliveryPath, MAX_CHANGES, MAX_NUMBERS } from './constants.ts'
 import { readDependency, readName, writeDependency } from './dependency.ts'
-import { type Dependency, type Fill, MISSING, PATH, type Statement } from './messages.ts'
+import { CLOCK_ANSWER, CLOCK_QUERY, type Dependency, type Fill, MISSING, PATH, type Statement } from './messages.ts'
 
 export function encodeStatements(statements: readonly Statement[]): Uint8Array {
   const bound = statements.reduce((size, { producer }) => size + 3 * MAX_VARINT + 3 * producer.length, 0)
@@ -32,6 +32,8 @@ export function decodeStatements(body: Uint8Array): Statement[] {
 const coming = b.codecOf(b.struct({ epoch: b.count, way: PATH }), 'ignored')
 
 export const { encode: encodeMissing, decode: decodeMissing } = b.codecOf(MISSING, 'ignored')
+export const { encode: encodeClockQuery, decode: decodeClockQuery } = b.codecOf(CLOCK_QUERY, 'ignored')
+export const { encode: encodeClockAnswer, decode: decodeClockAnswer } = b.codecOf(CLOCK_ANSWER, 'ignored')
 export const decodeComing = coming.decode
 
 export function encodeComing(epoch: number, way: DeliveryPath): Uint8Array {

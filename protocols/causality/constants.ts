@@ -3,6 +3,9 @@
 /** Protocol id for confirming and repairing causal order. Uses the `control` lane. */
 export const CAUSALITY = '/phoenix/causality/1.0.0'
 
+/** The hello feature of a host that answers `clockQuery`. */
+export const CLOCK_FEATURE = 'broadcast-clock'
+
 /** The kind of destination that a message was sent to. */
 export const DestinationKind = {
   /** One host. */
@@ -88,5 +91,9 @@ export const Kind = {
   /** Declares that a range will never arrive. Body: epoch, path, previous, number − previous, dependencies. */
   fill: 0x13,
   /** The missing message is in flight. Body: epoch, path. */
-  coming: 0x14
+  coming: 0x14,
+  /** Asks a publisher for the time by the clock of its broadcasts. Body: token, first number. */
+  clockQuery: 0x15,
+  /** Body: the query's token, time. */
+  clockAnswer: 0x16
 } as const

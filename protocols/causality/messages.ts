@@ -101,6 +101,14 @@ export const MISSING = b.struct({ epoch: b.count, way: PATH, passed: b.count, nu
 /** A gap on one path: everything up to `passed` has arrived, and `number` is awaited. */
 export type Missing = Readonly<b.Infer<typeof MISSING>>
 
+export const CLOCK_QUERY = b.struct({ token: b.count, first: b.count })
+export const CLOCK_ANSWER = b.struct({ token: b.count, time: b.count })
+
+/** Concerns the publisher's broadcasts from the sequence number `first` on. */
+export type ClockQuery = Readonly<b.Infer<typeof CLOCK_QUERY>>
+/** `time` minus the timestamp of each of those broadcasts is at least its age, in ms. */
+export type ClockAnswer = Readonly<b.Infer<typeof CLOCK_ANSWER>>
+
 /**
  * Declares that the numbers in (`previous`, `number`] will not arrive. The range keeps those messages' dependencies.
  */

@@ -1,6 +1,12 @@
-import { encodeComing, encodeFill, encodeMissing, encodeStatements } from '../../protocols/causality/codec.ts'
-import { CAUSALITY, Kind, MAX_NUMBERS } from '../../protocols/causality/constants.ts'
-import type { Statement } from '../../protocols/causality/messages.ts'
+import {
+  encodeClockQuery,
+  encodeComing,
+  encodeFill,
+  encodeMissing,
+  encodeStatements
+} from '../../protocols/causality/codec.ts'
+import { CAUSALITY, CLOCK_FEATURE, Kind, MAX_NUMBERS } from '../../protocols/causality/constants.ts'
+import type { ClockQuery, Statement } from '../../protocols/causality/messages.ts'
 import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { CausalEffect } from './core/types.ts'
@@ -40,6 +46,22 @@ export class CausalFrames {
       default:
         this.#gather(control.peer, control.kind, control.statement)
     }
+  }
+
+  /**
+   * Returns false if the peer's release cannot answer. A new link does not know that yet, and the query is left to a
+   * retry. That also keeps the dial out of the measured round trip.
+   */
+  queryClock(peer: string, query: ClockQuery): boolean {
+    try {
+      const link = this.#links.to(peer, CAUSALITY, 'control')
+      if (link.remote === undefined) return true
+      if (link.remote.features?.includes(CLOCK_FEATURE) !== true) return false
+      link.send(Kind.clockQuery, encodeClockQuery(query), false)
+    } catch {
+      // See `#send`.
+    }
+    return true
   }
 
   #gather(peer: string, kind: 'ask' | 'passed', statement: Statement): void {

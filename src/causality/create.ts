@@ -13,8 +13,8 @@ interface Components extends FeatureContext<CausalEvent> {
 /** Creates the service that holds messages back until their causal dependencies are delivered. */
 export function createCausalOrder(config: { limits: Limits }, components: Components): CausalDriver {
   const { causalGapTimeout: gapTimeout, causalWaiting: waiting, causalWaitingBytes: waitingBytes } = config.limits
-  const { host, clock, links, membership, emit } = components
+  const { host, clock, rng, links, membership, emit } = components
   const isDistant = (peer: string): boolean => isLongPath(links.roundTripTo(peer))
   const limits = { gapTimeout, waiting, waitingBytes, windows: links.budget, isDistant }
-  return new CausalDriver({ self: host.peer, clock, links, membership, limits, emit })
+  return new CausalDriver({ host, clock, rng, links, membership, limits, emit })
 }

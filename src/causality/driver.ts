@@ -2,13 +2,21 @@
  * Drives the causal-order state machine: stamps outgoing messages, orders incoming ones and exchanges control frames.
  */
 
-import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../../protocols/causality/codec.ts'
+import {
+  decodeClockAnswer,
+  decodeClockQuery,
+  decodeComing,
+  decodeFill,
+  decodeMissing,
+  decodeStatements,
+  encodeClockAnswer
+} from '../../protocols/causality/codec.ts'
 import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/causality/constants.ts'
 import type { IncomingStamp, Missing, OutgoingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
 import { BoundedSet } from '../base/core/collections/bounded-map.ts'
-import type { Clock, Timer } from '../base/ports.ts'
+import type { Clock, Host, RandomSource, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
@@ -34,8 +42,9 @@ export type CausalEvent = {
 }
 
 export interface CausalDriverComponents {
-  self: string
+  host: Pick<Host, 'peer' | 'isConnected'>
   clock: Clock
+  rng: RandomSource
   links: LinkTable
   membership: Membership
   limits: CausalLimits
@@ -54,6 +63,8 @@ export interface CausalTopics {
   broadcastingSince(): number
   /** Returns true if the missing broadcasts may still reach the peer, and calls `synced` once they cannot. */
   syncBroadcasts(peer: string, missing: Missing, synced: () => void): boolean
+  /** Reads the clock that has stamped this node's broadcasts from the sequence number `first` on. */
+  readClock(first: number): number
   /** Called when sending can resume after `full` returned true. */
   resume(): void
 }
@@ -64,12 +75,13 @@ const NO_TOPICS: CausalTopics = {
   unreceived: () => Number.POSITIVE_INFINITY,
   broadcastingSince: () => Number.POSITIVE_INFINITY,
   syncBroadcasts: () => false,
+  readClock: () => 0,
   resume: () => {}
 }
 
 /** The tick period while any message is held or unconfirmed. */
 const TICK_MS = 10
-/** The tick period while the history has only lingering broadcasts. */
+/** The tick period while only lingering or unchecked broadcasts remain. */
 const IDLE_TICK_MS = 1_000
 /** Departed peers remembered. A forgotten one only costs a request if a dependency names it again. */
 const MAX_GONE = 4_096
@@ -99,15 +111,18 @@ export class CausalDriver implements LinkHandler {
 
   constructor(components: CausalDriverComponents) {
     this.#components = components
-    const { self, clock, links, membership, limits } = components
+    const { host, clock, rng, links, membership, limits } = components
     this.#frames = new CausalFrames(links, clock)
     this.#out = new OrderedDispatcher(clock)
     this.#order = new CausalOrder<OrderedMessage>(
       {
-        self,
+        self: host.peer,
         epoch: Math.max(1, Math.floor(clock.now())),
         wants: (kind, topic) => this.#topics.wants(kind, topic),
         alive: (peer) => !this.#gone.has(peer),
+        isConnected: (peer) => host.isConnected(peer),
+        wallLead: () => clock.now() - clock.monotonic(),
+        random: () => rng.random(),
         retained: (peer) => this.#topics.retained(peer),
         unreceived: (peer) => this.#topics.unreceived(peer),
         movedAt: (peer, way) => links.movedAt(peer, way === DeliveryPath.link ? undefined : PUBLISH_SUBSCRIBE),
@@ -266,14 +281,19 @@ export class CausalDriver implements LinkHandler {
     if (error instanceof MeshError && error.code === 'ERR_UNSUPPORTED') this.#handle({ kind: 'unsupported', peer })
   }
 
-  frame({ peer }: Link, kind: number, body: Uint8Array): void {
+  frame(link: Link, kind: number, body: Uint8Array): void {
+    const { peer } = link
     if (kind === Kind.ask || kind === Kind.passed) {
       const control = kind === Kind.ask ? 'ask' : 'passed'
       for (const statement of decodeStatements(body)) this.#handle({ kind: control, peer, statement })
     } else if (kind === Kind.missing) this.#missing(peer, body)
     else if (kind === Kind.fill) this.#handle({ kind: 'fill', peer, fill: decodeFill(body) })
     else if (kind === Kind.coming) this.#handle({ kind: 'coming', peer, ...decodeComing(body) })
-    else throw new MeshError('ERR_PROTOCOL', `causality: unknown frame kind ${kind}`)
+    else if (kind === Kind.clockAnswer) this.#handle({ kind: 'clock', peer, answer: decodeClockAnswer(body) })
+    else if (kind === Kind.clockQuery) {
+      const { token, first } = decodeClockQuery(body)
+      link.send(Kind.clockAnswer, encodeClockAnswer({ token, time: this.#topics.readClock(first) }), false)
+    } else throw new MeshError('ERR_PROTOCOL', `causality: unknown frame kind ${kind}`)
   }
 
   /** A peer forgets what it has received when this node's incarnation changes, and must not wait for it again. */
@@ -315,6 +335,12 @@ export class CausalDriver implements LinkHandler {
       case 'wait':
         effect.item.wait(effect.crowded)
         break
+      case 'clock-query': {
+        const { peer, query } = effect
+        if (!this.#frames.queryClock(peer, query))
+          this.#components.clock.endOfIteration(() => this.#handle({ kind: 'clock', peer, answer: undefined }))
+        break
+      }
       case 'gap': {
         const { producer, number, reason } = effect
         this.gaps++
@@ -333,7 +359,7 @@ export class CausalDriver implements LinkHandler {
         this.#timer = undefined
         this.#handle({ kind: 'tick' })
       })
-    } else if (this.#order.sending.history.lingering.size > 0) {
+    } else if (this.#order.hasUpkeep) {
       this.#idleTimer ??= this.#components.clock.after(IDLE_TICK_MS, () => {
         this.#idleTimer = undefined
         this.#handle({ kind: 'tick' })

@@ -1,5 +1,6 @@
 /** Owns all links of a node: opens them on demand, accepts inbound ones, and enforces limits and timeouts. */
 
+import { CLOCK_FEATURE } from '../../protocols/causality/constants.ts'
 import { supportsTypedArrays } from '../../protocols/envelope/header/reader-support.ts'
 import type { Compression, Format } from '../../protocols/envelope/message/message.ts'
 import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/values/typed-arrays.ts'
@@ -133,7 +134,8 @@ export class LinkTable implements Links, LinkOwner {
         SENDER_PAUSES_FEATURE,
         WAIT_PROBES_FEATURE,
         HEARTBEATS_FEATURE,
-        PROGRESS_FEATURE
+        PROGRESS_FEATURE,
+        CLOCK_FEATURE
       ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))

@@ -150,6 +150,7 @@ export class PubSub {
       unreceived: (peer) => this.#reliable.publisher.unreceived(peer),
       broadcastingSince: () => this.#broadcast.publisher.travellingSince(),
       syncBroadcasts: (...request) => this.#broadcast.publisher.syncMissing(...request),
+      readClock: (first) => this.#broadcast.publisher.readClock(first),
       resume: () => publisher.pump()
     })
     links.register(

@@ -77,8 +77,9 @@ describe('causal order after a relayed broadcast', () => {
   }
 
   /** The witness answers the last frame after `delay` ms. Its history has no room for that frame to linger. */
-  async function answerFromBusyWitness(delay: number) {
+  async function answerFromBusyWitness(delay: number, skew: number) {
     await using mesh = await broadcastMesh('full-mesh')
+    mesh.shiftClock(0, skew)
     const gaps: string[] = []
     void (async () => {
       for await (const event of mesh.nodes[1]!.events()) if (event.kind === 'causal-gap') gaps.push(event.reason)
@@ -96,16 +97,19 @@ describe('causal order after a relayed broadcast', () => {
     await mesh.advance(delay)
     await mesh.run(witness.agent.send('viewer', payload(1, FRAMES), NOTE))
     await advanceUntil(mesh, () => received.length > FRAMES)
+    await mesh.advance(5_000)
     return { isInOrder: received.at(-1) === FRAMES, gaps }
   }
 
-  it('raises one event if a message that no longer names the broadcast overtakes it', async () => {
-    assert.deepEqual(await answerFromBusyWitness(5_000), { isInOrder: false, gaps: ['late'] })
-  })
+  for (const skew of [0, 10_000, -10_000]) {
+    it(`raises one event if a message that no longer names the broadcast overtakes it, with ${skew} ms of skew`, async () => {
+      assert.deepEqual(await answerFromBusyWitness(5_000, skew), { isInOrder: false, gaps: ['late'] })
+    })
 
-  it('raises no event for a slow broadcast that nothing overtakes', async () => {
-    assert.deepEqual(await answerFromBusyWitness(1_000), { isInOrder: true, gaps: [] })
-  })
+    it(`raises no event for a slow broadcast that nothing overtakes, with ${skew} ms of skew`, async () => {
+      assert.deepEqual(await answerFromBusyWitness(1_000, skew), { isInOrder: true, gaps: [] })
+    })
+  }
 
   it('costs a new subscriber only one request', async () => {
     await using mesh = await broadcastMesh('full-mesh')

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { setTimeout } from 'node:timers/promises'
 import { releaseRoot, SECOND_RELEASE } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { type Agent, createNode, type Message, type Node, type SubscribeOptions } from '../../src/index.ts'
@@ -81,6 +82,25 @@ needs('git', 'tar').describe('publications and the releases [slow]', function ()
     await until('the old nodes to leave', () => nodes[0]!.peers().length === 1)
     const bytes = await burst(agents[0]!, 2)
     assert.ok(bytes > 10 && bytes < 100, `${bytes} bytes`)
+  })
+
+  it('cause no clock query that an old publisher would refuse', async () => {
+    await using stack = new AsyncDisposableStack()
+    const { nodes, agents } = await mixedMesh(stack, 0)
+    const [messages] = await Promise.all(agents.map((agent) => read(agent, 'news')))
+    for (const publisher of agents)
+      await until('a broadcast', async () => (await publisher.publish('news', 'probe')).path === 'gossip')
+    const events = nodes.map((node) => record(node.events()).all)
+    for (const i of numbers(8)) {
+      await agents[i % 4]!.publish('news', i, { ordering: 'causal' })
+      await arrival('the subscriber', messages!, numbers(i + 1))
+    }
+    // The first query follows 500 ms after its link was opened.
+    await setTimeout(2_000)
+    assert.deepEqual(
+      events.flat().filter(({ kind }) => kind === 'refused'),
+      []
+    )
   })
 
   it('are read whole from a log that every version has written, which the releases then refuse', async () => {

@@ -250,6 +250,18 @@ export const groups: readonly Target[] = [
     values: [{ epoch: 3, way: DeliveryPath.link }]
   }),
   target({
+    name: 'causality clock query',
+    read: causality.decodeClockQuery,
+    write: causality.encodeClockQuery,
+    values: [{ token: 3_000, first: 9 }]
+  }),
+  target({
+    name: 'causality clock answer',
+    read: causality.decodeClockAnswer,
+    write: causality.encodeClockAnswer,
+    values: [{ token: 3_000, time: 1_700_000_000_000 }]
+  }),
+  target({
     name: 'causality fill',
     read: causality.decodeFill,
     write: causality.encodeFill,

@@ -46,5 +46,21 @@ export const slowLinks: readonly Mutant[] = [
     file: 'src/links/progress.ts',
     find: 'this.#sent.follow(written + queued)',
     replace: '{ end: 0, arrivedAt: 0 }'
+  },
+  {
+    name: "a receiver trusts a broadcast's timestamp",
+    guarantee,
+    scenario: 'slow-link-order',
+    file: 'src/causality/core/late-broadcasts.ts',
+    find: 'source.clockLead = time - askedAt',
+    replace: ''
+  },
+  {
+    name: 'a publisher forgets that its clock was set back',
+    guarantee,
+    scenario: 'slow-link-order',
+    file: 'src/pubsub/broadcast/core/packet-clock.ts',
+    find: 'Math.max(wall, ...readings)',
+    replace: 'wall'
   }
 ]

@@ -50,6 +50,7 @@ import { crowdedJobs, replicatedJobs } from './replicated-jobs/replicated-jobs.t
 import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { revocations } from './revocations.ts'
+import { lateBroadcasts } from './slow-links/late-broadcasts.ts'
 import { slowLinks } from './slow-links/slow-links.ts'
 import { topicCycles } from './topic-cycles.ts'
 import { topicViews } from './topic-views/topic-views.ts'
@@ -111,7 +112,8 @@ const claims: readonly Scenario[] = [
   commandInterruptions,
   replicatedTopics,
   topicCycles,
-  ...slowLinks
+  ...slowLinks,
+  lateBroadcasts
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]

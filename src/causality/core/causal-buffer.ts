@@ -7,7 +7,7 @@ import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../base/core/flow/adaptive-window.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { CausalSource, type Held, type Need, type Waiting } from './causal-source.ts'
-import { LateBroadcasts } from './late-broadcasts.ts'
+import type { LateBroadcasts } from './late-broadcasts.ts'
 import { TransitiveDependencies, type TransitiveDependenciesHost } from './transitive-dependencies.ts'
 import type { CausalEffect, CausalLimits } from './types.ts'
 
@@ -18,7 +18,7 @@ const DELIVERY_PATHS = [DeliveryPath.link, DeliveryPath.reliable, DeliveryPath.b
 
 /** Delivers a message once all its causal predecessors addressed to this host have been delivered. */
 export class CausalBuffer<T> {
-  readonly lateBroadcasts = new LateBroadcasts()
+  readonly lateBroadcasts: LateBroadcasts
   readonly #transitive: TransitiveDependencies
   readonly #limits: CausalLimits
   /** Indexed by peer, then by delivery path. */
@@ -35,7 +35,8 @@ export class CausalBuffer<T> {
   /** The number of confirmation requests that await an answer. */
   askers = 0
 
-  constructor(host: TransitiveDependenciesHost, limits: CausalLimits) {
+  constructor(host: TransitiveDependenciesHost, limits: CausalLimits, lateBroadcasts: LateBroadcasts) {
+    this.lateBroadcasts = lateBroadcasts
     this.#transitive = new TransitiveDependencies(host, (peer, epoch, way) => this.source(peer, epoch, way))
     this.#limits = limits
   }
@@ -54,6 +55,11 @@ export class CausalBuffer<T> {
   holds(peer: string, way: DeliveryPath): boolean {
     const source = this.#sources.get(peer)?.[way]
     return source !== undefined && source.held.size > 0
+  }
+
+  /** The state of the peer's broadcasts in its current epoch. */
+  broadcastsOf(peer: string): CausalSource | undefined {
+    return this.#sources.get(peer)?.[DeliveryPath.broadcast]
   }
 
   get stalled(): ReadonlySet<CausalSource> {
@@ -153,7 +159,7 @@ export class CausalBuffer<T> {
   }
 
   /** Holds a message for which `admit` returned `wait`. */
-  hold(stamp: IncomingStamp, item: T, bytes: number, now: number, sentAt?: number): void {
+  hold(stamp: IncomingStamp, item: T, bytes: number, now: number, timestamp?: number): void {
     const source = stamp.source as CausalSource
     const dependencies = stamp.changes.slice(0, stamp.count).map((dependency) => ({ ...dependency, entry: undefined }))
     const { number, previous } = stamp
@@ -171,7 +177,7 @@ export class CausalBuffer<T> {
       source,
       number,
       previous,
-      sentAt,
+      timestamp,
       dependencies,
       blocked: undefined
     }
@@ -242,8 +248,7 @@ export class CausalBuffer<T> {
     this.#exempt.bytes -= what.exempt * what.bytes
     this.#transitive.inherit(what.dependencies, what.dependencies.length, now)
     this.lateBroadcasts.delivered(source.peer, now)
-    if (this.lateBroadcasts.needsReport(source, what.sentAt))
-      sink.push({ kind: 'gap', producer: source.peer, number, reason: 'late' })
+    if (what.timestamp !== undefined) this.lateBroadcasts.deliveredBroadcast(source, number, what.timestamp)
     sink.push(
       late
         ? { kind: 'late', item: what.item as T }

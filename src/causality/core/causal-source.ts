@@ -19,8 +19,12 @@ export class CausalSource {
   pace = 0
   /** A gap has been reported for the messages up to this number. */
   reported = 0
-  /** When a late broadcast was last reported, in monotonic ms. */
-  lateAt = Number.NEGATIVE_INFINITY
+  /** When the other producer's message that the latest broadcast followed was delivered, in monotonic ms. */
+  followedAt = Number.NEGATIVE_INFINITY
+  /** When the last check for late broadcasts ended, in monotonic ms. */
+  checkedAt = Number.NEGATIVE_INFINITY
+  /** The estimated lead of the producer's wall clock over this host's monotonic clock. Each broadcast defines it. */
+  clockLead: number | undefined
   /** Waiters on this source, ordered by the sequence number that they need. */
   readonly waiting = new DeadlineHeap<Waiting>()
   /** This source's held messages. */
@@ -113,7 +117,7 @@ export interface Held {
   readonly number: number
   readonly previous: number
   /** See `PublicationSource`. */
-  readonly sentAt: number | undefined
+  readonly timestamp: number | undefined
   /** Its waiter, and the source in whose heap that is. */
   blocked: { readonly waiting: Waiting; readonly by: CausalSource } | undefined
   /** Its dependencies as received. */

@@ -1,7 +1,14 @@
 /** The causal-order state machine, for direct messages and publications together. */
 
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
-import type { Dependency, Fill, IncomingStamp, Missing, Statement } from '../../../protocols/causality/messages.ts'
+import type {
+  ClockAnswer,
+  Dependency,
+  Fill,
+  IncomingStamp,
+  Missing,
+  Statement
+} from '../../../protocols/causality/messages.ts'
 import { creditedUntil } from '../../base/core/flow/least-rate.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
@@ -11,10 +18,11 @@ import { CausalSender } from './causal-sender.ts'
 import type { CausalSource } from './causal-source.ts'
 import { ConfirmationTracker } from './confirmation-tracker.ts'
 import type { Destination, Entry } from './destination.ts'
+import { LateBroadcasts, type LateBroadcastsHost } from './late-broadcasts.ts'
 import { publicationStamp } from './transitive-dependencies.ts'
 import { type CausalEffect, type CausalLimits, DEFAULT_CAUSAL_LIMITS } from './types.ts'
 
-export interface CausalHost {
+export interface CausalHost extends LateBroadcastsHost {
   readonly self: string
   /** Identifies this run of the host. Later runs have higher epochs. */
   readonly epoch: number
@@ -40,8 +48,8 @@ export interface PublicationSource {
   readonly way: DeliveryPath
   readonly topic: string
   readonly producer: string
-  /** For a broadcast: when it was sent, in this host's monotonic ms. */
-  readonly sentAt?: number | undefined
+  /** For a broadcast: when it was sent, by its publisher's wall clock. */
+  readonly timestamp?: number | undefined
 }
 
 /** Control frames from peers, and changes to hosts and links. */
@@ -53,6 +61,8 @@ export type CausalInput =
   | { kind: 'synced'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
   | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
+  /** `answer` is undefined if the peer's release has no clock query. */
+  | { kind: 'clock'; peer: string; answer: ClockAnswer | undefined }
   /** A link that carried ordered messages to the peer has closed. */
   | { kind: 'severed'; peer: string }
   /** The peer left or was declared dead. */
@@ -117,14 +127,20 @@ export class CausalOrder<T> {
           this.sending.history.deferred = deferred
         }
       },
-      limits
+      limits,
+      new LateBroadcasts(host)
     )
   }
 
-  /** True while the machine needs frequent ticks. Lingering entries need only occasional ones. */
+  /** True while the machine needs frequent ticks. */
   get active(): boolean {
     const { entries, lingering } = this.sending.history
     return entries.length > lingering.size || this.arrivals.stalled.size > 0 || this.#confirmations.awaited
+  }
+
+  /** True while the machine needs occasional ticks, even if it is not `active`. */
+  get hasUpkeep(): boolean {
+    return this.sending.history.lingering.size > 0 || this.arrivals.lateBroadcasts.hasChecks
   }
 
   /** Handles an arriving message. If this returns true, the caller delivers it now and then calls `release`. */
@@ -142,7 +158,7 @@ export class CausalOrder<T> {
   /** Like `arrive`, for a publication. */
   arrivePublication(
     stamp: IncomingStamp,
-    { kind, way, topic, producer, sentAt }: PublicationSource,
+    { kind, way, topic, producer, timestamp }: PublicationSource,
     item: T,
     bytes: number,
     now: number,
@@ -150,7 +166,16 @@ export class CausalOrder<T> {
   ): boolean {
     if (way === DeliveryPath.broadcast && this.arrivals.noteOvertaken(producer, stamp))
       sink.push({ kind: 'gap', producer, number: stamp.number, reason: 'timeout' })
-    return this.#arrive(publicationStamp(stamp, kind, topic, producer), way, producer, item, bytes, now, sink, sentAt)
+    return this.#arrive(
+      publicationStamp(stamp, kind, topic, producer),
+      way,
+      producer,
+      item,
+      bytes,
+      now,
+      sink,
+      timestamp
+    )
   }
 
   #arrive(
@@ -161,19 +186,19 @@ export class CausalOrder<T> {
     bytes: number,
     now: number,
     sink: Sink<CausalEffect<T>>,
-    sentAt?: number
+    timestamp?: number
   ): boolean {
     const admission = this.arrivals.admit(stamp, peer, way, now)
     if (admission === 'pass') {
-      if (this.arrivals.lateBroadcasts.needsReport(stamp.source as CausalSource, sentAt))
-        sink.push({ kind: 'gap', producer: peer, number: stamp.number, reason: 'late' })
+      if (timestamp !== undefined)
+        this.arrivals.lateBroadcasts.deliveredBroadcast(stamp.source as CausalSource, stamp.number, timestamp)
       return true
     }
     if (admission === 'late') {
       sink.push({ kind: 'late', item })
       return false
     }
-    this.arrivals.hold(stamp, item, bytes, now, sentAt)
+    this.arrivals.hold(stamp, item, bytes, now, timestamp)
     sink.push({ kind: 'wait', item, crowded: this.arrivals.halfFull })
     let source = this.arrivals.crowded()
     for (; source !== undefined; source = this.arrivals.crowded()) this.#force(source, 'full', now, sink)
@@ -206,6 +231,9 @@ export class CausalOrder<T> {
         if (source !== undefined) source.promisedAt = now
         break
       }
+      case 'clock':
+        this.#clock(input.peer, input.answer, now, sink)
+        break
       case 'severed':
         this.sending.severed(input.peer)
         break
@@ -285,6 +313,14 @@ export class CausalOrder<T> {
     this.arrivals.fill(source, previous, number, received, now)
   }
 
+  #clock(peer: string, answer: ClockAnswer | undefined, now: number, sink: Sink<CausalEffect<T>>): void {
+    const { lateBroadcasts } = this.arrivals
+    const source = this.arrivals.broadcastsOf(peer)
+    if (source === undefined) return
+    if (answer === undefined) lateBroadcasts.unavailable(source, now, sink)
+    else lateBroadcasts.answered(source, answer, now, sink)
+  }
+
   #force(source: CausalSource, reason: 'timeout' | 'full', now: number, sink: Sink<CausalEffect<T>>): void {
     const number = this.arrivals.force(source, now)
     sink.push({ kind: 'gap', producer: source.peer, number, reason })
@@ -294,6 +330,7 @@ export class CausalOrder<T> {
   #tick(now: number, sink: Sink<CausalEffect<T>>): void {
     this.#confirmations.ask(now, sink)
     this.sending.prune()
+    this.arrivals.lateBroadcasts.tick(now, sink)
     if (this.#droppedDependency !== undefined) {
       const { producer, number } = this.#droppedDependency
       this.#droppedDependency = undefined

@@ -1,7 +1,7 @@
 /** Limits and effects of the causal-order state machine. */
 
 import type { DeliveryPath } from '../../../protocols/causality/constants.ts'
-import type { Fill, Missing, Statement } from '../../../protocols/causality/messages.ts'
+import type { ClockQuery, Fill, Missing, Statement } from '../../../protocols/causality/messages.ts'
 
 export interface CausalLimits {
   /** How long a message waits for an unaccounted predecessor, in ms. Default 5,000. */
@@ -31,5 +31,6 @@ export type CausalEffect<T> =
   | { kind: 'missing'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
   | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
+  | { kind: 'clock-query'; peer: string; query: ClockQuery }
   /** The producer's message `number` was skipped at a timeout or a limit, or is a late broadcast. */
   | { kind: 'gap'; producer: string; number: number; reason: 'timeout' | 'full' | 'late' }

@@ -30,6 +30,7 @@ import type { Route } from '../core/route.ts'
 import type { WayContext, WaySender } from '../way.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
 import { CompactSupport } from './compact-support.ts'
+import { PacketClock } from './core/packet-clock.ts'
 import { PacketHistory, type RetainedPacket } from './packet-history.ts'
 
 /** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
@@ -92,6 +93,7 @@ export class BroadcastPublisher implements WaySender<Route> {
   readonly #compact: CompactSupport
   readonly #channels = new Map<number, ChannelState>()
   readonly #history: PacketHistory
+  readonly #packetClock = new PacketClock()
   /** For each peer, the number of packets sent before its current incarnation joined. */
   readonly #before = new Map<string, number>()
   /** The packets that links may still be delivering, oldest first. */
@@ -144,6 +146,12 @@ export class BroadcastPublisher implements WaySender<Route> {
       this.#travelling.delete(entry)
     }
     return Number.POSITIVE_INFINITY
+  }
+
+  /** See `PacketClock.read`. */
+  readClock(first: number): number {
+    const { clock } = this.#c
+    return this.#packetClock.read(first, clock.now(), clock.monotonic())
   }
 
   #channel(channel: number): ChannelState {
@@ -216,6 +224,8 @@ export class BroadcastPublisher implements WaySender<Route> {
     const gossiped = union(draft.routes, (route) => route.gossiped)
     const asked = ask ?? this.#window.spend(draft.batch.length, gossiped)
     const time = Math.floor(this.#c.clock.now())
+    const lastCausal = draft.causalNumbers.at(-1)
+    if (lastCausal !== undefined) this.#packetClock.stamped(lastCausal, time, this.#c.clock.monotonic())
     const sealing = this.#seal(channel, number, time, batch, asked)
     state.chain = state.chain
       .then(async () => this.#send(channel, number, time, await sealing, draft))

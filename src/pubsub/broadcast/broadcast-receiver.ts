@@ -17,7 +17,6 @@ import { PublisherEpoch } from '../core/publisher-epoch.ts'
 import type { WayContext } from '../way.ts'
 import type { BroadcastChannels } from './broadcast-channels.ts'
 import { ChannelStream, type StreamEffect, type StreamInput } from './core/channel-stream.ts'
-import { PacketAge } from './core/packet-age.ts'
 import { ReplayGuard } from './replay-guard.ts'
 
 /** Serves at-least-once subscriptions from the broadcasts of a publisher that has no stream to this node. */
@@ -32,7 +31,6 @@ interface Slot {
   readonly epoch: number
   readonly channel: number
   readonly stream: ChannelStream<SignedPacket>
-  readonly age: PacketAge
   timer: Timer | undefined
   /** When this node joined the channel, on the publisher's clock. Too early by the delay of the fastest packet. */
   joinedAt: number | undefined
@@ -40,7 +38,6 @@ interface Slot {
 
 interface Publisher {
   readonly currentEpoch: PublisherEpoch
-  readonly age: PacketAge
   epoch: number
   /** The latest packet timestamp, in wall-clock ms. */
   time: number
@@ -196,7 +193,7 @@ export class BroadcastReceiver {
     currentEpoch.accept(epoch, incarnation)
     if (publisher?.epoch !== epoch) {
       this.#forget(name)
-      publisher = { currentEpoch, age: new PacketAge(), epoch, time, channels: new Map() }
+      publisher = { currentEpoch, epoch, time, channels: new Map() }
     }
     publisher.time = Math.max(publisher.time, time)
     // Mark it as most recently used.
@@ -211,7 +208,7 @@ export class BroadcastReceiver {
     let slot = publisher.channels.get(channel)
     if (slot === undefined) {
       const stream = new ChannelStream<SignedPacket>(this.#c.limits.stream)
-      slot = { publisher: name, epoch, channel, stream, age: publisher.age, timer: undefined, joinedAt: undefined }
+      slot = { publisher: name, epoch, channel, stream, timer: undefined, joinedAt: undefined }
       publisher.channels.set(channel, slot)
     }
     if (joinedFor !== undefined) slot.joinedAt = Math.max(slot.joinedAt ?? 0, time - joinedFor)
@@ -224,7 +221,7 @@ export class BroadcastReceiver {
     const effects: StreamEffect<SignedPacket>[] = []
     slot.stream.handle(input, clock.monotonic(), effects)
     for (const effect of effects) {
-      if (effect.kind === 'deliver') this.#packet(effect.packet, slot.age)
+      if (effect.kind === 'deliver') this.#packet(effect.packet)
       else if (effect.kind === 'duplicate') stats.duplicates++
       else if (effect.kind === 'synced') outbound.acknowledge(publisher, effect.token, 0)
       else if (effect.kind === 'repair') {
@@ -245,11 +242,11 @@ export class BroadcastReceiver {
   }
 
   /** Delivers a packet after reordering and deduplication. */
-  #packet(packet: SignedPacket, age: PacketAge): void {
+  #packet(packet: SignedPacket): void {
     const { publisher, ask } = packet
     let reached = 0
     try {
-      reached = this.#deliver(packet, age) + this.#discover(packet)
+      reached = this.#deliver(packet) + this.#discover(packet)
     } catch {
       this.#c.incidents.refused(publisher, 'malformed')
     }
@@ -258,10 +255,9 @@ export class BroadcastReceiver {
     if (asked) this.#c.outbound.acknowledge(publisher, ask.token, reached)
   }
 
-  #deliver({ publisher, batch, time }: SignedPacket, age: PacketAge): number {
-    const { arrivals, local, batchListeners, clock } = this.#c
-    const sentAt = clock.monotonic() - age.of(time, clock.now())
-    let reached = arrivals.batch(DeliveryPath.broadcast, publisher, batch, local, undefined, sentAt)
+  #deliver({ publisher, batch, time }: SignedPacket): number {
+    const { arrivals, local, batchListeners } = this.#c
+    let reached = arrivals.batch(DeliveryPath.broadcast, publisher, batch, local, undefined, time)
     for (const listener of batchListeners) reached += listener(publisher, batch)
     return reached
   }

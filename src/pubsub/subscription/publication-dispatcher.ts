@@ -106,8 +106,8 @@ export class PublicationDispatcher {
   }
 
   /**
-   * Returns the number of subscriptions reached. `heads` are those of the batch's link, and `sentAt` is a broadcast's
-   * monotonic time. May throw `ERR_MALFORMED` after delivering part of the batch.
+   * Returns the number of subscriptions reached. `heads` are those of the batch's link, and `timestamp` is that of its
+   * broadcast packet. May throw `ERR_MALFORMED` after delivering part of the batch.
    */
   batch(
     way: DeliveryPath,
@@ -115,7 +115,7 @@ export class PublicationDispatcher {
     batch: Uint8Array,
     audience: Audience,
     heads?: HeadTable,
-    sentAt?: number
+    timestamp?: number
   ): number {
     let reached = 0
     let run: OrderedRun | undefined
@@ -140,7 +140,7 @@ export class PublicationDispatcher {
       }
       // Messages for this node never wait for a broadcast topic that it does not subscribe to.
       if (length === 0 && way === DeliveryPath.broadcast) return
-      if (!continues) run = this.#beginRun(way, publisher, topic, stamp, audience, sentAt)
+      if (!continues) run = this.#beginRun(way, publisher, topic, stamp, audience, timestamp)
       else if (run?.source.topic !== topic || way !== DeliveryPath.link)
         throw new MeshError('ERR_MALFORMED', 'A publication shares the stamp of a message that has none for it.')
       // A refused message still advances the causal order, because others may depend on it.
@@ -162,7 +162,7 @@ export class PublicationDispatcher {
     topic: string,
     block: Uint8Array,
     audience: Audience,
-    sentAt?: number
+    timestamp?: number
   ): OrderedRun {
     const { kind, stamp } = decodeStamp(block)
     if (deliveryPathOf(kind) !== way && !(way === DeliveryPath.reliable && isDualPath(kind))) {
@@ -171,6 +171,6 @@ export class PublicationDispatcher {
         `A publication with destination kind ${kind} arrived on delivery path ${way}.`
       )
     }
-    return new OrderedRun({ kind, way, topic, producer, sentAt }, stamp, audience, this)
+    return new OrderedRun({ kind, way, topic, producer, timestamp }, stamp, audience, this)
   }
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
 import { CausalBuffer } from '../../../src/causality/core/causal-buffer.ts'
+import { LateBroadcasts, type LateBroadcastsHost } from '../../../src/causality/core/late-broadcasts.ts'
 import type { TransitiveDependenciesHost } from '../../../src/causality/core/transitive-dependencies.ts'
 import type { CausalLimits } from '../../../src/causality/core/types.ts'
 
@@ -23,7 +24,11 @@ function capacity(buffer: CausalBuffer<number>, peer: string, way: DeliveryPath,
 }
 
 const bufferWith = (more: Partial<CausalLimits> = {}): CausalBuffer<number> =>
-  new CausalBuffer({} as TransitiveDependenciesHost, { ...LIMITS, ...more })
+  new CausalBuffer(
+    {} as TransitiveDependenciesHost,
+    { ...LIMITS, ...more },
+    new LateBroadcasts({} as LateBroadcastsHost)
+  )
 
 describe("the causal buffer's limits", () => {
   it("stretch by the growth of this node's windows", () => {

@@ -15,6 +15,9 @@ function host(self: string, topics: string[] = []): Order {
     epoch: 1,
     wants: (_kind, topic) => topics.includes(topic),
     alive: () => true,
+    isConnected: () => true,
+    wallLead: () => 0,
+    random: () => 0,
     retained: () => false,
     unreceived: () => Number.POSITIVE_INFINITY
   })
@@ -24,13 +27,22 @@ function publish({ sending }: Order, topic: string, now: number, kind: Destinati
   const target = sending.destination(kind, topic)
   const block = encodeStamp(kind, sending.stampMany(target))
   sending.published(target, [], [], now)
-  return { block, source: { kind, way: deliveryPathOf(kind), topic, producer: sending.self, sentAt: now } }
+  return { block, source: { kind, way: deliveryPathOf(kind), topic, producer: sending.self, timestamp: now } }
 }
 
 function arrive(order: Order, { block, source }: ReturnType<typeof publish>, now: number): CausalEffect<string>[] {
   const effects: CausalEffect<string>[] = []
   order.arrivePublication(decodeStamp(block).stamp, source, source.topic, 1, now, effects)
   return effects
+}
+
+/** Answers the clock queries that are due, and returns the gaps. */
+function checkClocks(order: Order, now: number): CausalEffect<string>[] {
+  const effects: CausalEffect<string>[] = []
+  order.handle({ kind: 'tick' }, now, effects)
+  for (const { peer, query } of effects.filter((effect) => effect.kind === 'clock-query'))
+    order.handle({ kind: 'clock', peer, answer: { token: query.token, time: now } }, now, effects)
+  return effects.filter(({ kind }) => kind === 'gap')
 }
 
 describe('core/causality: lingering broadcasts', () => {
@@ -72,7 +84,7 @@ describe('core/causality: lingering broadcasts', () => {
       b.handle({ kind: 'tick' }, delay, [])
       const effects = [...arrive(c, publish(b, 'answer', delay), delay), ...arrive(c, question, delay + 1)]
       const expected = delay < 60_000 ? { kind: 'wait', item: 'answer', crowded: false } : LATE
-      assert.deepEqual(effects, [expected])
+      assert.deepEqual([...effects, ...checkClocks(c, delay + 1)], [expected])
     })
   }
 
@@ -86,7 +98,7 @@ describe('core/causality: lingering broadcasts', () => {
     arrive(c, publish(b, 'answer', 61_000), 61_000)
     const effects = arrive(c, cause, 62_000)
     c.release(62_000, effects)
-    assert.deepEqual(effects.slice(0, 2), [{ ...LATE, producer: 'd' }, LATE])
+    assert.deepEqual(checkClocks(c, 62_000), [{ ...LATE, producer: 'd' }, LATE])
   })
 
   it('raise one gap if they arrive after a later message of their publisher', () => {
