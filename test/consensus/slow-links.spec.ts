@@ -46,6 +46,40 @@ describe('consensus on slow links', () => {
     assert.equal(lock.lost.aborted, false)
   })
 
+  for (const latency of [20, 300]) {
+    it(`repeats large writes only to the leader after a router restart, at ${latency} ms of latency`, async () => {
+      await start()
+      mesh.setLink(3, { bandwidth: SLOW, latency: [latency, latency] })
+      await mesh.advance(5_000)
+      const writes = Promise.all([VALUE, VALUE, 'last'].map((value) => client.propose('key', value)))
+      await mesh.advance(5_000)
+      mesh.forgetConnections(3)
+      await within(2.9 * VALUE_MS, writes)
+      assert.equal(await client.read('key'), 'last')
+    })
+  }
+
+  it('follows a new leader in order while more writes wait than its link can queue', async () => {
+    await start()
+    mesh.setLink(3, { bandwidth: 8 * SLOW, latency: [20, 20] })
+    const writes = Promise.all(Array.from({ length: 26 }, () => client.propose('key', VALUE)))
+    await mesh.advance(2_000)
+    await leader.transferLeadership(mesh.nodes[(groups.indexOf(leader) + 1) % 3]!.peerId)
+    const indexes = (await within((2 * 26 * VALUE_MS) / 8, writes)).map(({ index }) => index)
+    assert.deepEqual(
+      indexes,
+      indexes.toSorted((a, b) => a - b)
+    )
+  })
+
+  it('does not send a large write to a former leader', async () => {
+    await start()
+    mesh.setLink(3, { bandwidth: SLOW, latency: [20, 20] })
+    await leader.transferLeadership(mesh.nodes[(groups.indexOf(leader) + 1) % 3]!.peerId)
+    await mesh.advance(2_000)
+    await within(1.2 * VALUE_MS, client.propose('large', VALUE))
+  })
+
   it('keeps its leader and its locks while a slow, distant quorum commits', async () => {
     await start({ bandwidth: SLOW, latency: [300, 300] })
     const { term } = leader.status()

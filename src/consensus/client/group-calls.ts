@@ -59,7 +59,9 @@ export class GroupCalls {
       this.changed(now)
       if (by !== self) membersReported(now)
     }
-    const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, transport, follows, changed, search: search() })
+    const probe = (owner: PendingRequestOwner): PendingRequest => this.begin(this.leader, { op: 'index' }, owner)
+    const route = (): ReplicaRoute =>
+      new ReplicaRoute({ group, clock, transport, follows, probe, changed, search: search() })
     this.leader = route()
     this.anyMember = route()
   }

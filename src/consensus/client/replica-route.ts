@@ -7,12 +7,17 @@ import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { LeaderSearch } from '../core/raft/leader-search.ts'
 import { isCarrying } from './call-lanes.ts'
-import type { PendingRequest, RequestRoute } from './pending-request.ts'
+import { LeaderProbe } from './leader-probe.ts'
+import type { PendingRequest, PendingRequestOwner, RequestRoute } from './pending-request.ts'
 
 /** Time between checks for timed-out attempts. */
 const CHECK_INTERVAL_MS = 250
 /** Delay before retrying a call that the leader could not accept. */
 const RETRY_MS = 20
+/** After this time without progress, the leader may have changed unnoticed. */
+const LEADER_KNOWN_MS = 1_000
+/** Added to default timeouts when a slow transfer loses its link. It covers a dial and two rounds of search on a long path. */
+const RECONNECT_MS = 15_000
 /** Limit on queued and in-flight calls. */
 const MAX_PENDING = 16_384
 
@@ -34,6 +39,8 @@ export interface ReplicaRouteComponents {
   readonly transport: CallTransport
   /** Whether the peer is the leader according to the local replica. */
   follows(peer: string): boolean
+  /** Starts a small call that only the leader answers. */
+  probe(owner: PendingRequestOwner): PendingRequest
   /** Called when a replica reports the current members. */
   changed(members: readonly string[], by: string): void
 }
@@ -42,18 +49,24 @@ export class ReplicaRoute implements RequestRoute {
   /** When the calls in flight last advanced, in monotonic ms. It stands for the calls that wait behind them. */
   movedAt = Number.NEGATIVE_INFINITY
   readonly #components: ReplicaRouteComponents
+  readonly #probe: LeaderProbe
   /** Unsent calls. They are sent in ID order. */
   #waiting: PendingRequest[] = []
   readonly #inFlight = new IntrusiveSet<PendingRequest>()
   /** The ID of the oldest call that was answered since the last check, and the time of the latest answer. */
   #oldestAnswered = Number.POSITIVE_INFINITY
   #answeredAt = 0
+  /** When the search's target last answered any call. */
+  #heardAt = Number.NEGATIVE_INFINITY
   #scheduled = false
   #pause: Timer | undefined
+  /** The pause follows a failed round of the search, and not a full queue. */
+  #isBetweenRounds = false
   #checkTimer: Timer | undefined
 
   constructor(components: ReplicaRouteComponents) {
     this.#components = components
+    this.#probe = new LeaderProbe(components.probe, () => this.#schedule())
   }
 
   get search(): LeaderSearch {
@@ -86,7 +99,10 @@ export class ReplicaRoute implements RequestRoute {
       this.search.answered()
       this.led(peer)
     }
-    if (peer === this.search.target) this.search.answered()
+    if (peer === this.search.target) {
+      this.search.answered()
+      this.#heardAt = now
+    }
     if (ask.urgency === 'session') this.movedAt = now
     if (ask.urgency !== undefined || !waitsForQuorum(ask)) return
     this.#oldestAnswered = Math.min(this.#oldestAnswered, ask.number)
@@ -117,8 +133,8 @@ export class ReplicaRoute implements RequestRoute {
       case 'ERR_NO_CONSENSUS':
       case 'ERR_STOPPED':
         if (members !== undefined) this.#components.changed(members, peer)
-        ask.abandonAttempt()
-        this.#requeue(ask)
+        // On a slow link, the other refusals come much later, and newer calls would overtake theirs.
+        this.#abandon(ask.hasMoved ? this.#sentTo(peer) : [ask])
         // A peer without a running replica is treated as silent.
         this.#next(peer, code === 'ERR_NOT_LEADER' ? (search) => search.refused(leader) : silent)
         break
@@ -139,14 +155,25 @@ export class ReplicaRoute implements RequestRoute {
 
   /** Retries the calls in flight to a lost peer. */
   lost(peer: string): void {
-    let any = false
-    for (const ask of this.#inFlight.values()) {
-      if (ask.peer !== peer) continue
+    const asks = this.#sentTo(peer)
+    const lostTransfer = asks.some(({ hasMoved, current }) => hasMoved && current === undefined)
+    this.#abandon(asks)
+    if (lostTransfer) {
+      this.movedAt = this.#components.clock.monotonic() + RECONNECT_MS
+      for (const ask of this.#waiting) ask.restartTimeouts(this.movedAt)
+    }
+    if (asks.length > 0) this.#next(peer, silent)
+  }
+
+  #sentTo(peer: string): PendingRequest[] {
+    return this.#inFlight.values().filter((ask) => ask.peer === peer)
+  }
+
+  #abandon(asks: readonly PendingRequest[]): void {
+    for (const ask of asks) {
       ask.abandonAttempt()
       this.#requeue(ask)
-      any = true
     }
-    if (any) this.#next(peer, silent)
   }
 
   /** Redirects all calls to a leader that the local replica has discovered. */
@@ -182,22 +209,23 @@ export class ReplicaRoute implements RequestRoute {
 
   /** Advances the search once per failure, however many calls it affected. */
   #next(peer: string, failed: (search: LeaderSearch) => number): void {
-    const known = this.#pause !== undefined || peer !== this.search.target
+    const known = this.#isBetweenRounds || peer !== this.search.target
     const pause = known ? 0 : failed(this.search)
     if (pause === 0) this.#schedule()
-    else this.#wait(pause)
+    else {
+      this.#isBetweenRounds = true
+      this.#wait(pause)
+    }
   }
 
   #wait(ms: number): void {
-    this.#pause ??= this.#components.clock.after(ms, () => {
-      this.#pause = undefined
-      this.#schedule()
-    })
+    this.#pause ??= this.#components.clock.after(ms, () => this.#resume())
   }
 
   #resume(): void {
     this.#pause?.cancel()
     this.#pause = undefined
+    this.#isBetweenRounds = false
     this.#schedule()
   }
 
@@ -214,13 +242,19 @@ export class ReplicaRoute implements RequestRoute {
     if (this.#pause !== undefined) return
     const asks = this.#waiting.filter(({ settled }) => !settled).sort(byNumber)
     this.#waiting = []
-    const rest = this.#send(asks)
+    const rest = this.#probe.holds(asks, this.#isLeaderKnown) ? asks : this.#send(asks)
     if (rest.length > 0) {
       // Urgent calls have another link, which may have room.
       const urgent = this.#send(rest.filter(({ urgency }) => urgency !== undefined))
       this.#waiting.push(...urgent, ...rest.filter(({ urgency }) => urgency === undefined))
     }
     if (this.#inFlight.size > 0) this.#watch()
+  }
+
+  get #isLeaderKnown(): boolean {
+    const { clock, search, follows } = this.#components
+    const isRecent = clock.monotonic() - Math.max(this.#heardAt, this.movedAt) < LEADER_KNOWN_MS
+    return (search.found !== undefined && isRecent) || follows(search.target)
   }
 
   /** Sends batches until one fails, and returns the calls after that one. */
