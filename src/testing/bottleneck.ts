@@ -8,6 +8,11 @@ export class Bottleneck {
     this.rate = rate
   }
 
+  /** The ms that a new segment would wait. */
+  delay(now: number): number {
+    return Math.max(0, this.#busyUntil - now)
+  }
+
   /** Queues a segment, and returns the time at which its last byte has been transmitted. */
   reserve(bytes: number, now: number): number {
     this.#busyUntil = Math.max(now, this.#busyUntil) + (bytes / this.rate) * 1_000

@@ -99,6 +99,11 @@ export class Medium {
     return Math.min(bandwidth, this.#links.get(from)?.up.rate ?? bandwidth, this.#links.get(to)?.down.rate ?? bandwidth)
   }
 
+  /** The ms that a new segment would wait for the host's own link. */
+  uplinkDelay(host: string): number {
+    return this.#links.get(host)?.up.delay(this.time.now) ?? 0
+  }
+
   /** Queues a segment on both hosts' links, and returns the time at which both have transmitted it. */
   reserve(bytes: number, from: string, to: string): number {
     const { now } = this.time

@@ -1,9 +1,12 @@
+import { PACKET_BYTES } from '../network/core/uplink.ts'
 import type { Pipe } from './pipe.ts'
 
 /** The size of a turn on a slow connection. */
 const MIN_TURN_BYTES = 4_096
 /** The duration of a turn on a faster one, which bounds the number of events per virtual second. */
 const TURN_MS = 10
+/** Behind a longer queue of the host's other connections, a turn is one packet, as on a real node's full `Uplink`. */
+const FULL_UPLINK_MS = 500
 
 /** A sender whose writes stay in order. */
 export interface Stream {
@@ -79,7 +82,7 @@ export class Multiplexer {
   /** Serves streams until they fill a turn, so that small writes get a fair share of a link with other connections. */
   #transmit(): void {
     if (this.#transmitting || !this.#pipe.flowing) return
-    const turnBytes = this.#turnBytes()
+    const turnBytes = this.#pipe.uplinkDelay > FULL_UPLINK_MS ? PACKET_BYTES : this.#turnBytes()
     const served: Stream[] = []
     let sent = 0
     for (const [stream, backlog] of this.#backlogs) {

@@ -38,6 +38,10 @@ export class Pipe {
     return this.#medium.rate(this.#from, this.#to)
   }
 
+  get uplinkDelay(): number {
+    return this.#medium.uplinkDelay(this.#from)
+  }
+
   /** When the last segment has been transmitted. */
   get busyUntil(): number {
     return this.#busyUntil

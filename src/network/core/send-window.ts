@@ -1,5 +1,7 @@
 /** Bounds the bytes that a connection has in the kernel and the network, behind which all its streams wait. */
 
+import { PACKET_BYTES, Uplink } from './uplink.ts'
+
 const MIN_BYTES = 8_192
 /** Twice TCP's initial congestion window. */
 const INITIAL_BYTES = 32_768
@@ -20,6 +22,8 @@ const DRAIN_ROUNDS = 20
 const MIN_DRAIN_INTERVAL_MS = 2_000
 /** The window's own queue explains samples of up to this many round trips. */
 const EXPLAINED_ROUNDS = 2.4
+/** A sample of up to this many round trips shows no queue. */
+const PROMPT_ROUNDS = 1.1
 /** Measurements expire after this time, because the path may have changed. */
 const EXPIRY_MS = 10_000
 
@@ -33,6 +37,8 @@ interface Ping extends Point {
   readonly id: number
   /** The unconfirmed bytes when it was sent. */
   readonly inFlight: number
+  /** Whether the uplink was full then. */
+  readonly wasShared: boolean
   /** The start of its burst: a point before which none of the later bytes was sent. */
   readonly burst: Point
 }
@@ -45,14 +51,23 @@ interface Ping extends Point {
  * The round trip is the minimum seen, because later samples include the window's own queue. Other traffic can fill a
  * router's queue too, and would starve a window that ignored it. So a window whose samples are late drains to measure
  * afresh, like BBR's ProbeRTT.
+ *
+ * While the node's own connections fill its uplink, that would only make them outbid each other. Each then keeps to
+ * its *share*, which has no initial size and uses the lowest round trip. A share never waits for another connection,
+ * and a prompt answer lifts it.
  */
 export class SendWindow {
   /** Unlimited until the peer has answered a ping. */
   size = Number.POSITIVE_INFINITY
-  /** The largest frame, and the bytes between two pings. */
-  step = Number.POSITIVE_INFINITY
   sent = 0
   confirmed = 0
+  /** Undefined once the connection has closed. */
+  #uplink: Uplink | undefined
+  /** The bytes that this connection has added to the uplink's count. */
+  #counted = 0
+  /** Twice the bytes confirmed in the lowest round trip, or unlimited after a prompt answer. */
+  #earned = Number.POSITIVE_INFINITY
+  #step = Number.POSITIVE_INFINITY
   readonly #pings: Ping[] = []
   #pinged = 0
   /** The confirmations of the last round trip, and the one before them. */
@@ -71,8 +86,31 @@ export class SendWindow {
   /** Whether the window was full in this period. Otherwise the rate is the application's and not the link's. */
   #wasFull = false
 
+  constructor(uplink: Uplink = new Uplink()) {
+    this.#uplink = uplink
+  }
+
   get isFull(): boolean {
-    return this.sent - this.confirmed >= this.size
+    return this.sent - this.confirmed >= Math.min(this.size, this.#share)
+  }
+
+  get #share(): number {
+    return this.#uplink?.isFull ? Math.max(this.#earned, this.#uplink.evenShare) : Number.POSITIVE_INFINITY
+  }
+
+  /** The largest frame, and the bytes between two pings. */
+  get step(): number {
+    return Math.min(this.#step, Math.max(PACKET_BYTES, Math.floor(this.#share / 2)))
+  }
+
+  close(): void {
+    this.#count(0)
+    this.#uplink = undefined
+  }
+
+  #count(inFlight: number): void {
+    this.#uplink?.changed(this.#counted, inFlight)
+    this.#counted = inFlight
   }
 
   get pingDue(): boolean {
@@ -83,14 +121,17 @@ export class SendWindow {
   pinged(id: number, now: number, bytes = 0): void {
     this.expire(now)
     this.#pinged = this.sent
+    this.#count(this.sent - this.confirmed)
     const burst = this.#pings.at(-1)?.burst ?? { position: this.sent - bytes, at: now }
-    this.#pings.push({ id, position: this.sent, at: now, inFlight: this.sent - this.confirmed, burst })
+    const wasShared = this.#uplink?.isFull === true
+    this.#pings.push({ id, position: this.sent, at: now, inFlight: this.sent - this.confirmed, wasShared, burst })
   }
 
   /** Starts again from the initial size if nothing has been measured for a while. */
   expire(now: number): void {
     if (this.#pings.length > 0 || now - (this.#history.at(-1)?.at ?? now) < EXPIRY_MS) return
     this.#roundTrip = Number.POSITIVE_INFINITY
+    this.#earned = 0
     this.#beginPeriod(now, INITIAL_BYTES / 2)
     this.#resize()
   }
@@ -111,7 +152,12 @@ export class SendWindow {
     this.#measure(ping, now, returnDelay)
     // The window is twice this span, so it covers the return delay once.
     const span = this.#roundTrip + SLACK_MS + returnDelay / 2
+    this.#uplink?.confirmed(ping.position - this.confirmed, now)
     const recent = this.#confirm(ping, now, span)
+    this.#count(this.#pinged - this.confirmed)
+    // Data that has met no queue shows that the link has room.
+    const wasPrompt = ping.wasShared && ping.position > 0 && sample < PROMPT_ROUNDS * this.#lowest + SLACK_MS
+    this.#earned = wasPrompt ? Number.POSITIVE_INFINITY : (2 * recent * (span - this.#roundTrip + this.#lowest)) / span
     // Answers that have waited behind data arrive in bursts, so only the mean of a whole round trip shows the rate.
     this.#peak = Math.max(this.#peak, returnDelay > SLACK_MS ? (ping.inFlight * span) / Math.max(span, sample) : recent)
     this.#peak = Math.max(this.#peak, burstRate(ping, now) * SLACK_MS)
@@ -171,8 +217,8 @@ export class SendWindow {
   #resize(): void {
     this.size = Math.max(MIN_BYTES, Math.ceil(2 * Math.max(this.#peak, this.#formerPeak)))
     const steps = this.#roundTrip < SLACK_MS ? NEARBY_STEPS : STEPS_PER_WINDOW
-    this.step = Math.max(MIN_STEP_BYTES, Math.floor(this.size / steps))
-    if (this.#drainFrom !== undefined) this.size = this.step = MIN_STEP_BYTES
+    this.#step = Math.max(MIN_STEP_BYTES, Math.floor(this.size / steps))
+    if (this.#drainFrom !== undefined) this.size = this.#step = MIN_STEP_BYTES
   }
 }
 

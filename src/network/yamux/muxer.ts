@@ -17,6 +17,7 @@ import type { WindowBudget } from '../../base/core/flow/adaptive-window.ts'
 import { chunksOf, readDirectly } from '../chunks.ts'
 import { pingIdAt, ReturnDelay } from '../core/return-delay.ts'
 import { SendWindow } from '../core/send-window.ts'
+import { Uplink } from '../core/uplink.ts'
 import { NoiseStream } from '../noise/stream.ts'
 import { AckBacklog, MAX_ACK_BACKLOG } from './ack-backlog.ts'
 import { closeConnection } from './close-connection.ts'
@@ -46,10 +47,11 @@ export interface YamuxLimits {
 }
 
 export function yamuxMuxer(limits: YamuxLimits): StreamMuxerFactory & { [serviceCapabilities]: string[] } {
+  const uplink = new Uplink()
   return {
     protocol: PROTOCOL,
     [serviceCapabilities]: ['@libp2p/stream-multiplexing'],
-    createStreamMuxer: (connection) => new YamuxMuxer(connection, limits)
+    createStreamMuxer: (connection) => new YamuxMuxer(connection, limits, uplink)
   }
 }
 
@@ -57,7 +59,7 @@ export function yamuxMuxer(limits: YamuxLimits): StreamMuxerFactory & { [service
 class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSession, FrameListener {
   declare readonly log: Logger
   pingTime: number | undefined
-  readonly window = new SendWindow()
+  readonly window: SendWindow
   readonly #returnDelay = new ReturnDelay()
   /** The streams that wait for the window, in the order of their turns. */
   readonly #waiting = new Set<YamuxStream>()
@@ -77,9 +79,10 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
   #pings = 0
   #queuedControlFrames = 0
 
-  constructor(connection: MessageStream, limits: YamuxLimits) {
+  constructor(connection: MessageStream, limits: YamuxLimits, uplink: Uplink) {
     super(connection, { protocol: PROTOCOL, name: 'yamux', maxEarlyStreams: MAX_ACK_BACKLOG })
     this.#limits = limits
+    this.window = new SendWindow(uplink)
     this.#nextId = connection.direction === 'outbound' ? 1 : 2
     this.#keepAlive = setInterval(() => this.#pingIfIdle(), PING_INTERVAL_MS).unref()
     connection.addEventListener('drain', () => {
@@ -305,6 +308,7 @@ class YamuxMuxer extends AbstractStreamMuxer<YamuxStream> implements YamuxSessio
 
   #stop(): void {
     clearInterval(this.#keepAlive)
+    this.window.close()
     this.#backlog.end()
   }
 }
