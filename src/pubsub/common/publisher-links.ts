@@ -13,6 +13,7 @@ import {
 import type { LinkHeads } from '../../../protocols/publish-subscribe/head-slots.ts'
 import { afterTimeLeft } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { Transfer } from '../../links/progress.ts'
 import type { Link, Links } from '../../links/types.ts'
 
 interface Peer {
@@ -24,6 +25,8 @@ interface Peer {
   timer: Timer | undefined
   /** The heads that this link has defined. Undefined until its peer is known to read compact batches. */
   heads: LinkHeads | undefined
+  /** Ends with the latest frame that no retry would replace. */
+  unrepeated?: Transfer
   /** Frames that were accepted before a large one filled the link's queue. They follow it in order. */
   readonly deferred: { kind: number; body: Uint8Array }[]
 }
@@ -169,6 +172,7 @@ export class PublisherLinks {
           const start = framed(writer.startFor(heads))
           peer.link.sendCompact(kind, start, messages, writer.expansion)
           writer.sentTo(heads)
+          noteSent(peer, kind)
           sent.bytes += start.length + messages.length
           sent.peers++
           continue
@@ -246,6 +250,7 @@ export class PublisherLinks {
     try {
       if (counted) this.#sendCounted(peer, kind, body)
       else peer.link.send(kind, body, false)
+      noteSent(peer, kind)
       return true
     } catch (error) {
       if (reasonOf(error) === 'ERR_QUEUE_FULL') return this.#defer(name, peer, kind, body)
@@ -273,14 +278,24 @@ export class PublisherLinks {
     if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has left or restarted.`))
   }
 
+  /** Reports the at-most-once publications that the link was still carrying. */
   forget(peer: string): void {
-    this.#peers.get(peer)?.timer?.cancel()
+    const known = this.#peers.get(peer)
+    if (known?.unrepeated !== undefined && known.link.progress.undelivered(known.unrepeated) > 0)
+      this.onDropped(peer, 'ERR_LINK_CLOSED')
+    known?.timer?.cancel()
     this.#peers.delete(peer)
   }
 
   stop(): void {
-    for (const peer of [...this.#peers.keys()]) this.forget(peer)
+    for (const { timer } of this.#peers.values()) timer?.cancel()
+    this.#peers.clear()
   }
+}
+
+function noteSent(peer: Peer, kind: number): void {
+  if (kind === FRAME.messages || kind === FRAME.asked || kind === FRAME.packet)
+    peer.unrepeated = peer.link.progress.mark()
 }
 
 function isWritable({ link, deferred }: Peer): boolean {
