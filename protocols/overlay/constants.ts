@@ -13,11 +13,14 @@ export const KIND = {
   pong: 0x15,
   pingRequest: 0x16,
   pingResponse: 0x17,
-  heartbeat: 0x18
+  heartbeat: 0x18,
+  busyResponse: 0x19
 } as const
 
 /** The hello feature of a node that reads heartbeats. */
 export const HEARTBEATS_FEATURE = 'heartbeats'
+/** The hello feature of a node that reads `busyResponse`. */
+export const BUSY_RESPONSES_FEATURE = 'busy-responses'
 
 /** Maximum frame body. A large delta therefore delays a ping by at most one batch. */
 export const MAX_FRAME_BYTES = 64 * 1024

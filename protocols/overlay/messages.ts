@@ -107,7 +107,9 @@ export const FRAMES = {
   pong: f.struct({ seq }),
   /** An indirect probe. Answered only if `target` is alive. */
   pingRequest: f.struct({ seq, target: peer }),
-  pingResponse: f.struct({ seq, target: peer })
+  pingResponse: f.struct({ seq, target: peer }),
+  /** A ping response whose sender has an unfinished transfer with `target`. */
+  busyResponse: f.struct({ seq, target: peer })
 }
 
 export type OverlayMessage = f.Tagged<'kind', typeof FRAMES>

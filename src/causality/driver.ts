@@ -125,7 +125,10 @@ export class CausalDriver implements LinkHandler {
         random: () => rng.random(),
         retained: (peer) => this.#topics.retained(peer),
         unreceived: (peer) => this.#topics.unreceived(peer),
-        movedAt: (peer, way) => links.movedAt(peer, way === DeliveryPath.link ? undefined : PUBLISH_SUBSCRIBE),
+        movedAt: (peer, way) => {
+          const protocol = way === DeliveryPath.link ? undefined : PUBLISH_SUBSCRIBE
+          return links.isTransferring(peer, protocol) ? clock.monotonic() : links.movedAt(peer, protocol)
+        },
         broadcastingSince: () => this.#topics.broadcastingSince(),
         syncBroadcasts: (peer, missing) =>
           this.#topics.syncBroadcasts(peer, missing, () => this.#handle({ kind: 'synced', peer, missing }))

@@ -18,7 +18,7 @@ import type { Hello } from '../../protocols/framing/messages.ts'
 import { INTERRUPTIONS_FEATURE } from '../../protocols/jobs/outcomes.ts'
 import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
 import { RETRY_ADVICE_FEATURE } from '../../protocols/jobs/retry-advice.ts'
-import { HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
+import { BUSY_RESPONSES_FEATURE, HEARTBEATS_FEATURE } from '../../protocols/overlay/constants.ts'
 import { SENDER_PAUSES_FEATURE } from '../../protocols/point-to-point/constants.ts'
 import {
   COMPACT_FEATURE,
@@ -33,6 +33,7 @@ import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
 import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
+import { crowdedUntil } from './core/crowding.ts'
 import { deadlineError, type LinkDeadlines } from './deadlines.ts'
 import { DrainingLinks } from './draining-links.ts'
 import { FlushScheduler } from './flow/flush-scheduler.ts'
@@ -100,6 +101,7 @@ export class LinkTable implements Links, LinkOwner {
   readonly #outdated = new Set<string>()
   readonly #uncountedQuota: PeerQuota
   readonly #rounds: PeriodicCheck
+  #crowdedUntil = Number.NEGATIVE_INFINITY
   #stopped = false
 
   constructor(options: LinkTableOptions) {
@@ -135,7 +137,8 @@ export class LinkTable implements Links, LinkOwner {
         WAIT_PROBES_FEATURE,
         HEARTBEATS_FEATURE,
         PROGRESS_FEATURE,
-        CLOCK_FEATURE
+        CLOCK_FEATURE,
+        BUSY_RESPONSES_FEATURE
       ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
@@ -332,6 +335,19 @@ export class LinkTable implements Links, LinkOwner {
     return at
   }
 
+  /** Unlike `movedAt`, this outlasts a stall, for up to `readTimeout`. */
+  isTransferring(peer: string, protocol?: string): boolean {
+    for (const link of this.linksOf(peer)) {
+      if ((protocol ?? link.protocol) === link.protocol && (link.progress.isSending || link.progress.isReceiving))
+        return true
+    }
+    return false
+  }
+
+  get isCrowded(): boolean {
+    return this.clock.monotonic() < this.#crowdedUntil
+  }
+
   *linksOf(peer: string): Iterable<StreamLink> {
     yield* this.#outbound.to(peer)
     for (const link of this.#draining) if (link.peer === peer) yield link
@@ -364,6 +380,7 @@ export class LinkTable implements Links, LinkOwner {
 
   #sweep(now: number): void {
     this.#inbound.sweep(now)
+    this.#crowdedUntil = crowdedUntil(this.all(), now) ?? this.#crowdedUntil
     for (const [link, error] of slowSenders([...this.all()], now, this.limits)) link.abort(error)
     for (const link of [...this.all()]) {
       const leaves = this.#draining.has(link)

@@ -33,6 +33,7 @@ export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing 
   linkClosed(link: StreamLink, error: Error | undefined): void
   slowConsumer(link: StreamLink): void
   movedAt(peer: string): number
+  readonly isCrowded: boolean
   linksOf(peer: string): Iterable<StreamLink>
 }
 

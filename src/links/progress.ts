@@ -25,6 +25,8 @@ export interface ProgressOwner {
   readonly limits: { readonly maxFrame: number; readonly readTimeout: number }
   roundTripTo(peer: string): number | undefined
   movedAt(peer: string): number
+  /** Whether transfers with several peers compete for this node's network link. */
+  readonly isCrowded: boolean
 }
 
 export interface ProgressLink extends SendPosition {
@@ -154,15 +156,17 @@ export class LinkProgress {
   }
 
   /**
-   * Frames can wait in the connection behind those of other links, as after a sudden fall of its rate. One echo shows
-   * that. The wait lasts until its answer, and then as long again, because the call itself may only just have arrived.
+   * Frames can wait in the connection behind those of other links, as after a sudden fall of its rate, or in the network
+   * behind those of other connections. One echo shows that. The wait lasts until its answer, and then as long again,
+   * because the call itself may only just have arrived.
    */
   #timeBehindOthers(transfer: Transfer, timeout: number): number {
     const { peer, closed } = this.#link
     const now = this.#owner.clock.monotonic()
     const { sentAt = 0, answeredAt } = transfer.probe ?? {}
     if (answeredAt !== undefined) return Math.max(0, answeredAt + Math.min(timeout, answeredAt - sentAt) - now)
-    if (closed || this.#owner.movedAt(peer) <= Math.max(this.movedAt, now - ADVANCE_MS)) return 0
+    const mayWait = this.#owner.isCrowded || this.#owner.movedAt(peer) > Math.max(this.movedAt, now - ADVANCE_MS)
+    if (closed || !mayWait) return 0
     if (now - (this.#probe?.sentAt ?? now) > MAX_PROBE_MS) return 0
     if (this.#probe === undefined) {
       const probe: Probe = { end: this.#link.written + this.#link.queued, sentAt: now, answeredAt: undefined }

@@ -138,6 +138,10 @@ export interface Links {
   register(handler: LinkHandler): void
   /** The latest `LinkProgress.movedAt` of the open links with a peer, optionally for one protocol. */
   movedAt(peer: string, protocol?: string): number
+  /** Whether a link with the peer has a backlog in either direction. */
+  isTransferring?(peer: string): boolean
+  /** Whether transfers with several peers compete for this node's network link. */
+  readonly isCrowded?: boolean
   /** A connected node whose version cannot read typed arrays, if there is one. */
   outdatedPeer?(): string | undefined
   /**

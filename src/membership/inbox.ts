@@ -133,5 +133,7 @@ export function isCounted({ kind }: OverlayMessage): boolean {
 }
 
 function isProbe({ kind }: OverlayMessage): boolean {
-  return kind === 'ping' || kind === 'pong' || kind === 'pingRequest' || kind === 'pingResponse'
+  return (
+    kind === 'ping' || kind === 'pong' || kind === 'pingRequest' || kind === 'pingResponse' || kind === 'busyResponse'
+  )
 }

@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { PROGRESS_BYTES } from '../../protocols/framing/constants.ts'
 import { decodeMessage, encodeMessage } from '../../protocols/overlay/codec.ts'
-import { HEARTBEATS_FEATURE, OVERLAY_PROTOCOL } from '../../protocols/overlay/constants.ts'
+import { BUSY_RESPONSES_FEATURE, HEARTBEATS_FEATURE, OVERLAY_PROTOCOL } from '../../protocols/overlay/constants.ts'
 import type { OverlayMessage } from '../../protocols/overlay/messages.ts'
 import type { Host } from '../base/ports.ts'
 import type { Transfer } from '../links/progress.ts'
@@ -77,8 +77,8 @@ export class OverlayLinks implements LinkHandler, Traffic {
       if (!this.#host.isConnected(peer)) continue
       try {
         for (const link of this.#linksTo(peer)) {
-          const needsSummary = message.kind === 'heartbeat' && !link.remote?.features?.includes(HEARTBEATS_FEATURE)
-          const { kind, body } = needsSummary ? encodeMessage({ kind: 'summary', hash: message.hash }) : frame
+          const readable = readableOn(link, message)
+          const { kind, body } = readable === message ? frame : encodeMessage(readable)
           link.send(kind, body, isCounted(message))
           if (body.length >= PROGRESS_BYTES || (isCounted(message) && this.isSending(peer)))
             this.#transfers.set(peer, { link, transfer: link.progress.mark() })
@@ -101,6 +101,14 @@ export class OverlayLinks implements LinkHandler, Traffic {
 
   movedAt(peer: string): number {
     return this.#links.movedAt(peer)
+  }
+
+  get isCrowded(): boolean {
+    return this.#links.isCrowded === true
+  }
+
+  isTransferring(peer: string): boolean {
+    return this.#links.isTransferring?.(peer) === true
   }
 
   receivedFrom(peer: string): number {
@@ -137,4 +145,13 @@ export class OverlayLinks implements LinkHandler, Traffic {
     this.#foreign.add(peer)
     this.#listener.foreign(peer)
   }
+}
+
+/** Replaces a message that the peer's release does not know. */
+function readableOn({ remote }: Link, message: OverlayMessage): OverlayMessage {
+  if (message.kind === 'heartbeat' && !remote?.features?.includes(HEARTBEATS_FEATURE))
+    return { kind: 'summary', hash: message.hash }
+  if (message.kind === 'busyResponse' && !remote?.features?.includes(BUSY_RESPONSES_FEATURE))
+    return { ...message, kind: 'pingResponse' }
+  return message
 }

@@ -171,6 +171,38 @@ describe('membership behind a link of 256 kbit/s', () => {
     })
   }
 
+  for (const [cause, keeps] of [
+    ['nothing', false],
+    ['its own transfer', true],
+    ['a transfer with a third node', true]
+  ] as const) {
+    it(`${keeps ? 'keeps' : 'closes'} a live member's connection whose stall is explained by ${cause}`, async () => {
+      const { world, nodes } = await mesh(3, { seed: 1, timeout: 600_000 })
+      const [a, b, c] = nodes as [Resident, Resident, Resident]
+      await world.time.advance(3_000)
+      const busy = { nothing: [], 'its own transfer': [a, b], 'a transfer with a third node': [c] }[cause]
+      for (const { links } of busy) links.isTransferring = () => true
+      world.cut(a.label, b.label)
+      await world.time.advance(keeps ? 25_000 : 6_000)
+      assert.deepEqual([a.host.isConnected(b.peer), alive(a).length], [keeps, 2])
+      await world.time.advance(7_000)
+      assert.equal(a.host.isConnected(b.peer), false)
+    })
+  }
+
+  it('detects a failure in the usual time during transfers that have not stalled', async () => {
+    const { world, nodes } = await mesh(3, { seed: 1, timeout: 600_000 })
+    const [a, b, c] = nodes as [Resident, Resident, Resident]
+    await world.time.advance(3_000)
+    for (const { links, label } of [a, c]) {
+      links.isTransferring = () => true
+      Object.defineProperty(links, 'isCrowded', { value: true })
+      world.cut(label, b.label)
+    }
+    await world.time.advance(5_000)
+    assert.deepEqual([a.host.isConnected(b.peer), alive(a)], [false, [c.label]])
+  })
+
   it('takes the bytes of an incomplete message as a sign of life, but not forever', async () => {
     const { world, nodes } = await mesh(2, { seed: 1 })
     const [a, b] = nodes as [Resident, Resident]

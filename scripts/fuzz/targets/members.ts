@@ -61,7 +61,8 @@ const claims: readonly OverlayMessage[] = [
   },
   { kind: 'ack', incarnation, version, held: true, last: false },
   { kind: 'ping', seq: 1 },
-  { kind: 'pingRequest', seq: 2, target: peer }
+  { kind: 'pingRequest', seq: 2, target: peer },
+  { kind: 'busyResponse', seq: 2, target: peer }
 ]
 
 const neighbours: readonly HyParViewMessage[] = [

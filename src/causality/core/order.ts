@@ -34,7 +34,7 @@ export interface CausalHost extends LateBroadcastsHost {
   retained(peer: string): boolean
   /** The first retained sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number
-  /** When a transfer with the peer last advanced on the links that a delivery path uses. */
+  /** When a transfer with the peer was last under way on the links that a delivery path uses. */
   movedAt?(peer: string, way: DeliveryPath): number
   /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
   broadcastingSince?(): number
@@ -348,10 +348,10 @@ export class CausalOrder<T> {
       }
       const stalled = now - source.stalled
       const isPromised = now - source.promisedAt < gapTimeout
-      const isOverdue = isPromised
-        ? stalled >= gapTimeout * COMING_TIMEOUT_FACTOR &&
-          !this.#isTransferring(source.peer, source.way, source.stalled, now)
-        : stalled >= gapTimeout
+      // A transfer can also delay the answer `coming`.
+      const isOverdue =
+        stalled >= gapTimeout * (isPromised ? COMING_TIMEOUT_FACTOR : 1) &&
+        !this.#isTransferring(source.peer, source.way, source.stalled, now)
       // A message that has arrived is never skipped. The gap that holds it back has its own timeout.
       if (isOverdue && this.arrivals.causeOf(source) === source) this.#force(source, 'timeout', now, sink)
       else if (

@@ -305,7 +305,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         this.#detector.request(from, message.seq, message.target)
         break
       case 'pingResponse':
-        this.#detector.response(message.seq, message.target)
+      case 'busyResponse':
+        this.#detector.response(message.seq, message.target, message.kind === 'busyResponse')
         break
     }
     if (contact.exchanged) this.#detector.met(contact)

@@ -67,6 +67,10 @@ export interface Traffic {
   isReceiving(peer: string): boolean
   /** A counter that grows while bytes of any protocol arrive from the peer. */
   receivedFrom(peer: string): number
+  /** Whether the peer's connection has an unfinished transfer. */
+  isTransferring(peer: string): boolean
+  /** Whether transfers with several peers compete for this node's network link. */
+  readonly isCrowded: boolean
   /** When a backlog of any protocol last advanced in either direction, in monotonic ms. */
   movedAt(peer: string): number
 }

@@ -76,7 +76,11 @@ const message: fc.Arbitrary<OverlayMessage> = fc.oneof(
     last: fc.boolean()
   }),
   fc.record({ kind: fc.constantFrom('ping' as const, 'pong' as const), seq: fc.nat() }),
-  fc.record({ kind: fc.constantFrom('pingRequest' as const, 'pingResponse' as const), seq: fc.nat(), target: peer })
+  fc.record({
+    kind: fc.constantFrom('pingRequest' as const, 'pingResponse' as const, 'busyResponse' as const),
+    seq: fc.nat(),
+    target: peer
+  })
 )
 
 function decodeOrCode(kind: number, body: Uint8Array): string {

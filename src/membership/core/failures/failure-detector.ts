@@ -1,13 +1,14 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
 import { indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from '../liveness.ts'
-import { GRACE_TIMEOUTS, isInGrace, recordDelay } from '../slowness.ts'
+import { isInGrace, recordDelay } from '../slowness.ts'
 import { accuse, expireSuspicion } from '../status.ts'
 import type { Contact } from '../view/contact.ts'
 import type { MemberEntry } from '../view/member-entry.ts'
 import type { MembershipView } from '../view/view.ts'
 import { distrustHeartbeats } from './heartbeats.ts'
 import { Isolation } from './isolation.ts'
+import { Stalls } from './stalls.ts'
 
 /** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
 const RTT_MAX_AGE_INTERVALS = 10
@@ -22,8 +23,6 @@ const SPARSE_EARLY_INTERVALS = 5
  * be connected to it either, so a failed probe proves nothing.
  */
 const NEW_MEMBER_GRACE_TIMEOUTS = 6
-/** Failure timeouts for which a stall is remembered. */
-const STALL_MEMORY_TIMEOUTS = 12
 /** Maximum concurrent probes on behalf of other members. */
 const MAX_PROBES = 256
 
@@ -42,12 +41,11 @@ interface Probe {
 export class FailureDetector {
   readonly #view: MembershipView
   readonly #isolation: Isolation
+  readonly #stalls: Stalls
   readonly #probes = new Map<string, Probe[]>()
   #probeCount = 0
   #seq = 0
   #roundAt = 0
-  /** Steady ms. */
-  #tickedAt = 0
   /** After a long stall, no member is accused before this steady time. */
   #rejoinBy = Number.NEGATIVE_INFINITY
   /** After a return to the full mesh, no random member is watched before this steady time. */
@@ -56,6 +54,7 @@ export class FailureDetector {
   constructor(view: MembershipView) {
     this.#view = view
     this.#isolation = new Isolation(view)
+    this.#stalls = new Stalls(view)
   }
 
   /** `lag` is how late the tick was, in ms. */
@@ -64,8 +63,8 @@ export class FailureDetector {
     // The neighbours have given this node up and closed their connections, which says nothing about their own health.
     if (view.sparse && lag > view.options.failureTimeout) this.#rejoinBy = view.steady + view.options.failureTimeout
     if (view.doubted.size > 0) distrustHeartbeats(view)
+    this.#stalls.tick()
     for (const contact of view.contacts.values()) this.#checkContact(contact)
-    this.#tickedAt = view.steady
     this.#isolation.tick()
     for (const member of view.doubted) this.#checkMember(member)
     if (view.steady - this.#roundAt < pingInterval(view)) return
@@ -100,6 +99,7 @@ export class FailureDetector {
 
   pong(contact: Contact, seq: number): void {
     const { ping } = contact
+    if (ping?.seq !== seq || this.#view.now - ping.at >= pingInterval(this.#view)) this.#stalls.answeredLate(contact)
     if (ping === undefined || ping.seq !== seq) return
     contact.ping = undefined
     contact.rttAt = this.#view.steady
@@ -124,7 +124,8 @@ export class FailureDetector {
     this.#ping(contact)
   }
 
-  response(seq: number, target: string): void {
+  response(seq: number, target: string, isBusy: boolean): void {
+    if (isBusy) this.#stalls.reportedBusy(target)
     const member = this.#view.known.get(target)
     if (member !== undefined) indirectProbeSucceeded(this.#view, member, seq)
   }
@@ -141,36 +142,8 @@ export class FailureDetector {
     if (!member.watched && member.suspicion === undefined) view.doubted.delete(member)
   }
 
-  /**
-   * On a slow link, one encrypted message can take longer than the failure timeout. Its bytes excuse the silence, but
-   * only for a while, because a peer whose membership has stopped still answers at the lower layers.
-   */
-  #countBytes(contact: Contact): void {
-    const { traffic, now, options } = this.#view
-    const bytes = traffic.receivedFrom(contact.peer)
-    if (bytes > contact.receivedBytes && now - contact.lastFrameAt < GRACE_TIMEOUTS * options.failureTimeout)
-      contact.bytesAt = this.#tickedAt
-    contact.receivedBytes = bytes
-  }
-
-  /**
-   * TCP doubles its wait each time a packet is lost again. A contact that has come back from a stall during a transfer
-   * will have longer ones, so it gets a second failure timeout. A contact that fails without such a warning does not.
-   */
-  #allowForStalls(contact: Contact): void {
-    const { traffic, now, options } = this.#view
-    const unit = options.failureTimeout
-    const { activeAt, wasActiveAt, peer } = contact
-    if (activeAt - wasActiveAt >= STAGE.probe * unit && now - traffic.movedAt(peer) < unit)
-      contact.recoveredAt = activeAt
-    contact.wasActiveAt = Math.max(activeAt, contact.excusedUntil)
-    contact.stallAllowance = activeAt - contact.recoveredAt < STALL_MEMORY_TIMEOUTS * unit ? unit : 0
-  }
-
   #checkContact(contact: Contact): void {
     const view = this.#view
-    this.#countBytes(contact)
-    this.#allowForStalls(contact)
     const idle = view.steady - contact.silentSince
     const silent = idle >= STAGE.probe * view.options.failureTimeout ? view.known.get(contact.peer) : undefined
     if (silent?.isLive) view.doubted.add(silent)
@@ -180,7 +153,7 @@ export class FailureDetector {
     const unmeasured = view.steady - contact.rttAt >= rttMaxAge(contact, view.sparse) * pingInterval(view)
     if ((isQuiet || unmeasured) && view.steady - contact.pingedAt >= pingInterval(view)) this.#ping(contact)
     contact.unresponsive = idle >= view.options.failureTimeout
-    if (contact.unresponsive && !contact.hungUp && !isInGrace(view, contact)) {
+    if (contact.unresponsive && !contact.hungUp && !isInGrace(view, contact) && !this.#stalls.mayRecover(contact)) {
       contact.hungUp = true
       view.sink.push({ kind: 'hang-up', peer: contact.peer })
     }
@@ -204,7 +177,8 @@ export class FailureDetector {
   }
 
   #respond(to: string, seq: number, target: string): void {
-    this.#view.sink.push({ kind: 'send', to: [to], message: { kind: 'pingResponse', seq, target } })
+    const kind = this.#view.traffic.isTransferring(target) ? 'busyResponse' : 'pingResponse'
+    this.#view.sink.push({ kind: 'send', to: [to], message: { kind, seq, target } })
   }
 
   /**

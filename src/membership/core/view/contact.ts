@@ -26,9 +26,9 @@ export class Contact {
   excusedUntil = Number.NEGATIVE_INFINITY
   /** Bytes have arrived after this steady time, although perhaps no whole frame. */
   bytesAt = Number.NEGATIVE_INFINITY
-  /** In steady ms: the start of its silence as of the last tick, and the end of its last stall during a transfer. */
+  /** In steady ms: the start of its silence as of the last tick, and its `activeAt` at the last sign of a stall. */
   wasActiveAt = Number.POSITIVE_INFINITY
-  recoveredAt = Number.NEGATIVE_INFINITY
+  stalledAt = Number.NEGATIVE_INFINITY
   /** The ms of silence that do not count, because its path loses packets. */
   stallAllowance = 0
   /** It gets no ping for silence before this steady time. */

@@ -79,6 +79,8 @@ export class MembershipView {
     isSending: () => false,
     isReceiving: () => false,
     receivedFrom: () => 0,
+    isTransferring: () => false,
+    isCrowded: false,
     movedAt: () => Number.NEGATIVE_INFINITY
   }
   #flushAsked = false
