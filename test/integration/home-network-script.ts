@@ -1,7 +1,7 @@
 /** Host script for nodes on slow or unreliable links. Each host has one agent, which is named like its node. */
 import { hash, randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Agent, Node } from '../../src/index.ts'
+import { type Agent, createNode, type Node } from '../../src/index.ts'
 
 export type CallKind = 'send' | 'request' | 'publication' | 'job'
 
@@ -12,8 +12,9 @@ const digests: string[] = []
 const reported: string[] = []
 let opened = 0
 
+const take = ({ data }: { data: Uint8Array }): void => void digests.push(hash('sha256', data))
+
 export async function serve(node: Node): Promise<void> {
-  const take = ({ data }: { data: Uint8Array }): void => void digests.push(hash('sha256', data))
   agent = await node.agent(node.name, {
     receive: { store: take },
     handle: {
@@ -32,6 +33,13 @@ export async function serve(node: Node): Promise<void> {
       if (event.kind === 'peer-left' || event.kind === 'circuit-opened') reported.push(JSON.stringify(event))
     }
   })()
+}
+
+/** Starts another node in this process, which takes the same publications at most once. */
+export async function addSubscriber(node: Node, name: string): Promise<void> {
+  const other = await createNode({ name, listen: ['0.0.0.0:0'], bootstrap: node.multiaddrs.map(String), logger: false })
+  const subscriber = await other.agent(name, { handle: { ping: () => 'pong' } })
+  await subscriber.subscribe(`files.${node.name}`, take, { delivery: 'at-most-once' }).ready
 }
 
 /** The digest of the data in each run of a handler. */

@@ -105,6 +105,19 @@ const lossyDownload: Situation = async (stack) => {
   await assertNoAlarms(cloud, home)
 }
 
+const sharedUplink: Situation = async (stack) => {
+  const { cloud, home } = await cloudAndHome(stack, { link: { bitsPerSecond: 256e3 } })
+  const others = 7
+  for (let i = 0; i < others; i++) {
+    await cloud.call('addSubscriber', `subscriber-${i}`)
+    await reach(home, `subscriber-${i}`)
+  }
+  const digest = await home.call('upload', 'cloud', 'publication', 60_000)
+  await until('every subscriber', async () => (await cloud.call('handled')).length > others, DEADLINE_MS / 2)
+  assert.deepEqual(await cloud.call('handled'), Array(others + 1).fill(digest))
+  await assertNoAlarms(cloud, home)
+}
+
 const SITUATIONS: Record<string, Situation> = {
   'is reachable after its router restarts': routerRestart('tcp'),
   'is reachable through a relay after its router restarts': routerRestart('relay'),
@@ -140,5 +153,7 @@ needs('ip', 'nft', 'tc', 'conntrack', 'vde_switch', 'wirefilter').describe(
     after(() => finished)
 
     for (const [title, situation] of Object.entries(SITUATIONS)) it(title, () => outcomes.get(situation))
+
+    it('publishes to eight nodes at once over 256 kbit/s', () => run(sharedUplink))
   }
 )
