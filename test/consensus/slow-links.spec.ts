@@ -72,6 +72,16 @@ describe('consensus on slow links', () => {
     )
   })
 
+  it('keeps the order of writes when a former leader refuses a small one ahead of a large one', async () => {
+    await start()
+    mesh.setLink(3, { bandwidth: SLOW, latency: [20, 20] })
+    await leader.transferLeadership(mesh.nodes[(groups.indexOf(leader) + 1) % 3]!.peerId)
+    const earlier = Promise.all(['first', VALUE].map((value) => client.propose('key', value)))
+    await mesh.advance(2_000)
+    await Promise.all([earlier, client.propose('key', 'last')])
+    assert.ok((await client.read('key')) === 'last')
+  })
+
   it('does not send a large write to a former leader', async () => {
     await start()
     mesh.setLink(3, { bandwidth: SLOW, latency: [20, 20] })

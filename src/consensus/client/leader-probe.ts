@@ -42,5 +42,5 @@ export class LeaderProbe implements PendingRequestOwner {
 }
 
 function proposedBytes(asks: readonly PendingRequest[]): number {
-  return asks.reduce((sum, { call, size }) => sum + (call.op === 'propose' ? size : 0), 0)
+  return asks.reduce((sum, { call, size, settled }) => sum + (call.op === 'propose' && !settled ? size : 0), 0)
 }

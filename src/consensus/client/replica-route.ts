@@ -134,7 +134,7 @@ export class ReplicaRoute implements RequestRoute {
       case 'ERR_STOPPED':
         if (members !== undefined) this.#components.changed(members, peer)
         // On a slow link, the other refusals come much later, and newer calls would overtake theirs.
-        this.#abandon(ask.hasMoved ? this.#sentTo(peer) : [ask])
+        this.#abandon(this.#sentTo(peer))
         // A peer without a running replica is treated as silent.
         this.#next(peer, code === 'ERR_NOT_LEADER' ? (search) => search.refused(leader) : silent)
         break
@@ -240,9 +240,12 @@ export class ReplicaRoute implements RequestRoute {
 
   #pump(): void {
     if (this.#pause !== undefined) return
-    const asks = this.#waiting.filter(({ settled }) => !settled).sort(byNumber)
+    const waiting = this.#waiting
     this.#waiting = []
-    const rest = this.#probe.holds(asks, this.#isLeaderKnown) ? asks : this.#send(asks)
+    // This may settle a probe that is among the waiting calls.
+    const isHeld = this.#probe.holds(waiting, this.#isLeaderKnown)
+    const asks = waiting.filter(({ settled }) => !settled).sort(byNumber)
+    const rest = isHeld ? asks : this.#send(asks)
     if (rest.length > 0) {
       // Urgent calls have another link, which may have room.
       const urgent = this.#send(rest.filter(({ urgency }) => urgency !== undefined))
