@@ -26,6 +26,7 @@ describe('runs of publications', () => {
     const batches: string[] = []
     const to = (peer: string) => ({
       writable: true,
+      progress: { mark: () => ({}) },
       reader: { features: features[Number(peer)] },
       send: (_kind: number, body: Uint8Array) => {
         let marks = ''
