@@ -72,7 +72,11 @@ export class Http2Peer {
    * Resolves when the response headers arrive. `ERR_PEER_UNREACHABLE` and `ERR_BACKPRESSURE` mean that nothing was
    * sent. Also rejects with `ERR_LINK_CLOSED`, `ERR_TIMEOUT`, `ERR_ABORTED` or the body iterator's error.
    */
-  async ask(request: HttpRequest): Promise<HttpResponse> {
+  ask(request: HttpRequest): Promise<HttpResponse> {
+    return this.#attempt(request, isWhole(request.body))
+  }
+
+  async #attempt(request: HttpRequest, mayRepeat: boolean): Promise<HttpResponse> {
     const { headers, body, timeout, isHardLimit, transfer = false, cancellable, started } = request
     let wanted = true
     cancellable?.(() => {
@@ -92,6 +96,7 @@ export class Http2Peer {
     stream.on('error', (cause) => reject(interruptedError(cause)))
     stream.on('close', () => reject(interruptedError()))
     const end = (error: unknown): void => {
+      wanted = false
       reject(error)
       stream.close(constants.NGHTTP2_CANCEL)
     }
@@ -107,7 +112,15 @@ export class Http2Peer {
       stream.on(transfer ? 'response' : 'close', () => timer.cancel())
     }
     if (body !== '') progress.send(body)?.catch(end)
-    return new HttpResponse(stream, await promise, progress)
+    const sentAt = this.#clock.monotonic()
+    try {
+      return new HttpResponse(stream, await promise, progress)
+    } catch (error) {
+      // A request that crosses the server's GOAWAY is refused, which proves that it has not run (RFC 9113, section 8.7).
+      if (!mayRepeat || !wanted || stream.rstCode !== constants.NGHTTP2_REFUSED_STREAM) throw error
+      const spent = isHardLimit ? Math.floor(this.#clock.monotonic() - sentAt) : 0
+      return this.#attempt({ ...request, timeout: Math.max(0, timeout - spent) }, false)
+    }
   }
 
   /** The session may have closed since checkout. */
