@@ -34,7 +34,7 @@ export interface CausalHost extends LateBroadcastsHost {
   retained(peer: string): boolean
   /** The first retained sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number
-  /** When a transfer with the peer was last under way on the links that a delivery path uses. */
+  /** When a transfer with the peer was last in progress on the links that a delivery path uses. */
   movedAt?(peer: string, way: DeliveryPath): number
   /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
   broadcastingSince?(): number

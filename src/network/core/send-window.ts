@@ -52,7 +52,7 @@ interface Ping extends Point {
  * router's queue too, and would starve a window that ignored it. So a window whose samples are late drains to measure
  * afresh, like BBR's ProbeRTT.
  *
- * While the node's own connections fill its uplink, that would only make them outbid each other. Each then keeps to
+ * While the node's own connections fill its uplink, that would only lengthen the queue that they share. Each then keeps to
  * its *share*, which has no initial size and uses the lowest round trip. A share never waits for another connection,
  * and a prompt answer lifts it.
  */
