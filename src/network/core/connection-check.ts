@@ -8,6 +8,11 @@ const MAX_MISSES = 8
 const REDIAL_INTERVAL_MS = 200
 /** The same two limits if the peer says that it no longer has the connection. */
 const DISOWNED: Patience = { misses: 2, interval: 50 }
+/**
+ * A full queue drops packets, and each lost retransmission doubles TCP's wait. Misses therefore lie this many queueing
+ * delays apart, up to this many failure timeouts.
+ */
+const CONGESTED = { delays: 8, maxInterval: 0.8 }
 
 export interface ProbeAnswer {
   /** How many connections the peer has with this host. Undefined if it does not say. */
@@ -43,12 +48,15 @@ interface Tracked {
   isProbed: boolean
   /** How long the latest answer took, in ms. */
   roundTrip: number | undefined
+  lowestRoundTrip: number
   received: number
   /** The peer has dialled again, and nothing has arrived here since. */
   isSuperseded: boolean
   /** Consecutive answers on other connections during its silence, and when the latest of them was asked for. */
   misses: number
   missedAt: number
+  /** The longest time in ms that one of those answers has spent in queues. */
+  queueDelay: number
 }
 
 interface Peer<Connection> {
@@ -85,10 +93,12 @@ export class ConnectionCheck<Connection> {
       openedAt: this.#options.clock.monotonic(),
       isProbed: false,
       roundTrip: undefined,
+      lowestRoundTrip: Number.POSITIVE_INFINITY,
       received: 0,
       isSuperseded: false,
       misses: 0,
-      missedAt: Number.NEGATIVE_INFINITY
+      missedAt: Number.NEGATIVE_INFINITY,
+      queueDelay: 0
     })
     this.#schedule(peer, 0)
   }
@@ -121,20 +131,22 @@ export class ConnectionCheck<Connection> {
         tracked.isProbed = false
         if (answer === undefined || !peer.connections.has(connection)) return
         tracked.roundTrip = clock.monotonic() - askedAt
+        tracked.lowestRoundTrip = Math.min(tracked.lowestRoundTrip, tracked.roundTrip)
         clearDoubt(tracked)
-        this.#answered(peer, askedAt, answer)
+        this.#answered(peer, askedAt, tracked.roundTrip - tracked.lowestRoundTrip, answer)
       })
     }
   }
 
   /** Counts an answer against each connection that still owes one. */
-  #answered(peer: Peer<Connection>, askedAt: number, { connections }: ProbeAnswer): void {
+  #answered(peer: Peer<Connection>, askedAt: number, queueDelay: number, { connections }: ProbeAnswer): void {
     const { clock, failureTimeout } = this.#options
     const silent = [...peer.connections].filter(([, { isProbed }]) => isProbed)
     const lost = connections === undefined ? undefined : peer.connections.size - connections
     let nextAt = askedAt + IDLE_INTERVAL * failureTimeout
     for (const [connection, tracked] of silent) {
       this.#observe(connection, tracked)
+      tracked.queueDelay = Math.max(tracked.queueDelay, queueDelay)
       const { misses, interval } = this.#patience(peer, tracked, lost, silent.length)
       if (askedAt >= tracked.missedAt + interval) {
         tracked.missedAt = askedAt
@@ -159,10 +171,11 @@ export class ConnectionCheck<Connection> {
     // The connection that answers may take a much shorter path. One stall must not prolong the wait without bound.
     const latest = Math.min(tracked.roundTrip ?? 0, IDLE_INTERVAL * failureTimeout)
     const roundTrip = Math.max(latest, this.#options.roundTrip(peer.id) ?? 0)
+    const congested = Math.min(CONGESTED.delays * tracked.queueDelay, CONGESTED.maxInterval * failureTimeout)
     const interval =
       tracked.isSuperseded && (lost === undefined || lost > 0)
         ? Math.max(REDIAL_INTERVAL_MS, roundTrip)
-        : Math.max(failureTimeout / (MAX_MISSES - 1), 2 * roundTrip)
+        : Math.max(failureTimeout / (MAX_MISSES - 1), 2 * roundTrip, congested)
     return { misses: MAX_MISSES, interval }
   }
 
@@ -176,5 +189,6 @@ export class ConnectionCheck<Connection> {
 function clearDoubt(tracked: Tracked): void {
   tracked.isSuperseded = false
   tracked.misses = 0
+  tracked.queueDelay = 0
   tracked.missedAt = Number.NEGATIVE_INFINITY
 }

@@ -56,6 +56,14 @@ describe('the connection check', () => {
     assert.equal(redial({ delay: 4_900 }, { delay: 1 }, { connections: 2 }).runUntil(20_000), 'open,open')
   })
 
+  it('gives a silent connection longer while the other one shows a full queue', () => {
+    const { older, newer, runUntil } = redial({ delay: 20 }, { delay: 20 }, { connections: 2 })
+    runUntil(10_000)
+    older.delay = 600
+    newer.delay = DEAD
+    assert.deepEqual([runUntil(35_000), runUntil(45_000)], ['open,open', 'open,closed'])
+  })
+
   it('keeps a long, lossy path beside a short one', () => {
     assert.equal(redial({ delay: 4_000 }, { delay: 1 }, { roundTrip: 600 }).runUntil(20_000), 'open,open')
   })
