@@ -86,7 +86,10 @@ export interface Limits {
   batchWait: number
   /** Maximum inbound streams per peer, across all protocols and lanes. A peer needs about 12. Default 64. */
   streamsPerPeer: number
-  /** Time allowed to open a stream and negotiate its protocol and options. Default 10,000 ms, as in libp2p. */
+  /**
+   * Time allowed to open a stream and negotiate its protocol and options. A connected member gets `readTimeout` if that
+   * is longer. Default 10,000 ms, as in libp2p.
+   */
   handshakeTimeout: number
   /** How long a partly received frame may make no progress, which means under 500 bytes per second. Default 30,000 ms. */
   readTimeout: number

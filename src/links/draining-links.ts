@@ -1,31 +1,31 @@
 /** Preserves message order when a link is replaced, by making its successor wait until it has drained. */
 
+import { MeshError } from '../../protocols/errors.ts'
 import { atMost } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import type { StreamLink } from './link.ts'
 
-/** A replaced link that is silent for this long stops blocking its successor. */
-const SILENCE_TIMEOUT_MS = 2_000
+const PINGS_PER_TIMEOUT = 10
 
 /**
- * A successor opens once the peer has received everything on the old link. If the old link falls silent first, its
- * messages may be overtaken.
+ * A successor opens once the peer has received everything on the old link, or that link has failed. A short silence
+ * is no failure, because a stalled link still delivers its messages. The host closes a dead connection.
  */
 export class DrainingLinks {
   readonly #clock: Clock
+  readonly #stallTimeout: number
   /** In order of replacement. Each promise resolves when the link no longer blocks successors. */
   readonly #links = new Map<StreamLink, Promise<void>>()
 
-  constructor(clock: Clock) {
+  /** A link that is silent for `stallTimeout` ms while it drains is reset. */
+  constructor(clock: Clock, stallTimeout: number) {
     this.#clock = clock
-  }
-
-  has(link: StreamLink): boolean {
-    return this.#links.has(link)
+    this.#stallTimeout = stallTimeout
   }
 
   /** The link takes no new messages, but stays open for outstanding replies. */
   add(link: StreamLink): void {
+    link.retired = true
     this.#links.set(link, this.#drained(link, this.before(link)))
   }
 
@@ -48,24 +48,22 @@ export class DrainingLinks {
   }
 
   async #drained(link: StreamLink, before: Promise<unknown> | undefined): Promise<void> {
-    let full = true
-    const arrived = link.echo(true).then(
-      () => void (full = false),
-      () => void (full = false)
-    )
+    const ended = (): boolean => true
+    const arrived = link.echo(true).then(ended, ended)
     let ping: Promise<void> | undefined
     const answered = (): void => void (ping = undefined)
     await before
-    for (
-      let heardAt = -1;
-      full && (link.heardAt !== heardAt || link.progress.movedAt > this.#clock.monotonic() - SILENCE_TIMEOUT_MS);
-    ) {
-      heardAt = link.heardAt
+    const since = this.#clock.monotonic()
+    while (!(await atMost(arrived, this.#clock, this.#stallTimeout / PINGS_PER_TIMEOUT))) {
+      if (this.#clock.monotonic() - Math.max(since, link.heardAt, link.progress.movedAt) > this.#stallTimeout) {
+        const message = `A replaced link to ${link.peer} was silent for ${this.#stallTimeout} ms.`
+        link.abort(new MeshError('ERR_LINK_CLOSED', message))
+      }
       // An urgent ping bypasses the queue, which distinguishes a slow receiver from a dead path.
       // It cannot pass a large frame, so only one is sent at a time.
       ping ??= link.echo().then(answered, answered)
-      await atMost(arrived, this.#clock, SILENCE_TIMEOUT_MS)
     }
+    void link.closeIfIdle()
   }
 }
 

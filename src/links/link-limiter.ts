@@ -25,7 +25,7 @@ export class LinkLimiter {
         return
       }
       const idlest = [...held].filter(({ busy }) => !busy).sort((a, b) => a.lastActive - b.lastActive)[0]
-      if (idlest !== undefined) void idlest.close().catch(() => {})
+      if (idlest !== undefined) await idlest.closeIfIdle()
       else await sleep(this.#clock, IDLE_POLL_MS)
     }
   }

@@ -107,7 +107,7 @@ export class LinkTable implements Links, LinkOwner {
   constructor(options: LinkTableOptions) {
     this.#options = options
     this.clock = options.clock
-    this.#draining = new DrainingLinks(options.clock)
+    this.#draining = new DrainingLinks(options.clock, options.limits.readTimeout)
     this.#opener = new StreamOpener(options, this.#draining)
     this.limits = options.limits
     this.budget = new WindowBudget(options.limits.windowBudgetBytes)
@@ -383,13 +383,12 @@ export class LinkTable implements Links, LinkOwner {
     this.#crowdedUntil = crowdedUntil(this.all(), now) ?? this.#crowdedUntil
     for (const [link, error] of slowSenders([...this.all()], now, this.limits)) link.abort(error)
     for (const link of [...this.all()]) {
-      const leaves = this.#draining.has(link)
-      const wrong = deadlineError(link, now, this.limits)
+      const wrong = deadlineError(link, now, this.#options.host, this.limits)
       if (wrong !== undefined) link.abort(wrong)
       else if (link.direction === 'inbound') continue
-      else if (!link.busy && (leaves || this.#hasExpired(link, now))) {
-        void link.close().catch(() => {})
-      } else if (!leaves && (link.security?.state === 'ending' || this.#oversized.check(link, now))) this.#retire(link)
+      else if (link.retired) void link.closeIfIdle()
+      else if (!link.busy && this.#hasExpired(link, now)) void link.close().catch(() => {})
+      else if (link.security?.state === 'ending' || this.#oversized.check(link, now)) this.#retire(link)
     }
   }
 

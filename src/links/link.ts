@@ -59,6 +59,7 @@ export class StreamLink implements Link {
   /** Owned by causal ordering. Undefined until the link carries an ordered message. */
   order: unknown
   greeted = false
+  retired = false
   /** Monotonic time of `attach`, which starts the hello timeout. Infinity until then. */
   attachedAt = Number.POSITIVE_INFINITY
   /** Counted frames that were unsent when the link closed. */
@@ -361,6 +362,24 @@ export class StreamLink implements Link {
     if (this.closed) return
     this.#channel?.abort(error)
     this.#close(error)
+  }
+
+  /**
+   * Closes the link once the peer has confirmed all its frames, unless it is in use again by then. Frames that have left
+   * the queue can take far longer than a channel waits for its close. Never rejects.
+   */
+  async closeIfIdle(): Promise<void> {
+    if (this.busy) return
+    const { carried, written } = this
+    try {
+      await this.echo()
+    } catch {
+      // The link has failed, which its handler has learnt.
+      return
+    }
+    if (this.busy || this.carried !== carried) return
+    this.progress.reported({ received: written, backlogged: false })
+    this.close().catch(() => {})
   }
 
   /** Flushes as much as credit allows and closes gracefully. */

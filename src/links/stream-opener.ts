@@ -2,7 +2,9 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
+import { afterTimeLeft } from '../base/deadline.ts'
 import type { Clock, Host, RandomSource } from '../base/ports.ts'
+import { handshakeTime, type LinkDeadlines } from './deadlines.ts'
 import { DialBackoff } from './dial-backoff.ts'
 import type { DrainingLinks } from './draining-links.ts'
 import type { StreamLink } from './link.ts'
@@ -12,9 +14,7 @@ export interface StreamOpenerOptions {
   readonly host: Host
   readonly clock: Clock
   readonly rng: RandomSource
-  readonly limits: {
-    /** Time in ms for a stream to open. */
-    readonly handshakeTimeout: number
+  readonly limits: LinkDeadlines & {
     /** Inbound streams per peer. Peers are assumed to have the same limit. */
     readonly streamsPerPeer: number
   }
@@ -62,8 +62,11 @@ export class StreamOpener {
     const { peer, transport } = link
     const { host, clock, limits } = this.#options
     const deadline = new AbortController()
-    const timer = clock.after(limits.handshakeTimeout, () =>
-      deadline.abort(new MeshError('ERR_TIMEOUT', `no stream to ${peer} within ${limits.handshakeTimeout} ms`))
+    const begunAt = clock.monotonic()
+    const timeout = (): number => handshakeTime(host, peer, limits)
+    const timeLeft = (): number => begunAt + timeout() - clock.monotonic()
+    const timer = afterTimeLeft(clock, limits.handshakeTimeout, timeLeft, () =>
+      deadline.abort(new MeshError('ERR_TIMEOUT', `no stream to ${peer} within ${timeout()} ms`))
     )
     try {
       const { signal } = deadline

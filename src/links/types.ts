@@ -20,6 +20,8 @@ export interface Link {
   readonly lane: Lane
   readonly direction: 'inbound' | 'outbound'
   readonly closed: boolean
+  /** `Links.to` no longer returns it. It closes once it has been idle for a round trip. */
+  readonly retired?: boolean
   /** The peer's hello, once it is known. */
   readonly reader?: Hello | undefined
   /** The hello that has arrived on this link. Unlike `reader`, it cannot be that of an earlier process. */

@@ -170,7 +170,7 @@ export class Libp2pHost implements Host {
       throw error
     })
     const opening = connection.newStream(protocol, {
-      signal: AbortSignal.timeout(this.#limits.dialTimeout),
+      signal: AbortSignal.timeout(this.#limits.streamTimeout),
       runOnLimitedConnection: true,
       maxOutboundStreams: this.#limits.streamsPerProtocol
     })

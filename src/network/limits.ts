@@ -25,6 +25,8 @@ export interface HostLimits {
   addressDialTimeout: number
   /** Silence after which a connection is closed, if the peer answers on another. Default 5 s. */
   failureTimeout: number
+  /** Time for a stream to open on a connection, which packet loss may have stalled. Default 30 s. */
+  streamTimeout: number
   /** Time that a DHT query may go without an answer from any peer. Default 10 s. */
   queryTimeout: number
   /** Timeout for `stop()`, after which open connections are reset. Default 2 s. */
@@ -50,6 +52,7 @@ export const defaultHostLimits: HostLimits = {
   dialTimeout: 20_000,
   addressDialTimeout: 3_000,
   failureTimeout: 5_000,
+  streamTimeout: 30_000,
   queryTimeout: 10_000,
   stopTimeout: 2_000,
   channelCloseTimeout: 5_000,

@@ -134,6 +134,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
       dialTimeout: limits.dialTimeout,
       addressDialTimeout: limits.dialTimeout,
       inboundUpgradeTimeout: limits.dialTimeout,
+      inboundStreamProtocolNegotiationTimeout: limits.streamTimeout,
+      outboundStreamProtocolNegotiationTimeout: limits.streamTimeout,
       addressSorter: directFirst
     },
     // libp2p's monitor aborts healthy connections under load. The mesh's own pings account for event loop lag.

@@ -82,6 +82,7 @@ export async function createNodeOn(
     limits: {
       windowBudgetBytes: config.limits.windowBudgetBytes,
       failureTimeout: config.limits.failureTimeout,
+      streamTimeout: Math.max(config.limits.handshakeTimeout, config.limits.readTimeout),
       quicIdleTimeout: config.quic.idleTimeout,
       quicKeepAlive: config.quic.keepAlive
     }

@@ -6,6 +6,7 @@ import { type Agent, createNode, type Node } from '../../src/index.ts'
 export type CallKind = 'send' | 'request' | 'publication' | 'job'
 
 const PAUSE_MS = 100
+const ALARMS = new Set(['peer-left', 'circuit-opened', 'undelivered'])
 
 let agent: Agent
 const digests: string[] = []
@@ -30,7 +31,7 @@ export async function serve(node: Node): Promise<void> {
   node.libp2p.addEventListener('connection:open', () => opened++)
   void (async () => {
     for await (const event of node.events()) {
-      if (event.kind === 'peer-left' || event.kind === 'circuit-opened') reported.push(JSON.stringify(event))
+      if (ALARMS.has(event.kind)) reported.push(JSON.stringify(event))
     }
   })()
 }
@@ -47,7 +48,7 @@ export function handled(): string[] {
   return digests
 }
 
-/** The events in which this node gave up on a peer or an agent, since the last call. */
+/** The events in which this node gave up on a peer, an agent or a publication, since the last call. */
 export function takeAlarms(): string[] {
   return reported.splice(0)
 }

@@ -18,8 +18,8 @@ import type { Link, Links } from '../../links/types.ts'
 
 interface Peer {
   link: Link
-  /** A `drained()` call is pending. */
-  waiting: boolean
+  /** Ends the current wait for the link. */
+  resume: (() => void) | undefined
   /** The link blocked for too long without progress, so its frames are dropped until it drains. */
   stalled: boolean
   timer: Timer | undefined
@@ -81,7 +81,7 @@ export class PublisherLinks {
     known?.timer?.cancel()
     const link = this.#open(peer)
     if (link === undefined) return undefined
-    const fresh = { link, waiting: false, stalled: false, timer: undefined, heads: undefined, deferred: [] }
+    const fresh = { link, resume: undefined, stalled: false, timer: undefined, heads: undefined, deferred: [] }
     this.#peers.set(peer, fresh)
     return fresh
   }
@@ -122,8 +122,7 @@ export class PublisherLinks {
   }
 
   #wait(peer: Peer): void {
-    if (peer.waiting) return
-    peer.waiting = true
+    if (peer.resume !== undefined) return
     const { progress } = peer.link
     const timeLeft = (): number => progress.timeLeftToSend(progress.mark(), Number.NEGATIVE_INFINITY, this.#stall)
     peer.timer = afterTimeLeft(this.#clock, this.#stall, timeLeft, () => {
@@ -131,13 +130,16 @@ export class PublisherLinks {
       this.#onWritable()
     })
     const done = () => {
-      peer.waiting = false
+      if (peer.resume !== done) return
+      peer.resume = undefined
       peer.stalled = false
       peer.timer?.cancel()
       for (const { kind, body } of peer.deferred.splice(0)) this.#frame(peer.link.peer, peer, kind, body, true)
       this.#onWritable()
     }
-    peer.link.drained().then(done, done)
+    peer.resume = done
+    // A link that has room is retired, and `forget` ends the wait.
+    if (!peer.link.writable || peer.deferred.length > 0) peer.link.drained().then(done, done)
   }
 
   /** Sends a flow-controlled frame and returns how many peers accepted it. Calls `onDropped` for the others. */
@@ -281,10 +283,13 @@ export class PublisherLinks {
   /** Reports the at-most-once publications that the link was still carrying. */
   forget(peer: string): void {
     const known = this.#peers.get(peer)
-    if (known?.unrepeated !== undefined && known.link.progress.undelivered(known.unrepeated) > 0)
+    if (known === undefined) return
+    const { link, unrepeated, timer, resume } = known
+    if (unrepeated !== undefined && (!link.attached || link.progress.undelivered(unrepeated) > 0))
       this.onDropped(peer, 'ERR_LINK_CLOSED')
-    known?.timer?.cancel()
+    timer?.cancel()
     this.#peers.delete(peer)
+    if (link.retired && resume !== undefined) queueMicrotask(resume)
   }
 
   stop(): void {
@@ -298,8 +303,9 @@ function noteSent(peer: Peer, kind: number): void {
     peer.unrepeated = peer.link.progress.mark()
 }
 
+/** Publications wait for a retired link to close. A steady publisher would otherwise never leave it. */
 function isWritable({ link, deferred }: Peer): boolean {
-  return link.writable && deferred.length === 0
+  return link.writable && !link.retired && deferred.length === 0
 }
 
 function headsOf(peer: Peer | undefined): LinkHeads | undefined {
