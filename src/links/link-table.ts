@@ -335,11 +335,11 @@ export class LinkTable implements Links, LinkOwner {
     return at
   }
 
-  /** Unlike `movedAt`, this outlasts a stall, for up to `readTimeout`. */
+  /** Unlike `movedAt`, this outlasts a stall, for up to `readTimeout`. A hello that is still missing counts too. */
   isTransferring(peer: string, protocol?: string): boolean {
     for (const link of this.linksOf(peer)) {
-      if ((protocol ?? link.protocol) === link.protocol && (link.progress.isSending || link.progress.isReceiving))
-        return true
+      if ((protocol ?? link.protocol) !== link.protocol) continue
+      if (link.progress.isSending || link.progress.isReceiving || (link.attached && !link.greeted)) return true
     }
     return false
   }

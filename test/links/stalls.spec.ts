@@ -28,6 +28,15 @@ describe('a link whose connection stalls', () => {
     })
   }
 
+  it('counts as a transfer while its hello is missing', async () => {
+    const { time, a, b } = await members()
+    a.to(b)
+    await time.advance(50)
+    assert.equal(b.table.isTransferring(a.peer), true)
+    await time.advance(50)
+    assert.equal(b.table.isTransferring(a.peer), false)
+  })
+
   it('fails to open after the read timeout', async () => {
     const { world, time, a, b } = await members()
     world.cut('a', 'b')

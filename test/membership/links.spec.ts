@@ -174,14 +174,17 @@ describe('membership behind a link of 256 kbit/s', () => {
   for (const [cause, keeps] of [
     ['nothing', false],
     ['its own transfer', true],
-    ['a transfer with a third node', true]
+    ['a transfer with a third node', true],
+    ['a transfer that a third node has just finished', true]
   ] as const) {
     it(`${keeps ? 'keeps' : 'closes'} a live member's connection whose stall is explained by ${cause}`, async () => {
       const { world, nodes } = await mesh(3, { seed: 1, timeout: 600_000 })
       const [a, b, c] = nodes as [Resident, Resident, Resident]
       await world.time.advance(3_000)
       const busy = { nothing: [], 'its own transfer': [a, b], 'a transfer with a third node': [c] }[cause]
-      for (const { links } of busy) links.isTransferring = () => true
+      for (const { links } of busy ?? []) links.isTransferring = () => true
+      const finishedAt = c.links.clock.monotonic()
+      if (busy === undefined) c.links.movedAt = () => finishedAt
       world.cut(a.label, b.label)
       await world.time.advance(keeps ? 25_000 : 6_000)
       assert.deepEqual([a.host.isConnected(b.peer), alive(a).length], [keeps, 2])

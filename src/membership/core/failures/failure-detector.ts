@@ -177,7 +177,7 @@ export class FailureDetector {
   }
 
   #respond(to: string, seq: number, target: string): void {
-    const kind = this.#view.traffic.isTransferring(target) ? 'busyResponse' : 'pingResponse'
+    const kind = this.#stalls.isBusy(target) ? 'busyResponse' : 'pingResponse'
     this.#view.sink.push({ kind: 'send', to: [to], message: { kind, seq, target } })
   }
 

@@ -46,6 +46,12 @@ export class Stalls {
     if (this.#view.traffic.isCrowded) contact.stalledAt = contact.activeAt
   }
 
+  /** Whether a transfer with the peer may explain a stall. A stall can outlast the transfer that caused it. */
+  isBusy(peer: string): boolean {
+    const { traffic, now, options } = this.#view
+    return now - traffic.movedAt(peer) < options.failureTimeout || traffic.isTransferring(peer)
+  }
+
   /** Another node hears from a peer that is silent here, and their transfer may be what stalls this connection. */
   reportedBusy(peer: string): void {
     const contact = this.#view.contacts.get(peer)
@@ -77,12 +83,10 @@ export class Stalls {
   }
 
   #noteStall(contact: Contact): void {
-    const { traffic, now, options } = this.#view
     const { activeAt, wasActiveAt, peer } = contact
     contact.wasActiveAt = Math.max(activeAt, contact.excusedUntil)
-    if (activeAt - wasActiveAt < STAGE.probe * options.failureTimeout) return
-    if (now - traffic.movedAt(peer) < options.failureTimeout || traffic.isTransferring(peer))
-      contact.stalledAt = activeAt
+    if (activeAt - wasActiveAt < STAGE.probe * this.#view.options.failureTimeout) return
+    if (this.isBusy(peer)) contact.stalledAt = activeAt
   }
 
   #hasStalled({ activeAt, stalledAt }: Contact): boolean {
