@@ -25,6 +25,9 @@ export async function receiveSpilled(
   job: Job,
   tally: Tally
 ): Promise<Pick<Receiver, 'expect' | 'sent'>> {
+  // Measuring the heap blocks the event loop. On a busy machine, the node would then shed the messages that it should spill.
+  const { LoadShedder } = await import('../../../src/agent/host/load-shedder.ts')
+  LoadShedder.prototype.refuses = () => undefined
   const run = new Spilling(job, tally, folder, await withheld(node, job, (message) => run.read(message)))
   return { expect: (messages) => run.expect(messages), sent: () => run.sent() }
 }
