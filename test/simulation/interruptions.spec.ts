@@ -46,9 +46,7 @@ async function play(scenario: Scenario, first: number, last: number): Promise<st
 
 // `scenarios.spec.ts` runs the seeds 1 and 2.
 for (const [scenario, patterns] of SCENARIOS) {
-  describe(`random handlers in the scenario ${scenario.name}`, function () {
-    this.timeout(120_000)
-
+  describe(`random handlers in the scenario ${scenario.name}`, () => {
     it('have the results and effects of undisturbed runs', async () => {
       await play(scenario, 3, 5)
     })
