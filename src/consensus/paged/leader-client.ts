@@ -17,8 +17,8 @@ export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long one member has to answer before another is asked. It grows with each timeout in a row. */
 const ATTEMPT_MS = 2_000
 const MAX_ATTEMPT_MS = 30_000
-/** A larger call is sent only to a member that has just shown that it leads. */
-const UNCONFIRMED_BYTES = 131_072
+/** A larger call is sent only to a member that has just shown that it leads, because a wrong guess uploads it twice. */
+const UNCONFIRMED_BYTES = 2_048
 const FIRST_DELAY_MS = 10
 const MAX_DELAY_MS = 200
 /** Further calls that the leader does not hold wait here, so that it keeps room for this node's submissions and reports. */
