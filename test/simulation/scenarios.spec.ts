@@ -38,6 +38,14 @@ describe('the simulation', () => {
     await holds(scenarios.find(({ name }) => name === 'full-disks')!, 483)
   })
 
+  it("uploads a first job's data only to the leader [slow]", async () => {
+    await holds(scenarios.find(({ name }) => name === 'slow-link-jobs')!, 7003)
+  })
+
+  it('stores a first step without waiting for a lease renewal on a long link [slow]', async () => {
+    for (const seed of [7049, 7091, 7208]) await holds(scenarios.find(({ name }) => name === 'slow-link-jobs')!, seed)
+  })
+
   it('gives nothing to a queue member that closes while its first pull is being committed [slow]', async () => {
     await holds(scenarios.find(({ name }) => name === 'replicated-topics')!, 179)
   })

@@ -183,7 +183,7 @@ export class Reporter<R extends ReportedRun> {
     this.#sendDue()
   }
 
-  /** Undefined if a small report has room for the values that are due. */
+  /** Undefined if the values that are due can take the next small report, and need not wait for a mere renewal. */
   #takeLarge(): Report<R> | undefined {
     const small = this.#small
     const heavy: R[] = []
@@ -198,7 +198,8 @@ export class Reporter<R extends ReportedRun> {
         lightBytes += bytes
       }
     }
-    if (heavy.length === 0 && lightBytes <= SMALL_BYTES) return undefined
+    if (heavy.length === 0 && lightBytes <= SMALL_BYTES && !light.some((run) => small?.renewals.has(run)))
+      return undefined
     const report = emptyReport<R>(true, heavy.length > 0 ? LARGE_REPORT_BYTES : REPORT_BYTES)
     for (const run of heavy.length > 0 ? heavy : light) {
       if (isFull(report) || (report.runs.size > 0 && valueBytes(run) > report.maxBytes)) break
@@ -231,7 +232,7 @@ export class Reporter<R extends ReportedRun> {
     if (!isWanted || !isRenewal) this.#due.delete(run)
     if (!isWanted) this.#unknown?.delete(run)
     else {
-      if (isRenewal) report.renewals.add(run)
+      if (isRenewal || (this.#takesLarge && awaitsSteps(run))) report.renewals.add(run)
       // Readers get a run's output only after its whole report, so each run adds a limited amount.
       const maxBytes = Math.min(report.maxBytes, report.bytes + REPORT_BYTES)
       report.runs.set(run, entryOf(run, report, isRenewal ? 0 : maxBytes))
@@ -310,6 +311,11 @@ function emptyReport<R>(isLarge: boolean, maxBytes: number): Report<R> {
 
 function isFull({ runs, bytes, maxBytes, parts }: Report<unknown>): boolean {
   return bytes >= maxBytes || parts >= MAX_ITEMS || runs.size >= MAX_ITEMS
+}
+
+/** Such a run has no changes yet. As a renewal, its report does not hold up its first step for a round trip. */
+function awaitsSteps({ phase, steps, parts, portable }: ReportedRun): boolean {
+  return phase === 'running' && steps?.store.isLoading === true && parts.length === 0 && portable === undefined
 }
 
 /** The size of the run's unreported steps, parts and result. Counting ends beyond the size of a report. */

@@ -51,6 +51,8 @@ export class StepStore {
   refusal: MeshError | undefined
   /** The number of steps that earlier attempts have stored. */
   loaded = 0
+  /** Whether the stored steps are being read from the leader. */
+  isLoading = false
   /** The position of the last `retry`. */
   retriedAt = -1
   /** By position. */
@@ -67,7 +69,9 @@ export class StepStore {
   /** `read` asks the leader for the steps from a position on. Resolves with its last reply. */
   async load(read: (from: number) => Promise<StepsReply>): Promise<StepsReply> {
     for (;;) {
+      this.isLoading = true
       const reply = await read(this.first)
+      this.isLoading = false
       for (const bytes of reply.steps) {
         const position = this.first++
         // An empty step was lost on every voter, so it runs again.
