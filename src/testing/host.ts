@@ -3,7 +3,15 @@
 import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../protocols/errors.ts'
 import { abortable } from '../base/deadline.ts'
-import type { Channel, ConnectionTransport, Host, OpenConnection, OpenOptions, WaitOptions } from '../base/ports.ts'
+import type {
+  Channel,
+  ConnectionTransport,
+  Host,
+  OpenConnection,
+  OpenOptions,
+  Timer,
+  WaitOptions
+} from '../base/ports.ts'
 import { ConnectionCheck } from '../network/core/connection-check.ts'
 import type { SimulatedChannel } from './channel.ts'
 import { type Endpoint, SimulatedConnection } from './connection.ts'
@@ -25,6 +33,8 @@ export interface HostEnvironment {
 
 /** The default of `limits.failureTimeout`. */
 const FAILURE_TIMEOUT_MS = 5_000
+/** The time between the attempts of `reconnect`. */
+const REDIAL_MS = 1_000
 
 type HostState = 'stopped' | 'online' | 'crashed' | 'silent'
 
@@ -43,7 +53,9 @@ export class SimulatedHost implements Host, Endpoint {
   readonly #handlers = new Map<string, (channel: Channel) => void>()
   readonly #addressBook = new Map<string, readonly string[]>()
   readonly #connections = new SimulatedConnections()
-  readonly #dialling = new Map<string, Promise<SimulatedConnection>>()
+  readonly #dialling = new Map<string, Promise<SimulatedConnection | 'refused'>>()
+  /** The pending calls of `reconnect`. */
+  readonly #reconnecting = new Set<{ readonly peer: string; resolve(outcome: 'connected'): void }>()
   readonly #check: ConnectionCheck<SimulatedConnection>
   #state: HostState = 'stopped'
 
@@ -132,6 +144,30 @@ export class SimulatedHost implements Host, Endpoint {
     return peer
   }
 
+  async reconnect(peer: string, signal: WaitOptions['signal']): Promise<'connected' | 'refused'> {
+    const { promise, resolve } = Promise.withResolvers<'connected' | 'refused'>()
+    const waiter = { peer, resolve }
+    let timer: Timer | undefined
+    const attempt = (): void => {
+      timer = this.#clock.after(REDIAL_MS, attempt)
+      if (this.#usable(peer) !== undefined) resolve('connected')
+      else if (this.online) {
+        this.#dial(peer, this.#environment.medium.conditions.transports[0]!).then(
+          (outcome) => outcome === 'refused' && resolve(outcome),
+          () => undefined
+        )
+      }
+    }
+    this.#reconnecting.add(waiter)
+    if (!signal?.aborted) attempt()
+    try {
+      return await abortable(promise, signal)
+    } finally {
+      timer?.cancel()
+      this.#reconnecting.delete(waiter)
+    }
+  }
+
   async hangUp(peer: string): Promise<void> {
     for (const connection of this.#connections.to(peer)) connection.hangUp(this)
   }
@@ -203,6 +239,7 @@ export class SimulatedHost implements Host, Endpoint {
     this.#connections.add(peer, connection)
     this.#check.opened(peer, connection, connection.directionAt(this))
     this.learn(peer, this.#environment.machines.get(label)?.addresses() ?? [])
+    for (const waiter of this.#reconnecting) if (waiter.peer === peer) waiter.resolve('connected')
     if (!first) return
     this.onAttached(peer)
     this.onConnect(peer)
@@ -234,8 +271,8 @@ export class SimulatedHost implements Host, Endpoint {
   async #connect(peer: string, wanted?: ConnectionTransport): Promise<SimulatedConnection> {
     if (!this.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
     if (peer === this.peer) throw unreachable(peer, 'a host cannot dial itself')
-    const connection = this.#connections.get(peer, wanted)
-    if (connection !== undefined && (connection.forgotten || !connection.over)) return connection
+    const connection = this.#usable(peer, wanted)
+    if (connection !== undefined) return connection
     const { transports } = this.#environment.medium.conditions
     const transport = wanted ?? transports[0]!
     if (!transports.includes(transport)) throw unreachable(peer, `the peer does not offer ${transport}`)
@@ -245,11 +282,19 @@ export class SimulatedHost implements Host, Endpoint {
       dialling = this.#dial(peer, transport).finally(() => this.#dialling.delete(flight))
       this.#dialling.set(flight, dialling)
     }
-    return dialling
+    const outcome = await dialling
+    if (outcome === 'refused') throw unreachable(peer, 'connection refused')
+    return outcome
+  }
+
+  /** A connection that is open as far as this host can tell. */
+  #usable(peer: string, transport?: ConnectionTransport): SimulatedConnection | undefined {
+    const connection = this.#connections.get(peer, transport)
+    return connection?.over && !connection.forgotten ? undefined : connection
   }
 
   /** Simulates one round trip for the key exchange, then establishes the connection. */
-  async #dial(peer: string, transport: ConnectionTransport): Promise<SimulatedConnection> {
+  async #dial(peer: string, transport: ConnectionTransport): Promise<SimulatedConnection | 'refused'> {
     const { medium, hosts, machines, connections } = this.#environment
     if (!this.#addressBook.has(peer)) throw unreachable(peer, 'no address known')
     const to = hosts.get(peer)?.label
@@ -267,7 +312,7 @@ export class SimulatedHost implements Host, Endpoint {
       throw unreachable(peer, 'no answer')
     }
     await this.#elapse(medium.latency(this.label, listener.label))
-    if (!listener.online) throw unreachable(peer, 'connection refused')
+    if (!listener.online) return 'refused'
     if (!this.online) throw new MeshError('ERR_STOPPED', 'The host was stopped during the dial.')
     const pair = `${transport} ${pairOf(this.label, listener.label)}`
     let connection = connections.get(pair)
