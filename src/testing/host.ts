@@ -16,7 +16,7 @@ import { ConnectionCheck } from '../network/core/connection-check.ts'
 import type { SimulatedChannel } from './channel.ts'
 import { type Endpoint, SimulatedConnection } from './connection.ts'
 import { SimulatedConnections } from './connections.ts'
-import { addressOf, type Identity } from './identity.ts'
+import { addressOf, type Identity, parseAddress } from './identity.ts'
 import { type Medium, pairOf } from './medium.ts'
 import type { StoppableClock } from './time.ts'
 
@@ -86,7 +86,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   addresses(): string[] {
-    return this.online ? [addressOf(this.#identity)] : []
+    return this.online ? [addressOf(this.#identity, this.#environment.medium.moves(this.label))] : []
   }
 
   async start(): Promise<void> {
@@ -125,7 +125,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   async open(peer: string, protocol: string, options: OpenOptions = {}): Promise<Channel> {
-    const connection = await abortable(this.#connect(peer, options.transport), options.signal)
+    const connection = await this.#connect(peer, options)
     const opening = connection.open(this, protocol)
     try {
       return await abortable(opening, options.signal)
@@ -140,7 +140,7 @@ export class SimulatedHost implements Host, Endpoint {
 
   async dial(target: string, options: WaitOptions = {}): Promise<string> {
     const peer = target.startsWith('/') ? this.#peerAt(target) : target
-    await abortable(this.#connect(peer), options.signal)
+    await this.#connect(peer, options)
     return peer
   }
 
@@ -152,7 +152,7 @@ export class SimulatedHost implements Host, Endpoint {
       timer = this.#clock.after(REDIAL_MS, attempt)
       if (this.#usable(peer) !== undefined) resolve('connected')
       else if (this.online) {
-        this.#dial(peer, this.#environment.medium.conditions.transports[0]!).then(
+        this.#dial(peer, this.#defaultTransport(peer)).then(
           (outcome) => outcome === 'refused' && resolve(outcome),
           () => undefined
         )
@@ -177,7 +177,9 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   learn(peer: string, addresses: readonly string[]): void {
-    if (addresses.length > 0) this.#addressBook.set(peer, [...addresses])
+    // A real host keeps the addresses that it has learnt, so an outdated one does not hide a newer one.
+    const isOutdated = parseAddress(addresses[0]).moves < parseAddress(this.#addressBook.get(peer)?.[0]).moves
+    if (addresses.length > 0 && !isOutdated) this.#addressBook.set(peer, [...addresses])
   }
 
   connected(): string[] {
@@ -259,7 +261,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   #peerAt(address: string): string {
-    const [, label = '', expected] = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
+    const { label, peer: expected } = parseAddress(address)
     const host = this.#environment.machines.get(label)
     if (host === undefined) throw unreachable(address, 'no such address')
     if (expected !== undefined && expected !== host.peer)
@@ -268,23 +270,32 @@ export class SimulatedHost implements Host, Endpoint {
     return host.peer
   }
 
-  async #connect(peer: string, wanted?: ConnectionTransport): Promise<SimulatedConnection> {
+  async #connect(peer: string, { transport: wanted, signal }: OpenOptions): Promise<SimulatedConnection> {
     if (!this.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
     if (peer === this.peer) throw unreachable(peer, 'a host cannot dial itself')
     const connection = this.#usable(peer, wanted)
-    if (connection !== undefined) return connection
+    if (connection !== undefined) return abortable(Promise.resolve(connection), signal)
     const { transports } = this.#environment.medium.conditions
-    const transport = wanted ?? transports[0]!
+    const transport = wanted ?? this.#defaultTransport(peer)
     if (!transports.includes(transport)) throw unreachable(peer, `the peer does not offer ${transport}`)
     const flight = `${transport} ${peer}`
-    let dialling = this.#dialling.get(flight)
-    if (dialling === undefined) {
-      dialling = this.#dial(peer, transport).finally(() => this.#dialling.delete(flight))
-      this.#dialling.set(flight, dialling)
-    }
-    const outcome = await dialling
+    const dialling = this.#dialling.get(flight) ?? this.#dial(peer, transport)
+    this.#dialling.set(flight, dialling)
+    // Later callers do not join a dial that one caller has given up.
+    const outcome = await abortable(dialling, signal).finally(() => {
+      if (this.#dialling.get(flight) === dialling) this.#dialling.delete(flight)
+    })
     if (outcome === 'refused') throw unreachable(peer, 'connection refused')
     return outcome
+  }
+
+  /** A real host dials all of a peer's addresses, so it gets the first transport that passes. */
+  #defaultTransport(peer: string): ConnectionTransport {
+    const { medium, hosts } = this.#environment
+    const { transports } = medium.conditions
+    return (
+      transports.find((transport) => medium.carries(transport, this.label, hosts.get(peer)?.label)) ?? transports[0]!
+    )
   }
 
   /** A connection that is open as far as this host can tell. */
@@ -299,12 +310,15 @@ export class SimulatedHost implements Host, Endpoint {
     if (!this.#addressBook.has(peer)) throw unreachable(peer, 'no address known')
     const to = hosts.get(peer)?.label
     await this.#elapse(2 * medium.latency(this.label, to) + medium.retransmissions(0, this.label, to))
-    const addressed = machines.get(this.#addressBook.get(peer)?.[0]?.split('/')[2] ?? '')
+    const address = parseAddress(this.#addressBook.get(peer)?.[0])
+    const addressed = machines.get(address.label)
     const listener = addressed?.peer === peer ? addressed : hosts.get(peer)
     if (
       listener === undefined ||
       listener.#state === 'silent' ||
       listener.#clock.paused ||
+      address.moves !== medium.moves(listener.label) ||
+      !medium.carries(transport, this.label, listener.label) ||
       medium.isCut(this.label, listener.label) ||
       medium.isCut(listener.label, this.label)
     ) {

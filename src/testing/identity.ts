@@ -29,7 +29,12 @@ function peerOf(secret: Uint8Array): string {
   return peerIdFromPublicKey(publicKeyFromRaw(new Uint8Array(Buffer.from(x!, 'base64url')))).toString()
 }
 
-/** Labels are unique within a simulation, so they serve as network addresses. */
-export function addressOf({ label, peer }: Identity): string {
-  return `/memory/${label}/p2p/${peer}`
+/** Labels are unique within a simulation, so they serve as network addresses. `moves` counts address changes. */
+export function addressOf({ label, peer }: Identity, moves: number): string {
+  return `/memory/${label}${moves > 0 ? `.${moves}` : ''}/p2p/${peer}`
+}
+
+export function parseAddress(address = ''): { label: string; moves: number; peer: string | undefined } {
+  const [, label = '', moves = 0, peer] = /^\/memory\/([^/]+?)(?:\.(\d+))?(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
+  return { label, moves: Number(moves), peer }
 }

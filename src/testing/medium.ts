@@ -79,6 +79,8 @@ export class Medium {
   readonly detours = new Map<ConnectionTransport, number>()
   readonly #cuts = new Set<string>()
   readonly #links = new Map<string, AccessLink>()
+  /** The hosts that have changed their address, with the transports that their current network carries. */
+  readonly #moved = new Map<string, { moves: number; transports: readonly ConnectionTransport[] }>()
 
   constructor(time: VirtualTime, trace: Trace, random: Random, conditions: NetworkConditions) {
     this.time = time
@@ -91,6 +93,21 @@ export class Medium {
     const { up, down } = typeof bandwidth === 'number' ? { up: bandwidth, down: bandwidth } : bandwidth
     this.#links.set(host, { up: new Bottleneck(up), down: new Bottleneck(down), latency: [...latency], loss })
     this.trace.add(this.time.now, host, host, 'link')
+  }
+
+  move(host: string, transports = this.conditions.transports): void {
+    this.#moved.set(host, { moves: this.moves(host) + 1, transports: [...transports] })
+    this.trace.add(this.time.now, host, host, 'move')
+  }
+
+  /** How often the host has changed its address. */
+  moves(host: string): number {
+    return this.#moved.get(host)?.moves ?? 0
+  }
+
+  /** Whether the networks of both hosts let the transport through. */
+  carries(transport: ConnectionTransport, from: string, to = ''): boolean {
+    return [from, to].every((host) => this.#moved.get(host)?.transports.includes(transport) ?? true)
   }
 
   /** The bytes per second of a connection that has both hosts' links to itself. */

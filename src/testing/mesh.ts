@@ -13,7 +13,7 @@ import { repairFolder } from '../storage/folder/open-folder.ts'
 import type { DiskConditions, DiskSnapshot, SimulatedDisk } from './disk.ts'
 import type { LinkConditions, NetworkConditions } from './medium.ts'
 import { resolveSimulatedConfig } from './node-config.ts'
-import { checkDuration, checkLink, checkMeshOptions } from './options.ts'
+import { checkDuration, checkLink, checkMeshOptions, checkMove } from './options.ts'
 import { seededRng } from './random.ts'
 import type { Trace } from './trace.ts'
 import { Waits } from './waits.ts'
@@ -190,6 +190,17 @@ export class Mesh implements AsyncDisposable {
   forgetConnections(i: number): void {
     this.#known(i)
     this.#world.forgetConnections(label(i))
+  }
+
+  /**
+   * Moves a node to another network. It loses its connections as with `forgetConnections`, and dials to its old address
+   * get no answer. The new network carries only `transports`, by default all. Datagrams are not affected.
+   */
+  changeAddress(i: number, options: Partial<Pick<NetworkConditions, 'transports'>> = {}): void {
+    this.#known(i)
+    checkMove(options)
+    const address = this.#world.changeAddress(label(i), options.transports)
+    if (this.#addresses.has(i)) this.#addresses.set(i, address)
   }
 
   /** Moves a node's wall clock by `ms`, backwards if negative. The change outlasts restarts. */

@@ -85,6 +85,11 @@ export function checkLink(given: unknown): void {
   check('setLink', link, LINK_RULES, given)
 }
 
+/** Throws `ERR_CONFIG` naming the key. */
+export function checkMove(given: unknown): void {
+  check('changeAddress', v.pick(options, ['transports']), { transports: RULES.transports }, given)
+}
+
 function check(call: string, schema: v.GenericSchema, rules: Readonly<Record<string, string>>, given: unknown): void {
   const result = v.safeParse(schema, given, { abortEarly: true })
   if (result.success) return

@@ -101,7 +101,7 @@ export class World {
       jobReplica: JobReplica,
       topicReplica: TopicReplica,
       identity: new HostKey(identity.secret),
-      address: addressOf(identity)
+      address: addressOf(identity, this.#environment.medium.moves(label))
     }
   }
 
@@ -136,6 +136,14 @@ export class World {
   forgetConnections(label: string): void {
     this.trace.add(this.time.now, label, label, 'forget')
     this.#hostsByLabel.get(label)?.host?.forgetConnections()
+  }
+
+  /** Moves a host to a network that carries `transports`, by default all. Returns its new address. */
+  changeAddress(label: string, transports?: readonly ConnectionTransport[]): string {
+    const { medium } = this.#environment
+    medium.move(label, transports)
+    this.forgetConnections(label)
+    return addressOf(this.#hostsByLabel.get(label)!.identity, medium.moves(label))
   }
 
   sleep(ms: number): Promise<void> {
