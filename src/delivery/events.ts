@@ -16,6 +16,7 @@ export type DeliveryEvent =
   | { kind: 'record-unreadable'; record: string; code: string; message: string }
   | JobsWaitingEvent
   | SequenceResetEvent
+  | SendersForgottenEvent
   | SchedulerEvent
 
 export type SchedulerEvent =
@@ -24,7 +25,16 @@ export type SchedulerEvent =
   /** Durable messages are due, but the disk fails. They stay scheduled and are retried every second. */
   | { kind: 'scheduled-stalled'; code: string; message: string }
 
-/** The peer has received messages from another copy of this data folder. This node started a new sequence for it. */
+/** This node deleted its records of the messages that it has handled for the least recently active senders. */
+export interface SendersForgottenEvent {
+  kind: 'senders-forgotten'
+  count: number
+}
+
+/**
+ * The peer has received messages from another copy of this data folder, or has deleted its oldest records of senders.
+ * This node started a new sequence for it.
+ */
 export interface SequenceResetEvent {
   kind: 'sequence-reset'
   peer: string

@@ -34,6 +34,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'subscription-standby': 'info',
   expired: 'info',
   reclaimed: 'info',
+  'senders-forgotten': 'info',
   'circuit-closed': 'info',
   'overlay-changed': 'info',
   'consensus-leader': 'info',

@@ -6,6 +6,9 @@ import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 import { type DedupEntry, DedupWindow } from '../core/dedup-window.ts'
 
+const PREFIX = 'inbox/'
+/** Holds the format and the epoch fence of `RecordPruner`. Absent until a record has been deleted. */
+const FENCE_KEY = 'inbox/forgotten/fence'
 /** The format version of both parts. */
 const FORMAT = 1
 /** Beyond this many ranges, the older half moves to the old part. Twice what 256 messages in flight can produce. */
@@ -33,14 +36,17 @@ export class DeliveryRecord {
 
   constructor(peer: string, store: Store, maxYoung = MAX_YOUNG_RANGES) {
     this.#maxYoung = maxYoung
-    this.key = `inbox/${peer}`
+    this.key = PREFIX + peer
     this.#store = store
   }
 
-  /** `entropy` is a secret hash key. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
-  async load<T extends DedupEntry>(entropy: number): Promise<DedupWindow<T>> {
+  /**
+   * `entropy` is a secret hash key. `firstEpoch` is called if there is no record. Rejects with `ERR_STORAGE` or
+   * `ERR_CORRUPT`.
+   */
+  async load<T extends DedupEntry>(entropy: number, firstEpoch?: () => Promise<number>): Promise<DedupWindow<T>> {
     const young = await this.#store.get(this.key)
-    if (young === undefined) return new DedupWindow(entropy)
+    if (young === undefined) return new DedupWindow(entropy, await firstEpoch?.())
     const [epoch, floor, split, ...bounds] = numbersOf(young, 4)
     if (split! > 1) {
       const old = await this.#store.get(this.#oldKey)
@@ -51,6 +57,18 @@ export class DeliveryRecord {
     this.#epoch = epoch!
     this.#split = split!
     return new DedupWindow(entropy, epoch, floor, bounds)
+  }
+
+  /** Rejects like `load`. */
+  storedEpoch(): Promise<number> {
+    return epochAt(this.#store, this.key)
+  }
+
+  /** The writes that delete the record. */
+  deletions(): Change[] {
+    return [this.key, this.#oldKey]
+      .filter((key) => this.#store.version(key) !== 0)
+      .map((key) => ({ key, value: undefined }))
   }
 
   /** The writes that record the deliveries in `done`. */
@@ -91,6 +109,30 @@ export class DeliveryRecord {
   get #oldKey(): string {
     return `${this.key}/old`
   }
+}
+
+/** The senders that have a record, least recently written first. After a restart, compaction counts as a write. */
+export function recordedPeers(store: Store): string[] {
+  return store
+    .keys(PREFIX)
+    .filter((key) => !key.includes('/', PREFIX.length))
+    .map((key) => ({ key, version: store.version(key) }))
+    .sort((a, b) => a.version - b.version)
+    .map(({ key }) => key.slice(PREFIX.length))
+}
+
+/** Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
+export async function loadFence(store: Store): Promise<number> {
+  return store.version(FENCE_KEY) === 0 ? 0 : epochAt(store, FENCE_KEY)
+}
+
+export function fenceChange(epoch: number): Change {
+  return { key: FENCE_KEY, value: bytesOf([FORMAT, epoch], []) }
+}
+
+async function epochAt(store: Store, key: string): Promise<number> {
+  const bytes = await store.get(key)
+  return bytes === undefined ? 0 : numbersOf(bytes, 2)[0]!
 }
 
 /** Prepends the older ranges, merging two that touch at the split. */

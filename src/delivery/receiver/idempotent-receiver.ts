@@ -7,8 +7,10 @@ import type { Flushable, FlushScheduler } from '../../links/flow/flush-scheduler
 import type { Deliver, Inbound } from '../../messaging/point-to-point/inbound.ts'
 import type { Store, WriteFailedEvent } from '../../storage/types.ts'
 import { isRetryableWrite, WRITE_RETRY_MS } from '../../storage/write-retry.ts'
+import type { SendersForgottenEvent } from '../events.ts'
 import type { NumberedInbound } from './numbered-inbound.ts'
 import { Producer, type ProducerHost } from './producer.ts'
+import { RecordPruner, type RecordPrunerComponents } from './record-pruner.ts'
 
 /** Senders cached in memory, at about 500 bytes each. Others are reloaded when they send again. */
 const MAX_PRODUCERS = 1_024
@@ -16,11 +18,9 @@ const MAX_PRODUCERS = 1_024
 /** Large enough not to fit into the last few free bytes of a full disk. */
 const DISK_CHECK: readonly Change[] = [{ key: 'meta/write-check', value: new Uint8Array(512) }]
 
-export interface IdempotentReceiverComponents {
-  clock: Pick<Clock, 'after'>
-  emit: (event: WriteFailedEvent) => void
-  /** Not called before the first message arrives. */
-  store: () => Store
+export interface IdempotentReceiverComponents extends RecordPrunerComponents {
+  clock: Pick<Clock, 'after' | 'now'>
+  emit: (event: WriteFailedEvent | SendersForgottenEvent) => void
   iteration: Pick<FlushScheduler, 'schedule' | 'number'>
   /** Receives the messages that are not duplicates. */
   deliver: Deliver
@@ -33,13 +33,11 @@ export interface IdempotentReceiverComponents {
 /**
  * Drives one `DedupWindow` per sender. A message is acknowledged only after it is recorded. Messages handled in one
  * event-loop iteration share a write. A commit is written at once, because the next handler must see it.
- *
- * Each sender's record takes about 20 bytes and is never deleted, because a silent sender may still resend its last
- * messages.
  */
 export class IdempotentReceiver implements ProducerHost, Flushable {
   readonly entropy: number
   readonly deliver: Deliver
+  readonly pruner: RecordPruner
   failing = false
   readonly #components: IdempotentReceiverComponents
   /** Producers with handled messages whose record failed to be written. */
@@ -56,6 +54,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     this.#components = components
     this.entropy = components.entropy
     this.deliver = components.deliver
+    this.pruner = new RecordPruner(components, (peer) => this.#producers.has(peer))
   }
 
   get store(): Store {

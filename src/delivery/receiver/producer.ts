@@ -8,12 +8,14 @@ import { isRetryableWrite } from '../../storage/write-retry.ts'
 import type { DedupWindow } from '../core/dedup-window.ts'
 import { DeliveryRecord } from './delivery-record.ts'
 import { type DeliveryRecorder, NumberedInbound } from './numbered-inbound.ts'
+import type { RecordPruner } from './record-pruner.ts'
 
 export interface ProducerHost {
   readonly store: Store
   /** A secret integer that keys the hash tables. */
   readonly entropy: number
   readonly deliver: Deliver
+  readonly pruner: RecordPruner
   /** Schedules a write for the producer's handled messages. */
   gathered(producer: Producer): void
   /** Its handled messages could not be recorded. The write is to be tried again later. */
@@ -78,10 +80,10 @@ export class Producer implements DeliveryRecorder {
   }
 
   async #load(): Promise<void> {
-    const { store, entropy } = this.#host
+    const { store, entropy, pruner } = this.#host
     let deliveries: DedupWindow<NumberedInbound>
     try {
-      deliveries = await this.#record.load(entropy)
+      deliveries = await this.#record.load(entropy, () => pruner.admit())
     } catch (error) {
       // The next message retries the load.
       this.#host.lost(this)
@@ -95,6 +97,11 @@ export class Producer implements DeliveryRecorder {
 
   #classify(deliveries: DedupWindow<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
     const position = inbound.position!
+    if (position.epoch > deliveries.epoch && !this.#host.pruner.hasRoomFor(position.epoch)) {
+      const message = `Epoch ${position.epoch} of sender ${inbound.peer} is in the future, like those of too many other senders. Check both clocks.`
+      inbound.refuse(new MeshError('ERR_LIMIT', message))
+      return
+    }
     switch (deliveries.begin(position)) {
       case 'new': {
         if (diskFailure !== undefined) {
@@ -114,7 +121,7 @@ export class Producer implements DeliveryRecorder {
         inbound.again()
         break
       case 'fenced': {
-        const message = `Epoch ${position.epoch} of sender ${inbound.peer} has been replaced by a newer one.`
+        const message = `Epoch ${position.epoch} of sender ${inbound.peer} has been replaced by a newer one, or is older than the receiver's records.`
         inbound.refuse(new MeshError('ERR_FENCED', message))
         break
       }

@@ -10,6 +10,7 @@ import { createMemoryStore } from '../../../src/storage/store/memory-store.ts'
 import type { Store } from '../../../src/storage/types.ts'
 
 const EPOCH = 1_700_000_000_000
+const NOW = EPOCH + 1_000
 
 /** One transmission and its answer. */
 class Copy implements Inbound {
@@ -45,7 +46,7 @@ class Copy implements Inbound {
 
 /** A store whose writes and reads the test completes. */
 class SlowStore implements Store {
-  readonly keys = (): string[] => assert.fail('The receiver lists no keys.')
+  readonly keys = (): string[] => [...this.#disk.keys()]
   readonly id = '0'.repeat(32)
   readonly durable = true
   readonly writes: { changes: readonly Change[]; ended: PromiseWithResolvers<void> }[] = []
@@ -98,8 +99,9 @@ class SlowStore implements Store {
   async close(): Promise<void> {}
 }
 
-function receiver(store: Store, maxProducers?: number) {
+function receiver(store: Store, maxProducers?: number, maxRecords?: number) {
   const begun: Inbound[] = []
+  const events: object[] = []
   const due: Flushable[] = []
   const iteration = { number: 0, schedule: (one: Flushable) => void due.push(one) }
   const deliver = (inbound: Inbound): void => void begun.push(inbound)
@@ -107,7 +109,16 @@ function receiver(store: Store, maxProducers?: number) {
     due.push({ flush })
     return { cancel: () => {} }
   }
-  const parts = { store: () => store, clock: { after }, emit: () => {}, iteration, deliver, entropy: 5, maxProducers }
+  const parts = {
+    store: () => store,
+    clock: { after, now: () => NOW },
+    emit: (event: object) => void events.push(event),
+    iteration,
+    deliver,
+    entropy: 5,
+    maxProducers,
+    maxRecords
+  }
   const idempotent = new IdempotentReceiver(parts)
   const arrive = async (...copies: Copy[]): Promise<void> => {
     for (const copy of copies) idempotent.receive(copy)
@@ -117,7 +128,14 @@ function receiver(store: Store, maxProducers?: number) {
     for (const one of due.splice(0)) one.flush()
     await settled()
   }
-  return { idempotent, begun, arrive, endTurn }
+  /** Runs the handler if the copy reaches it, and returns the answer. */
+  const handle = async (copy: Copy): Promise<string> => {
+    await arrive(copy)
+    for (const inbound of begun.splice(0)) inbound.done()
+    await endTurn()
+    return copy.answers.join()
+  }
+  return { idempotent, begun, arrive, endTurn, handle, events }
 }
 
 const settled = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
@@ -314,6 +332,77 @@ describe('the idempotent receiver', () => {
     begun[0]!.done()
     await endTurn()
     assert.deepEqual(copy.answers, ['done'])
+  })
+
+  describe('with more senders than records', () => {
+    const firstOf = (i: number, epoch = EPOCH + i): Copy => new Copy(`host-${i}`, 1, 1, epoch)
+
+    it('keeps the recently active senders, and runs no duplicate of the others after a restart', async () => {
+      const store = createMemoryStore()
+      const { handle, events } = receiver(store, 2, 32)
+      for (let i = 0; i < 200; i++) {
+        assert.equal(await handle(firstOf(i)), 'done')
+        if (i % 20 === 0) assert.equal(await handle(new Copy('regular', i + 1)), 'done')
+        assert.ok(store.keys('inbox/').length <= 33)
+      }
+      assert.deepEqual(events[0], { kind: 'senders-forgotten', count: 2 })
+      const after = receiver(store, 2, 32)
+      for (let i = 0; i < 200; i++) assert.equal(await after.handle(firstOf(i)), i < 170 ? 'ERR_FENCED' : 'again')
+      assert.equal(await after.handle(firstOf(0, NOW)), 'done')
+      assert.equal(await after.handle(firstOf(0)), 'ERR_FENCED')
+    })
+
+    it('stays bounded if each process sees one new sender', async () => {
+      const store = createMemoryStore()
+      for (let i = 0; i < 100; i++) assert.equal(await receiver(store, 2, 32).handle(firstOf(i)), 'done')
+      assert.ok(store.keys('inbox/').length <= 33)
+    })
+
+    it('reads every record of a larger store, and deletes both parts when a new sender arrives', async () => {
+      const store = createMemoryStore()
+      for (let i = 0; i < 100; i++) {
+        const key = `inbox/host-${i}`
+        await store.write([
+          { key, value: Uint8Array.of(1, 7, 1, 3, 3, 0) },
+          { key: `${key}/old`, value: Uint8Array.of(1, 7, 1, 0) }
+        ])
+      }
+      const { handle } = receiver(store, 2, 32)
+      for (let i = 0; i < 100; i++) assert.equal(await handle(firstOf(i, 7)), 'again')
+      await handle(firstOf(100))
+      assert.equal(store.keys('inbox/host').length, 2 * 30 + 1)
+    })
+
+    it('keeps the record of a sender whose handler is running', async () => {
+      const store = createMemoryStore()
+      const { handle, arrive, begun } = receiver(store, 2, 8)
+      await handle(new Copy('slow', 1))
+      await arrive(new Copy('slow', 2))
+      begun.length = 0
+      for (let i = 0; i < 30; i++) await handle(firstOf(i))
+      assert.equal(await receiver(store).handle(new Copy('slow', 1)), 'again')
+    })
+
+    it('bounds the records with future epochs, which fence no other sender', async () => {
+      const store = createMemoryStore()
+      const { handle } = receiver(store, 2, 8)
+      for (let i = 0; i < 50; i++) await handle(firstOf(i, 2 ** 50))
+      assert.ok(store.keys('inbox/').length <= 16)
+      assert.equal(await handle(firstOf(0, 2 ** 50)), 'again')
+      assert.equal(await handle(firstOf(50, 2 ** 50)), 'ERR_LIMIT')
+      assert.equal(await handle(firstOf(51)), 'done')
+    })
+
+    it('runs no duplicate if the deletion fails', async () => {
+      const store = createMemoryStore()
+      const write = store.write.bind(store)
+      store.write = (changes, kind) =>
+        kind === 'drain' ? Promise.reject(new MeshError('ERR_STORAGE', 'no space')) : write(changes)
+      const { handle, events } = receiver(store, 2, 8)
+      for (let i = 0; i < 20; i++) await handle(firstOf(i))
+      for (let i = 0; i < 20; i++) assert.equal(await handle(firstOf(i)), 'again')
+      assert.deepEqual(events, [])
+    })
   })
 
   it('signals when all records are stored', async () => {

@@ -117,7 +117,7 @@ function wasSentOnce(claim: Claim): boolean {
 export function collision(peer: string): MeshError {
   return new MeshError(
     'ERR_FENCED',
-    `${peer} has received messages from another copy of this data folder and cannot tell whether it handled this ` +
-      'one. Check the receiver, then replay or drop the dead letter.'
+    `${peer} has received messages from another copy of this data folder, or no longer has a record of this node. ` +
+      'It cannot tell whether it handled this message. Check the receiver, then replay or drop the dead letter.'
   )
 }

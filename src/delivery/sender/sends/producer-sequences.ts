@@ -121,8 +121,8 @@ export class ProducerSequences {
     const { clock, random, emit } = this.#components
     history.reset(allocator.skip(), Math.floor(clock.now()), random)
     const message =
-      'The peer has received messages from another copy of this data folder, which was restored or cloned. ' +
-      'Sending continues with new sequence numbers.'
+      'The peer has received messages from another copy of this data folder, which was restored or cloned, ' +
+      'or it has deleted its oldest records of senders. Sending continues with new sequence numbers.'
     emit({ kind: 'sequence-reset', peer, message })
     return true
   }
