@@ -31,6 +31,7 @@ export type Invariant =
   | 'a lost payload affects nothing else'
   | 'full disks do not stop the backlog'
   | 'a slow link breaks nothing'
+  | 'a call outlives its connection'
   | 'gossip converges'
   | 'the overlay stays connected'
   | 'revocations are permanent'

@@ -49,6 +49,7 @@ import { rateLimits } from './rate-limits.ts'
 import { crowdedJobs, replicatedJobs } from './replicated-jobs/replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
+import { resumption } from './resumption/resumption.ts'
 import { revocations } from './revocations.ts'
 import { lateBroadcasts } from './slow-links/late-broadcasts.ts'
 import { slowLinks } from './slow-links/slow-links.ts'
@@ -113,7 +114,8 @@ const claims: readonly Scenario[] = [
   replicatedTopics,
   topicCycles,
   ...slowLinks,
-  lateBroadcasts
+  lateBroadcasts,
+  resumption
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]
