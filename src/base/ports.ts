@@ -136,7 +136,8 @@ export interface Host {
   dial(target: string, options?: DialOptions): Promise<string>
   /** Returns a multiaddr for each host behind a DNS name, or else the address itself. Never rejects. */
   expand?(address: string): Promise<string[]>
-  hangUp(peer: string): Promise<void>
+  /** With `isSilent`, resets the connections at once, because a graceful close would wait for the peer. */
+  hangUp(peer: string, options?: { isSilent?: boolean }): Promise<void>
   /** Closes a connection that the mesh no longer needs, unless the host uses it, for example for relaying. */
   hangUpIfUnused(peer: string): Promise<void>
   /** Adds addresses from membership or the directory to the address book. */

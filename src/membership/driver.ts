@@ -375,7 +375,7 @@ export class MembershipDriver implements Membership, Pinning {
   }
 
   async #hangUp(peer: string): Promise<void> {
-    await this.#init.host.hangUp(peer).catch(() => {})
+    await this.#init.host.hangUp(peer, { isSilent: true }).catch(() => {})
     if (!this.#init.host.isConnected(peer)) this.disconnected(peer)
   }
 

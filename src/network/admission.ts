@@ -6,7 +6,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { decodeVerdict, encodeBundle, encodeVerdict } from '../../protocols/roles/codec.ts'
 import { ADMISSION, MAX_BUNDLE_BYTES } from '../../protocols/roles/constants.ts'
 import type { AdmissionReason } from '../../protocols/roles/messages.ts'
-import { BoundedMap } from '../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Admission, AdmissionRefusal, Gatekeeper } from '../base/ports.ts'
 import { parsePeer } from './dialing/dialer.ts'
 import { textOf, untilAborted } from './errors.ts'
@@ -51,6 +51,8 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
   readonly #pending = new Map<Connection, string>()
   /** The peers whose last verdict on this node was a refusal. */
   readonly #refusals = new BoundedMap<string, AdmissionReason>(MAX_REFUSALS)
+  /** The peers that this node has refused or evicted, and not admitted since. */
+  readonly #refused = new BoundedSet<string>(MAX_REFUSALS)
   #libp2p!: Libp2p
   #judge: Judge | undefined
   /** The connection whose proof is being judged. An eviction that this proof causes must spare it. */
@@ -92,8 +94,14 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
 
   evict(peer: string, error: MeshError): void {
     const connections = this.#connectionsOf(peer).filter((connection) => connection !== this.#judging)
+    this.#refused.add(peer)
     if (connections.length > 0) this.#gate.onRefused(peer, error)
     for (const connection of connections) connection.abort(error)
+  }
+
+  /** Whether the latest verdict of either side was a refusal, and no new one is pending. */
+  forbids(peer: string): boolean {
+    return (this.#refused.has(peer) || this.#refusals.has(peer)) && !this.isLinked(peer)
   }
 
   refusalBy(peer: string): string | undefined {
@@ -152,6 +160,8 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
       try {
         this.#judging = connection
         refusal = judge(peer, presented?.slice())
+        if (refusal === undefined) this.#refused.delete(peer)
+        else this.#refused.add(peer)
       } finally {
         this.#judging = undefined
       }

@@ -21,6 +21,8 @@ import type { DetourConnector } from './dialing/detour.ts'
 import { DetourSearch } from './dialing/detour-search.ts'
 import { Dialer } from './dialing/dialer.ts'
 import type { NameResolver } from './dialing/name-resolver.ts'
+import { Redialer, type RedialOutcome } from './dialing/redialer.ts'
+import { Routes } from './dialing/routes.ts'
 import { PeerTransports, transportOf } from './dialing/transports.ts'
 import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
 import type { HostLimits } from './limits.ts'
@@ -53,6 +55,8 @@ export class Libp2pHost implements Host {
   roundTrip: (peer: string) => number | undefined = () => undefined
   isMember: (peer: string) => boolean = () => false
   refusalBy: (peer: string) => string | undefined = () => undefined
+  /** Whether the gate or certificate admission forbids a peer whose latest IP address is `ip`. */
+  forbids: (peer: string, ip: string | undefined) => boolean = () => false
   onDirect: (peer: string) => void = () => {}
   onReachability: (reachability: Reachability) => void = () => {}
   reachability: Reachability | undefined
@@ -63,6 +67,8 @@ export class Libp2pHost implements Host {
   readonly #identity: Identity
   readonly #limits: HostLimits
   readonly #dialer: Dialer
+  readonly #routes: Routes
+  readonly #redialer: Redialer
   readonly #monitor: ConnectionMonitor
   readonly #detours: DetourConnector
   readonly #search: DetourSearch
@@ -85,7 +91,9 @@ export class Libp2pHost implements Host {
     this.#names = names
     this.#identity = identity
     this.#limits = limits
-    this.#dialer = new Dialer(libp2p, limits)
+    this.#routes = new Routes({ libp2p, detours, host: this, forbids: (peer, ip) => this.forbids(peer, ip) })
+    this.#redialer = new Redialer(libp2p, this.#routes, limits.dialTimeout)
+    this.#dialer = new Dialer(libp2p, limits, this.#redialer)
     this.#monitor = new ConnectionMonitor(libp2p, limits, (peer) => this.roundTrip(peer))
     this.#offers = new PeerTransports(libp2p)
     this.peer = identity.peer
@@ -205,12 +213,22 @@ export class Libp2pHost implements Host {
     return untilAborted(dialling, `Dialling ${target}`, options.signal)
   }
 
+  async reconnect(peer: string, signal: AbortSignal | undefined): Promise<RedialOutcome> {
+    if (peer === this.peer || !this.#dialer.isValid(peer)) return 'refused'
+    return this.#redialer.reconnect(this.#dialer.idOf(peer), signal)
+  }
+
   expand(address: string): Promise<string[]> {
     return this.#names.expand(address)
   }
 
-  async hangUp(peer: string): Promise<void> {
+  async hangUp(peer: string, { isSilent = false } = {}): Promise<void> {
     const id = this.#dialer.idOf(peer)
+    if (isSilent) {
+      const error = new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has stopped answering.`, { details: { peer } })
+      for (const connection of this.#libp2p.getConnections(id)) connection.abort(error)
+      return
+    }
     const signal = AbortSignal.timeout(this.#limits.stopTimeout)
     await this.#libp2p.hangUp(id, { signal }).catch((cause: unknown) => {
       for (const connection of this.#libp2p.getConnections(id)) connection.abort(unreachable(peer, cause))
@@ -257,6 +275,7 @@ export class Libp2pHost implements Host {
   /** Drops what is cached about a peer that was removed from the peer store. */
   forget(peer: string): void {
     this.#offers.forget(peer)
+    this.#routes.paths.forget(peer)
   }
 
   offers(peer: string): readonly ConnectionTransport[] {
@@ -314,6 +333,7 @@ export class Libp2pHost implements Host {
     // libp2p ignores `stop` while it is starting, so wait for the start first.
     const down = (async () => {
       await this.#starting?.catch(() => {})
+      this.#redialer.stop()
       await stopLibp2p(this.#libp2p)
     })().catch(() => {})
     await Promise.race([down, late])

@@ -152,6 +152,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const { admission } = libp2p.services
   admission.attach(libp2p)
   host.refusalBy = (peer) => admission.refusalBy(peer)
+  host.forbids = (peer, ip) => !gate.permitsAddress(ip, peer) || admission.forbids(peer)
   discovery.attach(libp2p, (peer) => host.isMember(peer))
   libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
   libp2p.services.pruner.onPruned = (peer) => host.forget(peer)

@@ -7,11 +7,13 @@ import type { ConnectionTransport, OpenOptions, WaitOptions } from '../../base/p
 import { unreachable, untilAborted } from '../errors.ts'
 import type { HostLimits } from '../limits.ts'
 import { unpoolPeerId } from '../patches/internals.ts'
-import { RelayRedial } from './relay-redial.ts'
+import type { Redialer } from './redialer.ts'
 import { bestOf, transportOf } from './transports.ts'
 
 /** More than the largest membership view. */
 const MAX_CACHED_IDS = 1_024
+/** After this time, a dial of a peer that was relayed before tries all of its routes side by side. */
+const RELAY_DELAY_MS = 250
 
 /**
  * Dials peers, with one dial in flight per target. Callers share it, because overlapping libp2p dials fail together.
@@ -23,12 +25,12 @@ export class Dialer {
   readonly #flights = new Map<string, Promise<Connection>>()
   /** Ends the dial of a peer as soon as any connection with it opens, including one that the peer has dialled. */
   readonly #awaited = new Map<string, (connection: Connection) => void>()
-  readonly #relays: RelayRedial
+  readonly #redialer: Redialer
 
-  constructor(libp2p: Libp2p, limits: HostLimits) {
+  constructor(libp2p: Libp2p, limits: HostLimits, redialer: Redialer) {
     this.#libp2p = libp2p
     this.#limits = limits
-    this.#relays = new RelayRedial(libp2p)
+    this.#redialer = redialer
     libp2p.addEventListener('connection:open', ({ detail }) => {
       if (detail.status === 'open') this.#awaited.get(detail.remotePeer.toString())?.(detail)
     })
@@ -107,8 +109,16 @@ export class Dialer {
     const { promise, resolve, reject } = Promise.withResolvers<Connection>()
     this.#awaited.set(peer, resolve)
     this.#libp2p.dial(id, { signal }).then(resolve, reject)
-    this.#relays.run(id, signal, () => this.#awaited.get(peer) === resolve).catch(() => {})
-    return promise.finally(() => this.#awaited.delete(peer))
+    const done = new AbortController()
+    const redial = (): void => {
+      if (this.#redialer.wasRelayed(peer)) this.#redialer.reconnect(id, done.signal).catch(() => {})
+    }
+    const timer = setTimeout(redial, RELAY_DELAY_MS).unref()
+    return promise.finally(() => {
+      clearTimeout(timer)
+      done.abort()
+      this.#awaited.delete(peer)
+    })
   }
 
   /** Opens an additional connection over a specific transport. */

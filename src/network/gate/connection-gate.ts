@@ -104,7 +104,7 @@ export class ConnectionGate implements Gatekeeper {
     })
   }
 
-  permitsAddress(ip: string, peer?: string): boolean {
+  permitsAddress(ip: string | undefined, peer?: string): boolean {
     return this.#permits({ ip, peer }, false)
   }
 

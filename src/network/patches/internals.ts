@@ -1,10 +1,11 @@
 /** Accessors for private members of libp2p's connections and peer IDs. */
 
 import type { Socket } from 'node:net'
-import type { Connection, Libp2p, MessageStream, PeerId } from '@libp2p/interface'
+import type { Connection, Libp2p, MessageStream, PeerId, Transport, Upgrader } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { unpooled } from '../../base/unpooled.ts'
 import type { NativeConnection } from '../quic/native.ts'
+import { withMember } from '../with-member.ts'
 
 /** Round-trip time in ms. Available only for QUIC, since Node.js does not expose TCP's. */
 export function roundTripOf(connection: Connection): number | undefined {
@@ -26,10 +27,39 @@ export function countReceivedBytes(connection: Connection): () => number {
   return () => bytes
 }
 
-/** Dials one address now. libp2p's `dial` would join a dial of the same peer, and wait for its other addresses. */
-export async function dialUnqueued(libp2p: Libp2p, address: Multiaddr, signal: AbortSignal): Promise<Connection> {
-  const { components } = libp2p as unknown as { components: { transportManager: Pick<Libp2p, 'dial'> } }
-  return components.transportManager.dial(address, { signal })
+interface DialComponents {
+  readonly transportManager: { dialTransportForMultiaddr(address: Multiaddr): Transport }
+  readonly upgrader: Upgrader
+}
+
+/**
+ * Dials one address now. libp2p's `dial` would join a dial of the same peer, and wait for its other addresses.
+ * `onResponse` is called when a process has answered, and may abort the signal. An open socket is no such answer: a
+ * proxy or the kernel of a frozen process accepts it too.
+ */
+export async function dialUnqueued(
+  libp2p: Libp2p,
+  address: Multiaddr,
+  signal: AbortSignal,
+  onResponse: () => void
+): Promise<Connection> {
+  const { transportManager, upgrader } = (libp2p as unknown as { components: DialComponents }).components
+  let isWatched = false
+  const upgradeOutbound: Upgrader['upgradeOutbound'] = async (wire, init) => {
+    isWatched = true
+    if ('skipEncryption' in init && init.skipEncryption) onResponse()
+    else wire.addEventListener('message', () => queueMicrotask(onResponse), { once: true })
+    signal.throwIfAborted()
+    return upgrader.upgradeOutbound(wire, init)
+  }
+  return transportManager.dialTransportForMultiaddr(address).dial(address, {
+    signal,
+    upgrader: withMember(upgrader, 'upgradeOutbound', upgradeOutbound),
+    // The relay transport ignores `upgrader`. It upgrades once the destination has accepted the circuit.
+    onProgress: ({ type }) => {
+      if (!isWatched && type === 'upgrader:encrypt-outbound-connection') onResponse()
+    }
+  })
 }
 
 /** Available only for TCP. */
