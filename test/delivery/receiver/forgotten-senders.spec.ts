@@ -28,7 +28,7 @@ describe('a sender whose delivery record was deleted', () => {
         await mesh.advance(1_000)
 
         const { store } = arrivals.calls[0]!.this as IdempotentReceiver
-        await store.write([{ key: 'inbox/newer', value: Uint8Array.of(1, 7, 1, 1) }])
+        store.writeLater([{ key: 'inbox/newer', value: Uint8Array.of(1, 7, 1, 1) }])
         const clock = { now: () => Number.MAX_SAFE_INTEGER }
         await new RecordPruner({ store: () => store, clock, emit: () => {}, maxRecords: 2 }, () => false).admit()
         await mesh.advance(1_000)
