@@ -54,12 +54,12 @@ export const MAX_BATCH_EXPANSION = 524_288
 /** How many records back a record on disk may find its head. */
 export const MAX_RECORD_DISTANCE = 1_024
 /** The value of the `queue-groups` entry. */
-export const QUEUE_GROUPS_VERSION = 4
+export const QUEUE_GROUPS_VERSION = 5
 /**
  * From these versions, a publisher bounds retries and reads the state `unread`, a member reads any number of
- * redeliveries, and a publisher reads the advice of a failure.
+ * redeliveries, a publisher reads the advice of a failure, and a member reads another publisher's messages.
  */
-export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3, advice: 4 } as const
+export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3, advice: 4, orphans: 5 } as const
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */

@@ -228,6 +228,8 @@ const TAGGED_OUTCOME: b.BinaryField<TaggedOutcome> = {
 }
 
 export interface AssignedMessage {
+  /** Set for an orphan: a message that the sender passes on for a publisher that has ended. */
+  readonly publisher?: string
   /** Identifies this assignment. A message that is assigned again gets a new tag. */
   readonly tag: number
   /** The earlier attempts that may have started. A peer before version 3 knows only 0 and 1. */

@@ -14,7 +14,7 @@ export interface DrainComponents extends WayContext {
   readonly ways: readonly Way[]
   readonly broadcastPublisher: Pick<BroadcastPublisher, 'resendTails'>
   readonly logs: Pick<LogWay, 'reportHead'>
-  readonly queue: Pick<QueueWay, 'leave' | 'drain' | 'busy'>
+  readonly queue: Pick<QueueWay, 'leave' | 'drain' | 'busy' | 'dispatcher'>
   readonly replicated: Pick<ReplicatedWay, 'finish' | 'busy'>
 }
 
@@ -69,10 +69,10 @@ export class Drain {
     }
   }
 
-  /** Changes whenever something is published. */
+  /** Changes whenever something is published or passed on. */
   #published(): number {
-    const { publisher, ordered } = this.#c
-    return publisher.dispatched + publisher.waiting + (ordered?.proposed ?? 0)
+    const { publisher, ordered, queue } = this.#c
+    return publisher.dispatched + publisher.waiting + (ordered?.proposed ?? 0) + queue.dispatcher.inherited
   }
 
   async #flush(): Promise<void> {

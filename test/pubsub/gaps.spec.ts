@@ -185,10 +185,10 @@ describe('an acknowledged subscription gets ERR_GAP', () => {
     )
   })
 
-  it('on one member, when another closes with publications that were handed over to it', async () => {
+  it('on one member, when another closes with encrypted publications that were handed over to it', async () => {
     await using mesh = await createMesh({ nodes: 3 })
     const idle = await open(mesh, 0, QUEUE)
-    await publish(mesh, 2, [0, 1])
+    await publish(mesh, 2, [0, 1], 'orders', { encrypt: true })
     await mesh.nodes[2]!.stop()
     const [seen] = await read(mesh, 1, QUEUE)
     await idle.close()

@@ -479,6 +479,13 @@ export const delivery: readonly Target[] = [
         round: 4,
         mode: 'work',
         messages: [{ tag: 3, redeliveries: 0, topic: 'jobs', bytes: bytes(1, 2) }]
+      },
+      {
+        session: 1,
+        member: 2,
+        round: 4,
+        mode: 'handover',
+        messages: [{ tag: 3, redeliveries: 0, topic: 'jobs', bytes: bytes(1, 2), publisher: 'p' }]
       }
     ]
   }),

@@ -1,7 +1,7 @@
 /** Drives the publisher side of queue groups. */
 
 import { FRAME, MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Missed } from '../../../protocols/publish-subscribe/missed-codec.ts'
 import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
@@ -23,6 +23,7 @@ import type { WayContext, WaySender } from '../way.ts'
 import { announce, BacklogWitness } from './backlog-witness.ts'
 import type { WorkItem } from './core/queue-backlog.ts'
 import { memberKey, QueueGroup, type QueueMember } from './core/queue-group.ts'
+import { OrphanPolicy } from './orphan-policy.ts'
 import { QueueCatchUp, type RecentPublications } from './queue-catch-up.ts'
 import { addLetter } from './queue-letters.ts'
 import { QueueLosses } from './queue-losses.ts'
@@ -32,7 +33,7 @@ export interface LocalMembers {
   assigned(peer: string, assignment: QueueAssignment): void
   /** Returns false if no member takes the notice. */
   notify(notice: Missed): boolean
-  supports(peer: string, feature: 'redeliveries'): boolean
+  supports(peer: string, feature: 'redeliveries' | 'orphans'): boolean
 }
 
 const TICK_MS = 500
@@ -47,6 +48,9 @@ const NO_GROUPS: readonly QueueGroup[] = []
 export class QueueDispatcher implements WaySender<string> {
   readonly name = 'queue'
   readonly blockTimeout: number
+  readonly orphans: OrphanPolicy
+  /** The number of orphans taken over so far. */
+  inherited = 0
   readonly #c: WayContext
   readonly #catchUp: QueueCatchUp
   readonly #local: LocalMembers
@@ -91,6 +95,7 @@ export class QueueDispatcher implements WaySender<string> {
       lost: (queue, topic, reason) => this.lost({ queue, publisher: self, reason, messages: 0, topics: [[topic, 0]] })
     })
     this.#local = local
+    this.orphans = new OrphanPolicy(context, (peer) => local.supports(peer, 'orphans'))
     // The members of a group may never read its backlog.
     this.blockTimeout = limits.queue.retention
     this.#routes = new TopicCache(limits.topics)
@@ -241,6 +246,21 @@ export class QueueDispatcher implements WaySender<string> {
     else settled('dropped')
   }
 
+  /** Whether a member on another node would take the orphan. */
+  hasHeir(queue: string, { topic, publisher }: Required<AssignedMessage>): boolean {
+    return this.members(queue, topic).some(
+      ({ peer }) => peer !== this.#c.self && this.orphans.isTakenBy(peer, publisher, topic)
+    )
+  }
+
+  /** Adds an orphan of a departing local member to the group's backlog. Returns false if it cannot move. */
+  inherit(queue: string, orphan: Required<AssignedMessage>): boolean {
+    if (this.#c.stopped.aborted || !this.orphans.canMove(orphan)) return false
+    this.inherited++
+    this.#touch(this.#group(queue)).inherit(orphan, this.#c.clock.monotonic())
+    return true
+  }
+
   /** Whether a member on another node may get publications of the topic. */
   #hasRemote(topic: string): boolean {
     return this.#route(topic).some((group) => group.membersFor(topic).some(({ peer }) => peer !== this.#c.self))
@@ -320,6 +340,7 @@ export class QueueDispatcher implements WaySender<string> {
       isTransferring: (peer) => this.#isTransferring(peer),
       batchBytes: (peer) => this.#batchBytes(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
+      takesOrphans: (...orphan) => this.orphans.isTakenBy(...orphan),
       dropped: (item, reason) => this.#dropped(queue, item, reason),
       gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),
       dispatchAfter: (delay) => this.#dispatchAfter(queue, delay),
@@ -355,7 +376,7 @@ export class QueueDispatcher implements WaySender<string> {
     return transfer !== undefined && link!.progress.undelivered(transfer) > 0
   }
 
-  #dropped(queue: string, { settled, topic }: WorkItem, reason: QueueDropReason): void {
+  #dropped(queue: string, { settled, topic, publisher = this.#c.self }: WorkItem, reason: QueueDropReason): void {
     // A replay that fails leaves its dead letter in place, so nothing is lost.
     if (settled !== undefined) {
       settled(reason === 'closed' ? 'closed' : 'dropped')
@@ -363,7 +384,7 @@ export class QueueDispatcher implements WaySender<string> {
     }
     const isGap = reason === 'backlog-full' || reason === 'no-members' || reason === 'closed'
     if (isGap && this.#groups.get(queue)?.acknowledges)
-      this.lost({ queue, publisher: this.#c.self, reason, messages: 1, topics: [[topic, 0]] })
+      this.lost({ queue, publisher, reason, messages: 1, topics: [[topic, 0]] })
     const key = `${reason} ${queue}`
     this.#drops.set(key, { queue, reason, messages: (this.#drops.get(key)?.messages ?? 0) + 1 })
   }

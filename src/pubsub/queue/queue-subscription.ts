@@ -35,6 +35,8 @@ export interface QueueIterator extends HandlerLoop {
 
 type Loop = QueueIterator
 
+const ROLE_POLL_MS = 250
+
 interface Run {
   readonly task: Task
   readonly message: Message
@@ -158,6 +160,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   down(peer: string, mayReturn: boolean): void {
     if (mayReturn) this.#worker.lost(peer, this.#c.clock.monotonic())
     else this.#worker.forget(peer)
+    if (this.#worker.state === 'draining') this.#passOrphans()
     this.#serve()
   }
 
@@ -167,7 +170,14 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     this.#worker.state = 'draining'
     for (const run of this.#running.values()) run.interrupted = true
     this.#worker.returnUnstarted()
+    this.#passOrphans()
     this.#schedule()
+  }
+
+  /** A draining member works on the orphans that no other node can take. */
+  #passOrphans(): void {
+    const { dispatcher } = this.#host
+    this.#worker.passOrphans((task) => dispatcher.hasHeir(this.queue, task) && dispatcher.inherit(this.queue, task))
   }
 
   override finish(): Promise<void> {
@@ -262,7 +272,17 @@ export class QueueSubscription extends OpenSubscription<Loop> {
 
   /** Decodes the task, or settles it if it is not to be handed out. */
   #read(task: Task): Message | undefined {
-    const { publisher, topic, bytes } = task
+    const { publisher, topic, bytes, source } = task
+    if (
+      source &&
+      source.peer !== publisher &&
+      !task.isCommitted &&
+      this.#c.admission.awaitsRole(publisher, source.peer)
+    ) {
+      // Without the role, the orphan would be skipped as forbidden.
+      this.#worker.defer(task, 'returned', this.#c.clock.monotonic() + ROLE_POLL_MS)
+      return undefined
+    }
     // Only a replayed dead letter has `settled` and another node as its publisher.
     const check = task.isCommitted || task.settled !== undefined ? 'mayDeliverCommitted' : 'mayDeliver'
     const isWanted = matches(this.pattern, topic) && this.#c.admission[check](publisher, topic, bytes)
@@ -316,7 +336,7 @@ export class QueueSubscription extends OpenSubscription<Loop> {
 
   protected release(): Promise<void> {
     for (const loop of this.#running.keys()) this.#settle(loop, this.acknowledges ? 'interrupted' : 'done')
-    const discarded = this.#worker.close()
+    const discarded = this.#worker.close((task) => this.#host.dispatcher.inherit(this.queue, task))
     this.#drop(discarded.length, 'closed')
     this.#flush()
     // It resolves once a replicated position has the last outcomes.

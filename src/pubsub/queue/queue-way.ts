@@ -30,7 +30,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
       this.#links.set(link.peer, link)
       const { movedAt, frameBeganAt } = link.progress
       const travelTime = movedAt > frameBeganAt ? this.#c.clock.monotonic() - frameBeganAt : 0
-      this.assigned(link.peer, { ...decodeAssignment(body), travelTime })
+      this.assigned(link.peer, { ...this.dispatcher.orphans.admit(link.peer, decodeAssignment(body)), travelTime })
     }
   }
   readonly controlFrames: FrameHandlers = {
@@ -40,6 +40,7 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
     joining: (peer, incarnation) => this.dispatcher.up(peer, incarnation),
     leaving: (peer, incarnation, failed) => this.dispatcher.down(peer, incarnation, failed),
     down: (peer, mayReturn) => {
+      if (!mayReturn) this.dispatcher.orphans.ended(peer)
       for (const member of this.#members.values()) member.down(peer, mayReturn)
     },
     queueMember: (peer, key, member) => this.dispatcher.set(peer, key, member),

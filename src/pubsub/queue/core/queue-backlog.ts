@@ -10,6 +10,8 @@ export interface WorkItem {
   readonly serial: number
   readonly topic: string
   readonly bytes: Uint8Array
+  /** Set for an orphan, which a member on this node held when its publisher ended. */
+  readonly publisher?: string
   /** Set if the work item replays a dead letter. */
   readonly settled: Settled | undefined
   /** The earlier attempts that may have started. */

@@ -33,6 +33,8 @@ export interface QueueGroupPorts {
   batchBytes?(peer: string): number
   /** Whether this node has contact with no other node, so that its own network may be down. */
   isolated(): boolean
+  /** Whether the peer's members take the orphans of that publisher. */
+  takesOrphans?(peer: string, publisher: string, topic: string): boolean
   dropped(item: WorkItem, reason: QueueDropReason): void
   /** The work item is not assigned again, and must become a dead letter. */
   gaveUp(item: WorkItem, code: QueueFailure): void
@@ -266,7 +268,18 @@ export class QueueGroup implements Consumer {
       if (oldest === undefined) break
       this.#ports.dropped(oldest, 'backlog-full')
     }
-    const item: WorkItem = {
+    this.#enqueue(this.#item(topic, bytes, settled, charges), 'back', now)
+  }
+
+  /** Takes over an orphan. It was in this node's memory already, so it displaces nothing. */
+  inherit({ publisher, topic, bytes, redeliveries }: Required<AssignedMessage>, now: number): void {
+    if (this.waiting === 0) this.#progressAt = now
+    this.latestTopic = topic
+    this.#enqueue({ ...this.#item(topic, bytes), publisher, redeliveries }, 'back', now)
+  }
+
+  #item(topic: string, bytes: Uint8Array, settled?: WorkItem['settled'], charges?: Charges): WorkItem {
+    return {
       serial: this.#ports.serial(),
       topic,
       bytes,
@@ -281,7 +294,6 @@ export class QueueGroup implements Consumer {
       alone: false,
       ticket: undefined
     }
-    this.#enqueue(item, 'back', now)
   }
 
   /** Adds publications that are older than the waiting ones. */
@@ -670,7 +682,9 @@ export class QueueGroup implements Consumer {
     member.inFlight.set(tag, item)
     item.assignedAt = now
     item.alone = false
-    return { tag, redeliveries: item.redeliveries, topic: item.topic, bytes: item.bytes }
+    const { redeliveries, topic, bytes, publisher } = item
+    const message = { tag, redeliveries, topic, bytes }
+    return publisher === undefined ? message : { ...message, publisher }
   }
 
   #send(member: MemberState, mode: QueueAssignment['mode'], messages: AssignedMessage[], now: number): void {
@@ -730,8 +744,8 @@ export class QueueGroup implements Consumer {
     const { topic, declined, charges, redeliveries, settled } = item
     const isMatch = (pattern: string): boolean => matches(pattern, topic)
     const hasFailed = charges !== undefined && (charges.failedOn.length > 0 || charges.lastOn !== undefined)
-    const lanes =
-      declined === undefined && !hasFailed ? this.#patterns.filter(isMatch) : this.#retryLanes(item, now, takers)
+    const suitsAll = declined === undefined && !hasFailed && item.publisher === undefined
+    const lanes = suitsAll ? this.#patterns.filter(isMatch) : this.#retryLanes(item, now, takers)
     if (lanes.length > 0) this.#backlog.add(item, lanes, end)
     else if (this.#vacant.keys().some(isMatch)) this.#backlog.add(item, [VACANT_LANE], end)
     else if (this.#hold(item, now)) return
@@ -759,13 +773,15 @@ export class QueueGroup implements Consumer {
     return this.#held.clear()
   }
 
-  /** The lanes of a work item that some member has failed or declined. Empty if no member could ever take it. */
+  /** The lanes of an orphan, or of a work item that was failed or declined. Empty if no member could ever take it. */
   #retryLanes(
-    { topic, declined, charges, failedAt, dueAt }: WorkItem,
+    { topic, declined, charges, failedAt, dueAt, publisher }: WorkItem,
     now: number,
     takers: MemberState[] | undefined
   ): string[] {
-    const matching = this.#present().filter(({ key, pattern }) => matches(pattern, topic) && !declined?.includes(key))
+    const matching = this.#present()
+      .filter(({ key, pattern }) => matches(pattern, topic) && !declined?.includes(key))
+      .filter(({ peer }) => publisher === undefined || this.#ports.takesOrphans?.(peer, publisher, topic))
     if (matching.length === 0) return []
     const able = preferring(matching, (one) => takers?.includes(one) ?? one.state === 'active')
     const { failedOn = [], lastOn } = charges ?? {}

@@ -298,13 +298,25 @@ export class QueueWorker {
     }
   }
 
+  /** Offers the unstarted tasks whose source has ended to `take`, and keeps those that it refuses. */
+  passOrphans(take: (task: Task) => boolean): void {
+    this.#tasks = this.#tasks.filter((task) => {
+      const { source, ended } = task
+      const isOrphan = source !== undefined && ended === undefined && this.#sources.get(source.peer) !== source
+      if (!isOrphan || !take(task)) return true
+      this.bytes -= task.bytes.length
+      return false
+    })
+  }
+
   /**
-   * Returns unstarted tasks to their publishers and discards those that cannot go back. Returns the discarded ones.
+   * Returns unstarted tasks to their publishers and offers orphans to `take`. Discards and returns the rest.
    */
-  close(): Task[] {
+  close(take: (task: Task) => boolean): Task[] {
     this.state = 'closed'
     this.#release(Number.POSITIVE_INFINITY)
     this.returnUnstarted()
+    this.passOrphans(take)
     this.bytes = 0
     for (const { settled } of this.#tasks) settled?.('closed')
     return this.#tasks.splice(0)
