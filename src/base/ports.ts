@@ -134,8 +134,18 @@ export interface Host {
   open(peer: string, protocol: string, options?: OpenOptions): Promise<Channel>
   /** Dials a multiaddr (or a known peer) and resolves with the PeerId reached. */
   dial(target: string, options?: DialOptions): Promise<string>
+  /**
+   * Dials a lost peer until either side has made a connection, with a new attempt at least once a second. 'refused' is
+   * proof that its process has ended or may not connect. Rejects only when the signal aborts.
+   */
+  reconnect(peer: string, signal: AbortSignal): Promise<'connected' | 'refused'>
   /** Returns a multiaddr for each host behind a DNS name, or else the address itself. Never rejects. */
   expand?(address: string): Promise<string[]>
+  /**
+   * Reports that the peer has fallen silent during a transfer. If an outage is the cause, the host replaces the
+   * connections when it ends, because their retransmissions have backed off by then.
+   */
+  stalled?(peer: string): void
   /** With `isSilent`, resets the connections at once, because a graceful close would wait for the peer. */
   hangUp(peer: string, options?: { isSilent?: boolean }): Promise<void>
   /** Closes a connection that the mesh no longer needs, unless the host uses it, for example for relaying. */
@@ -155,6 +165,8 @@ export interface Host {
   onDisconnect: (peer: string) => void
   /** Called when a relayed connection has been upgraded to a direct one. */
   onDirect?: (peer: string) => void
+  /** Called when the machine's addresses have changed or it has slept. */
+  onNetworkChange?: () => void
   /** Called when peers have tested whether they can dial this host. */
   onReachability?: (reachability: Reachability) => void
   /** The latest result, if any. */

@@ -47,6 +47,7 @@ export class MembershipDriver implements Membership, Pinning {
   /** The latest change of incarnation. */
   #signing: Promise<void> = Promise.resolve()
   #ticker: Timer | undefined
+  #rejoining: AbortController | undefined
 
   constructor(init: MembershipInit) {
     const { host, self, clock, rng, options = {} } = init
@@ -65,6 +66,7 @@ export class MembershipDriver implements Membership, Pinning {
       foreign: (peer) => this.#handle({ kind: 'disconnected', peer })
     })
     this.#machine.traffic = this.#links
+    host.onNetworkChange = () => this.#handle({ kind: 'network-changed' })
   }
 
   get self(): MemberRecord {
@@ -208,6 +210,7 @@ export class MembershipDriver implements Membership, Pinning {
     this.#stoppedAt = this.#init.clock.monotonic()
     this.#ticker?.cancel()
     this.#signer.stop()
+    this.#rejoining?.abort()
     for (const peer of this.#machine.contacts()) this.#handle({ kind: 'disconnected', peer })
     this.#waiters.close(new MeshError('ERR_STOPPED', 'The node was stopped.'))
   }
@@ -271,6 +274,12 @@ export class MembershipDriver implements Membership, Pinning {
       case 'read-bootstrap':
         void this.#readBootstrap()
         break
+      case 'rejoin':
+        this.#rejoin(effect.peers)
+        break
+      case 'stalled':
+        this.#init.host.stalled?.(effect.peer)
+        break
       case 'hang-up':
         void this.#hangUp(effect.peer)
         break
@@ -308,6 +317,12 @@ export class MembershipDriver implements Membership, Pinning {
       this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due), awaited: !this.#waiters.isEmpty })
       this.#recheckWaiters()
     })
+  }
+
+  #rejoin(peers: readonly string[]): void {
+    this.#rejoining?.abort()
+    this.#rejoining = new AbortController()
+    for (const peer of peers) this.#init.host.reconnect(peer, this.#rejoining.signal).catch(() => {})
   }
 
   async #dial(target: string): Promise<void> {

@@ -25,7 +25,7 @@ export class ConnectionMonitor {
       failureTimeout: limits.failureTimeout,
       roundTrip,
       probe: (connection, done) => void probe(connection).then(done),
-      received: (connection) => this.#counters.get(connection)!(),
+      received: (connection) => this.received(connection),
       abort: (connection) => {
         const message = `A connection to ${connection.remotePeer} stayed silent while the peer answered on another.`
         connection.abort(new MeshError('ERR_LINK_CLOSED', message))
@@ -47,7 +47,11 @@ export class ConnectionMonitor {
 
   /** The bytes that have arrived on the peer's open connections, including those of incomplete Noise messages. */
   receivedFrom(peer: string): number {
-    return this.#check.connections(peer).reduce((sum, connection) => sum + this.#counters.get(connection)!(), 0)
+    return this.#check.connections(peer).reduce((sum, connection) => sum + this.received(connection), 0)
+  }
+
+  received(connection: Connection): number {
+    return this.#counters.get(connection)?.() ?? 0
   }
 
   async #answer(stream: Stream, { remotePeer }: Connection): Promise<void> {
@@ -60,7 +64,7 @@ export class ConnectionMonitor {
 }
 
 /** Stays pending on a dead connection until that closes. Never rejects. */
-async function probe(connection: Connection): Promise<ProbeAnswer | undefined> {
+export async function probe(connection: Connection): Promise<ProbeAnswer | undefined> {
   let stream: Stream | undefined
   try {
     // Without a signal, libp2p would apply its own timeout.

@@ -13,13 +13,16 @@ import type {
   Reachability,
   WaitOptions
 } from '../base/ports.ts'
+import { watchInterfaces } from '../system/interfaces.ts'
 import { StreamChannel } from './channel.ts'
 import { ConnectionMonitor } from './connection-monitor.ts'
+import { ConnectionReplacer } from './connection-replacer.ts'
 import { verifySignature } from './crypto/ed25519.ts'
 import type { Identity } from './crypto/identity.ts'
 import type { DetourConnector } from './dialing/detour.ts'
 import { DetourSearch } from './dialing/detour-search.ts'
 import { Dialer } from './dialing/dialer.ts'
+import { redialLostRelays } from './dialing/lost-relays.ts'
 import type { NameResolver } from './dialing/name-resolver.ts'
 import { Redialer, type RedialOutcome } from './dialing/redialer.ts'
 import { Routes } from './dialing/routes.ts'
@@ -38,7 +41,7 @@ const RELAY_PROTOCOLS = '/libp2p/circuit/relay/'
 const RELAYED_TAG = 'circuit-relay-source'
 /** Time between searches for a path to a member that is known to be alive. */
 const MEMBER_SEARCH_INTERVAL_MS = 5_000
-/** The events after which this host's addresses may differ. No event reports a change of the network interfaces. */
+/** The events after which this host's addresses may differ. */
 const ADDRESS_EVENTS = [
   'start',
   'transport:listening',
@@ -58,6 +61,7 @@ export class Libp2pHost implements Host {
   /** Whether the gate or certificate admission forbids a peer whose latest IP address is `ip`. */
   forbids: (peer: string, ip: string | undefined) => boolean = () => false
   onDirect: (peer: string) => void = () => {}
+  onNetworkChange: () => void = () => {}
   onReachability: (reachability: Reachability) => void = () => {}
   reachability: Reachability | undefined
   detour?: (peer: string, options: WaitOptions) => Promise<Channel>
@@ -70,6 +74,7 @@ export class Libp2pHost implements Host {
   readonly #routes: Routes
   readonly #redialer: Redialer
   readonly #monitor: ConnectionMonitor
+  readonly #replacer: ConnectionReplacer
   readonly #detours: DetourConnector
   readonly #search: DetourSearch
   readonly #memberSearch: DetourSearch
@@ -80,6 +85,7 @@ export class Libp2pHost implements Host {
   readonly #offers: PeerTransports
   /** Mirrors libp2p's list to avoid converting every PeerId to a string on each call. */
   readonly #connected = new Set<string>()
+  #unwatch: (() => void) | undefined
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
@@ -95,6 +101,8 @@ export class Libp2pHost implements Host {
     this.#redialer = new Redialer(libp2p, this.#routes, limits.dialTimeout)
     this.#dialer = new Dialer(libp2p, limits, this.#redialer)
     this.#monitor = new ConnectionMonitor(libp2p, limits, (peer) => this.roundTrip(peer))
+    this.#replacer = new ConnectionReplacer(libp2p, this.#monitor, this.#redialer)
+    redialLostRelays(libp2p, this.#redialer, limits.relays)
     this.#offers = new PeerTransports(libp2p)
     this.peer = identity.peer
     libp2p.addEventListener('peer:connect', (event) => {
@@ -136,6 +144,7 @@ export class Libp2pHost implements Host {
 
   async start(): Promise<void> {
     try {
+      this.#unwatch ??= watchInterfaces(() => this.networkChanged())
       this.#starting = Promise.resolve(this.#libp2p.start())
       await this.#starting
     } catch (cause) {
@@ -216,6 +225,17 @@ export class Libp2pHost implements Host {
   async reconnect(peer: string, signal: AbortSignal | undefined): Promise<RedialOutcome> {
     if (peer === this.peer || !this.#dialer.isValid(peer)) return 'refused'
     return this.#redialer.reconnect(this.#dialer.idOf(peer), signal)
+  }
+
+  stalled(peer: string): void {
+    this.#replacer.stalled(this.#dialer.idOf(peer))
+  }
+
+  /** Called when the machine's addresses have changed or it has slept. */
+  networkChanged(): void {
+    this.#own = undefined
+    this.#replacer.networkChanged((peer) => this.roundTrip(peer))
+    this.onNetworkChange()
   }
 
   expand(address: string): Promise<string[]> {
@@ -326,6 +346,8 @@ export class Libp2pHost implements Host {
   }
 
   async #stopInTime(): Promise<void> {
+    this.#unwatch?.()
+    this.#unwatch = undefined
     let timer: NodeJS.Timeout | undefined
     const late = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, this.#limits.stopTimeout)

@@ -1,8 +1,10 @@
 import type { Connection, Libp2pEvents, TypedEventTarget } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { watchInterfaces } from '../system/interfaces.ts'
 
 interface Components {
   readonly addressManager: { confirmObservedAddr(address: Multiaddr, options: { type: 'transport' }): void }
+  readonly transportManager: { getAddrs(): Multiaddr[] }
   readonly events: TypedEventTarget<Libp2pEvents>
 }
 
@@ -25,13 +27,21 @@ export class OwnAddresses {
   }
 
   /** The libp2p service factory. */
-  readonly service = ({ addressManager, events }: Components): object => {
-    events.addEventListener('transport:listening', ({ detail: listener }) => {
-      for (const address of listener.getAddrs()) addressManager.confirmObservedAddr(address, { type: 'transport' })
-    })
+  readonly service = (components: Components): object => {
+    const { addressManager, events } = components
+    const confirm = (source: { getAddrs(): Multiaddr[] }): void => {
+      for (const address of source.getAddrs()) addressManager.confirmObservedAddr(address, { type: 'transport' })
+    }
+    events.addEventListener('transport:listening', ({ detail: listener }) => confirm(listener))
     events.addEventListener('connection:open', ({ detail }) => this.#opened(detail))
     events.addEventListener('peer:disconnect', ({ detail }) => this.#sources.delete(detail.toString()))
-    return {}
+    let unwatch: (() => void) | undefined
+    return {
+      start: () => {
+        unwatch = watchInterfaces(() => confirm(components.transportManager))
+      },
+      stop: () => unwatch?.()
+    }
   }
 
   readonly filter = (addresses: Multiaddr[]): Multiaddr[] => {

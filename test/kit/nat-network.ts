@@ -99,6 +99,19 @@ export class NatNetwork implements AsyncDisposable {
     await this.#spaces.exec(`router-${i}`, 'conntrack', '--flush')
   }
 
+  /** Takes a host to the network of another router, where it gets a new address. */
+  async move(home: number, router: number): Promise<void> {
+    const place = `home-${home}`
+    await this.#spaces.ip(place, 'link del eth0')
+    await this.#spaces.plug(place, 'eth0', `10.0.${router}.${home + 100}/24`, `lan-${router}`)
+    await this.#spaces.ip(place, `route add default via 10.0.${router}.1`)
+  }
+
+  /** Makes a router drop all traffic until `join`. Its hosts keep their addresses and get no error. */
+  async disconnect(i: number): Promise<void> {
+    await this.#spaces.nft(`router-${i}`, 'add rule ip home apart drop')
+  }
+
   /** The bytes that a host has sent, including headers, acknowledgements and packets that were lost later. */
   sentBytes(host: HostPlace): Promise<number> {
     return this.#spaces.sentBytes(host, 'eth0')

@@ -145,6 +145,12 @@ export class FakeHost implements Host, Links {
     return peer
   }
 
+  async reconnect(peer: string): Promise<'connected' | 'refused'> {
+    if (!this.network.hosts.get(peer)?.listening) return 'refused'
+    await this.dial(peer)
+    return 'connected'
+  }
+
   async hangUp(peer: string): Promise<void> {
     this.#disconnect(peer)
   }

@@ -81,6 +81,34 @@ describe('membership over links', () => {
     }
   })
 
+  it('is back in the views with its entries within 2 s of the end of an isolation', async () => {
+    const { world, nodes } = await mesh(3, { seed: 1, latency: [1, 5] })
+    const [away, ...others] = nodes.toReversed()
+    for (const outage of [7_000, 18_000, 33_000, 47_000, 60_000, 80_000]) {
+      await world.time.advance(5_000)
+      world.partition([['m2'], ['m0', 'm1']])
+      away!.membership.set('outage', outage)
+      await world.time.advance(outage)
+      world.heal()
+      await world.time.advance(2_000)
+      for (const node of nodes) assert.equal(alive(node).length, 2, `${node.label} after ${outage} ms`)
+      for (const { membership } of others) assert(membership.member(away!.peer)?.entries.has('outage'))
+    }
+  })
+
+  it('dials at once when its network changes, however long it has been isolated', async () => {
+    const { world, nodes } = await mesh(2, { seed: 1, latency: [1, 5] })
+    for (let round = 0; round < 3; round++) {
+      await world.time.advance(5_000)
+      world.partition([['m0'], ['m1']])
+      await world.time.advance(150_000)
+      world.heal()
+      nodes[1]!.host.onNetworkChange?.()
+      await world.time.advance(500)
+      assert.deepEqual(nodes.map(alive), [['m1'], ['m0']])
+    }
+  })
+
   it('replicates 10,000 entries to every member [slow]', async () => {
     const { world, nodes } = await mesh(3, { seed: 2, latency: [1, 5] })
     await world.time.advance(3_000)

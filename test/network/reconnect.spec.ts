@@ -125,6 +125,35 @@ describe('reconnecting to a peer', () => {
     assert(router.accepted <= 5, `${router.accepted} connections`)
   })
 
+  for (const cause of ['an outage', 'a change of the network']) {
+    it(`replaces a connection that stays silent after ${cause}`, async () => {
+      using stack = new DisposableStack()
+      const { a, b, router } = await routed(stack)
+      b.host.handle('/test/resumable', record)
+      const seen = record(await a.host.open(b.host.peer, '/test/resumable'))
+      router.forget({ silent: true })
+      router.isDown = true
+      const report = () => (cause === 'an outage' ? a.host.stalled(b.host.peer) : a.host.networkChanged())
+      await until(() => {
+        report()
+        return router.accepted > (cause === 'an outage' ? 4 : 1)
+      })
+      assert.deepEqual(seen.closes, [])
+      router.isDown = false
+      await until(() => seen.closes.length === 1)
+      assert.equal(a.host.connections(b.host.peer).length, 1)
+    })
+  }
+
+  it('keeps a connection that answers after a change of the network', async () => {
+    const [a, b] = await pair()
+    await meet(a, b)
+    const [connection] = a.libp2p.getConnections()
+    a.host.networkChanged()
+    await sleep(700)
+    assert.equal(connection!.status, 'open')
+  })
+
   it('ends the channels of a silent peer at once', async () => {
     using stack = new DisposableStack()
     const { a, b, router } = await routed(stack)

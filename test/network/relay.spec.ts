@@ -88,12 +88,6 @@ describe('a relay', () => {
     await first.host.stop()
     await until(() => !isRelayed(node, first))
     const second = await start([address.split('/p2p/')[0]!])
-    await until(() =>
-      node.host.dial(address).then(
-        () => true,
-        () => false
-      )
-    )
     await until(() => isRelayed(node, second))
   })
 })

@@ -25,6 +25,11 @@ const IDLE_PROBE_INTERVALS = 30
 const BUSY_LAG_MS = 40
 /** Connections that a node keeps while it postpones the full mesh. They carry gossip and failure detection. */
 const SURGE_CONTACTS = 3
+/**
+ * For `ms` after it has lost its last contact, a node keeps dialling up to `peers` bootstrap peers and as many recent
+ * contacts. The wait for the bootstrap addresses, where a new identity may listen, doubles only `doublings` times.
+ */
+const REJOIN = { ms: 90_000, peers: 3, doublings: 3 }
 
 /** Backoff state of one target. It uses steady time, so that a local stall does not make all targets due at once. */
 interface Attempt {
@@ -57,6 +62,8 @@ export class DialScheduler {
   #jitter = 1
   /** A caller is waiting for connections, so none is postponed. */
   #awaited = false
+  /** Set during the first part of an isolation. `until` is in steady ms. */
+  #rejoin: { readonly until: number; hasBegun: boolean } | undefined
 
   constructor(view: MembershipView) {
     this.#view = view
@@ -77,6 +84,7 @@ export class DialScheduler {
       this.#bootstrapAt = view.steady + this.#bootstrapWait()
       view.sink.push({ kind: 'read-bootstrap' })
     }
+    this.#tickRejoin()
     this.#probeRandomMember()
     this.#dialWanted()
     for (const [target, attempt] of this.#attempts) {
@@ -132,6 +140,7 @@ export class DialScheduler {
   }
 
   connected(peer: string): void {
+    this.#endRejoin()
     this.#bootstrapFailures = 0
     this.#settle(peer)
     if (this.#view.contacts.size === 1 && !this.#view.sparse) this.#endIsolation(peer)
@@ -141,7 +150,39 @@ export class DialScheduler {
 
   disconnected(peer: string): void {
     this.#settle(peer)
-    if (this.#view.contacts.size === 0) this.#bootstrapAt = this.#view.steady
+    if (this.#remembered.delete(peer)) this.#remembered.add(peer)
+    if (this.#view.contacts.size === 0) this.#startOver()
+  }
+
+  networkChanged(): void {
+    this.#bootstrapFailures = 0
+    for (const attempt of this.#attempts.values()) {
+      attempt.failures = 0
+      attempt.at = this.#view.steady
+    }
+    this.#startOver()
+  }
+
+  #startOver(): void {
+    const { steady, contacts } = this.#view
+    this.#bootstrapAt = steady
+    this.#endRejoin()
+    if (contacts.size === 0) this.#rejoin = { until: steady + REJOIN.ms, hasBegun: false }
+  }
+
+  #tickRejoin(): void {
+    const { steady, known, own, sink } = this.#view
+    if (this.#rejoin !== undefined && steady >= this.#rejoin.until) this.#endRejoin()
+    if (this.#rejoin?.hasBegun !== false) return
+    this.#rejoin.hasBegun = true
+    const latest = (peers: Iterable<string>): string[] =>
+      [...new Set(peers)].filter((peer) => peer !== own.peer && known.get(peer)?.state !== 'left').slice(-REJOIN.peers)
+    sink.push({ kind: 'rejoin', peers: [...new Set([this.#reached.values(), this.#remembered].flatMap(latest))] })
+  }
+
+  #endRejoin(): void {
+    if (this.#rejoin?.hasBegun) this.#view.sink.push({ kind: 'rejoin', peers: [] })
+    this.#rejoin = undefined
   }
 
   /** The fault was probably this node's own network. Its former peers may be unable to dial it, so it does not wait. */
@@ -238,7 +279,8 @@ export class DialScheduler {
   #bootstrapWait(): number {
     const { contacts, options, random } = this.#view
     if (contacts.size > 0) return options.bootstrapInterval * (0.75 + 0.5 * random())
-    return this.#backoff(this.#bootstrapFailures++)
+    const failures = this.#bootstrapFailures++
+    return this.#backoff(this.#rejoin === undefined ? failures : Math.min(failures, REJOIN.doublings))
   }
 }
 

@@ -27,6 +27,8 @@ export type MembershipInput =
   /** An undefined `value` deletes the entry. */
   | { kind: 'set'; key: string; value: unknown }
   | { kind: 'leave' }
+  /** This node has new addresses or has slept, so its failed dials predict nothing. */
+  | { kind: 'network-changed' }
   /** The current bootstrap addresses. */
   | { kind: 'bootstrap'; addresses: readonly string[] }
   /** A dial has ended. `reached` is undefined if it failed. */
@@ -48,6 +50,10 @@ export type MembershipEffect =
   | { kind: 'dial'; target: string }
   /** Requests a `bootstrap` input. */
   | { kind: 'read-bootstrap' }
+  /** The peers to dial without a pause from now on, in place of those of the previous such effect. */
+  | { kind: 'rejoin'; peers: readonly string[] }
+  /** See `Host.stalled`. */
+  | { kind: 'stalled'; peer: string }
   | { kind: 'hang-up'; peer: string }
   /** An acknowledgement or exchange has advanced, so waiters should recheck their conditions. */
   | { kind: 'progress' }

@@ -101,6 +101,9 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
       case 'leave':
         leave(view)
         break
+      case 'network-changed':
+        this.#dialer.networkChanged()
+        break
       case 'bootstrap':
         this.#dialer.bootstrap(input.addresses)
         break

@@ -57,7 +57,7 @@ export class KnownPaths {
   leadsToHost(peer: string, route: string, ip: string | undefined): boolean {
     const path = this.of(peer)
     if (ip === undefined || ip !== path.ip || !path.announced.includes(route)) return false
-    return path.seenFrom === undefined || new Set(path.seenFrom).isSubsetOf(new Set(localIps()))
+    return path.seenFrom === undefined || localAmong(path.seenFrom).length === path.seenFrom.length
   }
 
   #opened({ remotePeer, remoteAddr, direct, direction }: Connection, isAlone: boolean): void {
@@ -96,12 +96,17 @@ export function portOf(address: Multiaddr): number {
   return Number(address.getComponents().find(({ name }) => name === 'tcp' || name === 'udp')?.value)
 }
 
+function localAmong(ips: readonly string[]): string[] {
+  const local = localIps()
+  return ips.filter((ip) => local.includes(ip))
+}
+
 /** Whether the connection evidently ends at a proxy or tunnel, which has a connection of its own with the peer. */
 function isProxied({ connection, observedAddr, listenAddrs }: IdentifyResult): boolean {
   const { remoteAddr } = connection
   if (isLoopback(remoteAddr)) {
     const ips = listenAddrs.flatMap((address) => (isLoopback(address) ? [] : (ipOf(address) ?? [])))
-    if (ips.length > 0 && new Set(ips).isDisjointFrom(new Set(localIps()))) return true
+    if (ips.length > 0 && localAmong(ips).length === 0) return true
   }
   const port = localPortOf(connection)
   if (observedAddr === undefined || port === undefined || portOf(observedAddr) === port) return false

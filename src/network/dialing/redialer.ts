@@ -12,9 +12,16 @@ const LINGER_MS = 2_000
 
 export type RedialOutcome = 'connected' | 'refused'
 
-interface Waiter {
+interface Goal {
   /** Whether an open connection ends the wait. */
   accepts(connection: Connection): boolean
+  /** Polled. False ends the wait with 'connected'. */
+  isNeeded(): boolean
+}
+
+const ANY_CONNECTION: Goal = { accepts: () => true, isNeeded: () => true }
+
+interface Waiter extends Goal {
   resolve(outcome: RedialOutcome): void
 }
 
@@ -46,10 +53,10 @@ export class Redialer {
   }
 
   /** See `Host.reconnect`. */
-  async reconnect(id: PeerId, signal?: AbortSignal, accepts: Waiter['accepts'] = () => true): Promise<RedialOutcome> {
-    if (this.#has(id, accepts)) return 'connected'
+  async reconnect(id: PeerId, signal?: AbortSignal, goal: Goal = ANY_CONNECTION): Promise<RedialOutcome> {
+    if (this.#has(id, goal.accepts)) return 'connected'
     const { promise, resolve } = Promise.withResolvers<RedialOutcome>()
-    const waiter = { accepts, resolve }
+    const waiter = { ...goal, resolve }
     const target = this.#target(id)
     target.waiters.add(waiter)
     if (!signal?.aborted) this.#step(target)
@@ -61,6 +68,11 @@ export class Redialer {
     if (this.#libp2p.status !== 'started') return
     const target = this.#target(id)
     target.directUntil = Math.max(target.directUntil, performance.now() + ms)
+  }
+
+  stopSeeking(peer: string): void {
+    const target = this.#targets.get(peer)
+    if (target !== undefined) target.directUntil = 0
   }
 
   wasRelayed(peer: string): boolean {
@@ -94,18 +106,19 @@ export class Redialer {
     return target
   }
 
-  #has(id: PeerId, accepts: Waiter['accepts']): boolean {
+  #has(id: PeerId, accepts: Goal['accepts']): boolean {
     return this.#libp2p.getConnections(id).some((connection) => connection.status === 'open' && accepts(connection))
   }
 
   #isWanted({ id, waiters, directUntil }: Target, isDirectRoute: boolean): boolean {
     if (this.#libp2p.status !== 'started') return false
-    if (waiters.size > 0) return true
+    if (waiters.values().some((waiter) => waiter.isNeeded())) return true
     return isDirectRoute && performance.now() < directUntil && !this.#has(id, ({ direct }) => direct)
   }
 
   #tick(): void {
     for (const [peer, target] of this.#targets) {
+      for (const waiter of target.waiters) if (!waiter.isNeeded()) waiter.resolve('connected')
       if (!this.#step(target) && target.waiters.size === 0 && target.redial.isIdle) this.#targets.delete(peer)
     }
     if (this.#targets.size > 0) return

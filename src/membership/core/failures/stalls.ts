@@ -32,6 +32,7 @@ export class Stalls {
     for (const contact of contacts.values()) {
       this.#countBytes(contact)
       this.#noteStall(contact)
+      this.#report(contact)
       const hasStalled = this.#hasStalled(contact)
       contact.stallAllowance = hasStalled ? options.failureTimeout : 0
       if (hasStalled) stalled++
@@ -87,6 +88,18 @@ export class Stalls {
     contact.wasActiveAt = Math.max(activeAt, contact.excusedUntil)
     if (activeAt - wasActiveAt < STAGE.probe * this.#view.options.failureTimeout) return
     if (this.isBusy(peer)) contact.stalledAt = activeAt
+  }
+
+  /** Tells the host once of each silence that may be excused. A crowded link has little room for more handshakes. */
+  #report(contact: Contact): void {
+    const { traffic, steady, options, sink } = this.#view
+    const { activeAt, excusedUntil, peer } = contact
+    const quiet = (steady - Math.max(activeAt, excusedUntil)) / options.failureTimeout
+    if (quiet < STAGE.probe || contact.reportedAt === activeAt) return
+    const isDue = traffic.isCrowded ? quiet >= 1 : contact.stallAllowance > 0 || this.isBusy(peer)
+    if (!isDue) return
+    contact.reportedAt = activeAt
+    sink.push({ kind: 'stalled', peer })
   }
 
   #hasStalled({ activeAt, stalledAt }: Contact): boolean {

@@ -29,6 +29,8 @@ export class Contact {
   /** In steady ms: the start of its silence as of the last tick, and its `activeAt` at the last sign of a stall. */
   wasActiveAt = Number.POSITIVE_INFINITY
   stalledAt = Number.NEGATIVE_INFINITY
+  /** Its `activeAt` when the host was last told of a stall. */
+  reportedAt = Number.NEGATIVE_INFINITY
   /** The ms of silence that do not count, because its path loses packets. */
   stallAllowance = 0
   /** It gets no ping for silence before this steady time. */

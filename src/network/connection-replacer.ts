@@ -1,0 +1,95 @@
+/** Replaces a peer's silent connections with a new one, without waiting for a timeout or a retransmission. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Connection, Libp2p, PeerId } from '@libp2p/interface'
+import { MeshError } from '../../protocols/errors.ts'
+import { type ConnectionMonitor, probe } from './connection-monitor.ts'
+import type { Redialer } from './dialing/redialer.ts'
+
+/** The time that a connection gets to show a sign of life: before the dial, and again after it. */
+const PATIENCE = { ms: 250, roundTrips: 2 }
+/** A dial that takes this much longer than its handshake has waited for the network. */
+const OUTAGE = { ms: 400, roundTrips: 8 }
+/** A stall that was no outage leaves a spare connection. These must stay well below the peer's limit. */
+const MAX_CONNECTIONS = 4
+
+/**
+ * The old connections are reset only after a new one has worked, and one byte on any of them ends the attempt. A short
+ * loss of the network therefore costs no connection.
+ */
+export class ConnectionReplacer {
+  readonly #libp2p: Libp2p
+  readonly #monitor: ConnectionMonitor
+  readonly #redialer: Redialer
+  /** The running attempt for each peer. `hasMoved` means that this node's own network has changed. */
+  readonly #running = new Map<string, { hasMoved: boolean; isSilent(): boolean }>()
+
+  constructor(libp2p: Libp2p, monitor: ConnectionMonitor, redialer: Redialer) {
+    this.#libp2p = libp2p
+    this.#monitor = monitor
+    this.#redialer = redialer
+  }
+
+  /** Tests every connection, because this node has new addresses or has slept. */
+  networkChanged(roundTrip: (peer: string) => number | undefined): void {
+    for (const id of this.#libp2p.getPeers()) void this.#replace(id, true, patience(roundTrip(id.toString()) ?? 0))
+  }
+
+  /** See `Host.stalled`. Only streams that can resume gain from a new connection. */
+  stalled(id: PeerId): void {
+    const connections = this.#libp2p.getConnections(id)
+    const canResume = connections.some(({ streams }) => streams.some(({ protocol }) => protocol.endsWith('/resumable')))
+    if (canResume && connections.length < MAX_CONNECTIONS) void this.#replace(id, false, 0)
+  }
+
+  async #replace(id: PeerId, hasMoved: boolean, delay: number): Promise<void> {
+    const peer = id.toString()
+    const running = this.#running.get(peer)
+    if (running?.isSilent()) {
+      running.hasMoved ||= hasMoved
+      return
+    }
+    const old = new Map(this.#libp2p.getConnections(id).map((each) => [each, this.#monitor.received(each)]))
+    const isSilent = (): boolean =>
+      old.keys().some(({ status }) => status === 'open') &&
+      old.entries().every(([connection, bytes]) => this.#monitor.received(connection) === bytes)
+    const attempt = { hasMoved, isSilent }
+    this.#running.set(peer, attempt)
+    if (hasMoved) for (const connection of old.keys()) void probe(connection)
+    await pause(delay)
+    const fresh = await this.#connect(id, (connection) => !old.has(connection), isSilent)
+    // A congested path is left to the connection check, because a reset loses the streams that cannot resume.
+    if (fresh === undefined || !(attempt.hasMoved || fresh.followsOutage)) old.clear()
+    else await pause(patience(fresh.roundTrip))
+    if (this.#running.get(peer) === attempt) this.#running.delete(peer)
+    if (!isSilent()) return
+    const error = new MeshError('ERR_LINK_CLOSED', `A silent connection to ${peer} was replaced with a new one.`)
+    for (const connection of old.keys()) connection.abort(error)
+  }
+
+  /** Resolves with undefined unless a new connection has answered a probe. */
+  async #connect(
+    id: PeerId,
+    accepts: (connection: Connection) => boolean,
+    isNeeded: () => boolean
+  ): Promise<{ roundTrip: number; followsOutage: boolean } | undefined> {
+    if (!isNeeded()) return undefined
+    const dialledAt = performance.now()
+    await this.#redialer.reconnect(id, undefined, { accepts, isNeeded })
+    const connectedAt = performance.now()
+    const connection = this.#libp2p.getConnections(id).find(accepts)
+    if (connection === undefined || (await probe(connection)) === undefined) return undefined
+    const roundTrip = performance.now() - connectedAt
+    return { roundTrip, followsOutage: connectedAt - dialledAt > OUTAGE.ms + OUTAGE.roundTrips * roundTrip }
+  }
+}
+
+function patience(roundTrip: number): number {
+  return PATIENCE.ms + PATIENCE.roundTrips * roundTrip
+}
+
+/** After a stall, timers fire before sockets are polled. */
+async function pause(ms: number): Promise<void> {
+  await sleep(ms, undefined, { ref: false })
+  await new Promise(setImmediate)
+}
