@@ -2,7 +2,7 @@
 
 import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../protocols/errors.ts'
-import { abortable } from '../base/deadline.ts'
+import { abortable, atMost } from '../base/deadline.ts'
 import type {
   Channel,
   ConnectionTransport,
@@ -54,7 +54,7 @@ export class SimulatedHost implements Host, Endpoint {
   readonly #addressBook = new Map<string, readonly string[]>()
   readonly #connections = new SimulatedConnections()
   readonly #dialling = new Map<string, Promise<SimulatedConnection | 'refused'>>()
-  /** The pending calls of `reconnect`. */
+  /** The pending calls of `reconnect`, and the unanswered dials. */
   readonly #reconnecting = new Set<{ readonly peer: string; resolve(outcome: 'connected'): void }>()
   readonly #check: ConnectionCheck<SimulatedConnection>
   #state: HostState = 'stopped'
@@ -322,7 +322,14 @@ export class SimulatedHost implements Host, Endpoint {
       medium.isCut(this.label, listener.label) ||
       medium.isCut(listener.label, this.label)
     ) {
-      await this.#elapse(medium.conditions.timeout)
+      // A real dial repeats its first packet, so it does not hang on once another one has got through.
+      const { promise, resolve } = Promise.withResolvers<'connected'>()
+      const waiter = { peer, resolve }
+      this.#reconnecting.add(waiter)
+      await atMost(promise, this.#clock, medium.conditions.timeout)
+      this.#reconnecting.delete(waiter)
+      const established = this.#usable(peer, transport)
+      if (established !== undefined) return established
       throw unreachable(peer, 'no answer')
     }
     await this.#elapse(medium.latency(this.label, listener.label))
