@@ -13,12 +13,15 @@ import { countReceivedBytes } from './patches/internals.ts'
 const MAX_PROBE_STREAMS = 8
 
 export class ConnectionMonitor {
+  /** The usual round-trip time to a peer in ms, if known. */
+  readonly roundTrip: (peer: string) => number | undefined
   readonly #check: ConnectionCheck<Connection>
   readonly #counters = new WeakMap<Connection, () => number>()
   /** The peers with which this process has had a connection that is now closed. */
   readonly #lost: BoundedSet<string>
 
   constructor(libp2p: Libp2p, limits: HostLimits, roundTrip: (peer: string) => number | undefined) {
+    this.roundTrip = roundTrip
     this.#lost = new BoundedSet(limits.connections)
     this.#check = new ConnectionCheck<Connection>({
       clock: systemClock,

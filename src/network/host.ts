@@ -101,7 +101,7 @@ export class Libp2pHost implements Host {
     this.#redialer = new Redialer(libp2p, this.#routes, limits.dialTimeout)
     this.#dialer = new Dialer(libp2p, limits, this.#redialer)
     this.#monitor = new ConnectionMonitor(libp2p, limits, (peer) => this.roundTrip(peer))
-    this.#replacer = new ConnectionReplacer(libp2p, this.#monitor, this.#redialer)
+    this.#replacer = new ConnectionReplacer(libp2p, this.#monitor, this.#redialer, limits.failureTimeout)
     redialLostRelays(libp2p, this.#redialer, limits.relays)
     this.#offers = new PeerTransports(libp2p)
     this.peer = identity.peer
@@ -234,7 +234,7 @@ export class Libp2pHost implements Host {
   /** Called when the machine's addresses have changed or it has slept. */
   networkChanged(): void {
     this.#own = undefined
-    this.#replacer.networkChanged((peer) => this.roundTrip(peer))
+    this.#replacer.networkChanged()
     this.onNetworkChange()
   }
 

@@ -83,9 +83,14 @@ export class KnownPaths {
 
 export function routeOf(address: Multiaddr): string {
   const text = address.toString()
-  const relayed = /\/p2p\/(\w+)\/p2p-circuit/.exec(text)
-  if (relayed === null) return text.replace(/\/p2p\/\w+$/, '')
-  return relayed.index === 0 ? DETOUR_ROUTE : relayed[1]!
+  const relay = relayOf(address)
+  if (relay === undefined) return text.replace(/\/p2p\/\w+$/, '')
+  return text.startsWith('/p2p/') ? DETOUR_ROUTE : relay
+}
+
+/** The first hop of a circuit or detour. */
+export function relayOf(address: Multiaddr): string | undefined {
+  return /\/p2p\/(\w+)\/p2p-circuit/.exec(address.toString())?.[1]
 }
 
 export function isDirect(route: string): boolean {
