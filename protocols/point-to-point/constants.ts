@@ -33,7 +33,9 @@ export const Kind = {
   /** Sender to receiver, with the `jobs` feature: the message that will get this number must run alone. */
   suspect: 0x1b,
   /** Sender to receiver, with the `jobs` feature: the message with this number is cancelled. */
-  cancel: 0x1c
+  cancel: 0x1c,
+  /** Sender to receiver, on a resumable link: this number's attempt has ended, so the message must not start. */
+  withdraw: 0x1d
 } as const
 
 /** Maximum ranges in one acknowledgement. A receiver sends further ranges in another frame. */

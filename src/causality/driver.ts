@@ -98,6 +98,8 @@ export class CausalDriver implements LinkHandler {
   readonly #out: OrderedDispatcher
   readonly #sink = { push: (effect: CausalEffect<OrderedMessage>) => this.#perform(effect) }
   readonly #gone = new BoundedSet<string>(MAX_GONE)
+  /** The peers that were declared dead and are reconnecting. */
+  readonly #absent = new Set<string>()
   /** This node's incarnation when it began to send to each destination. */
   readonly #incarnations = new WeakMap<Destination, number>()
   readonly #unsubscribe: () => void
@@ -121,6 +123,10 @@ export class CausalDriver implements LinkHandler {
         wants: (kind, topic) => this.#topics.wants(kind, topic),
         alive: (peer) => !this.#gone.has(peer),
         isConnected: (peer) => host.isConnected(peer),
+        isAway: (peer) => {
+          links.reconnections.hasten(peer)
+          return links.reconnections.isAway(peer)
+        },
         wallLead: () => clock.now() - clock.monotonic(),
         random: () => rng.random(),
         retained: (peer) => this.#topics.retained(peer),
@@ -136,6 +142,9 @@ export class CausalDriver implements LinkHandler {
       limits
     )
     this.#unsubscribe = membership.subscribe((event) => this.#member(event))
+    links.reconnections.subscribe(({ kind, peer }) => {
+      if (kind !== 'peer-reconnecting' && this.#absent.delete(peer) && kind === 'peer-gone') this.#forget(peer)
+    })
     links.register(this)
   }
 
@@ -312,11 +321,18 @@ export class CausalDriver implements LinkHandler {
   }
 
   #member(event: MembershipEvent): void {
-    if (event.kind === 'member-up') this.#gone.delete(event.member.record.peer)
+    const { peer } = event.member.record
+    if (event.kind === 'member-up') this.#gone.delete(peer)
     // Evicted only means that the view is full.
     if (event.kind !== 'member-down' || event.reason === 'evicted') return
-    const { peer } = event.member.record
-    this.#gone.add(peer)
+    if (event.reason === 'dead' && this.#components.links.reconnections.isReconnecting(peer)) this.#absent.add(peer)
+    else this.#forget(peer, false)
+  }
+
+  /** `mayBeBack` allows for a next process that has joined already. */
+  #forget(peer: string, mayBeBack = true): void {
+    const state = this.#components.membership.member(peer)?.state
+    if (!mayBeBack || (state !== 'alive' && state !== 'suspect')) this.#gone.add(peer)
     this.#handle({ kind: 'gone', peer })
   }
 

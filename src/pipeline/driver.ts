@@ -245,7 +245,13 @@ export class PipelineDriver {
         attempt,
         signal: cancellation,
         timeout: stage.timeout,
-        stage: { failedOn: charges?.failedOn ?? [], lastOn: charges?.lastOn, established, sentTo }
+        stage: {
+          failedOn: charges?.failedOn ?? [],
+          lastOn: charges?.lastOn,
+          established,
+          isRepeatable: stage.repeatable !== false,
+          sentTo
+        }
       })
       if (member !== undefined) this.#port.judge?.(this.id, stage, member, sentAt)
       input = { kind: 'succeeded', sequence, attempt, value: data }

@@ -13,7 +13,7 @@ import type { TimerQueue } from '../../base/timer-queue.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
 import { KeyedSerialQueue } from '../../delivery/core/keyed-serial-queue.ts'
 import { retryOptionsOf } from '../../messaging/options/options.ts'
-import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
+import { type Inbound, WITHDRAWN } from '../../messaging/point-to-point/inbound.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../../messaging/trace-context.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import { Mailbox, type MailboxHost } from '../mailbox/mailbox.ts'
@@ -230,8 +230,8 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     }
     const { lease } = inbound
     if (lease === undefined) return this.#invoke(inbound, key)
-    if (lease.cancelled) {
-      inbound.refuse(CANCELLED)
+    if (lease.cancelled || lease.isWithdrawn) {
+      inbound.refuse(lease.cancelled ? CANCELLED : WITHDRAWN)
       return true
     }
     if (this.#host.handling.history.adopt(inbound)) return true

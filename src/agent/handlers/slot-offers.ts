@@ -70,7 +70,7 @@ interface Offer {
 
 export interface SlotOffersComponents {
   readonly clock: Clock
-  readonly links: Pick<Links & WindowSizing, 'movedAt' | 'roundTripTo'>
+  readonly links: Pick<Links & WindowSizing, 'movedAt' | 'roundTripTo' | 'reconnections'>
   /** Whether the mesh may have nodes that this one does not know. */
   crowded(): boolean
   /** How many instances of the agent this node knows, here and on other nodes. */
@@ -131,7 +131,12 @@ export class SlotOffers {
   giveBack(item: WorkItem): void {
     const flow = flowOf(item)
     if (isCausal(item) && !this.#blocked.has(flow)) {
-      const timer = this.#clock.after(BLOCK_TIMEOUT_MS, () => this.#blocked.delete(flow))
+      const { peer } = item
+      const awayAt = (): number =>
+        this.#links.reconnections?.isSteady(peer) === false && this.#links.reconnections.canResume(peer)
+          ? this.#clock.monotonic()
+          : 0
+      const timer = afterStall(this.#clock, BLOCK_TIMEOUT_MS, awayAt, () => this.#blocked.delete(flow))
       this.#blocked.set(flow, timer)
     }
     refuse(item, RETURNED)

@@ -52,7 +52,8 @@ export class AgentSender {
     checkMessage(options)
     const template = this.#templates.for(target, rest)
     if (template.group === undefined) {
-      const send = (member: Target): Promise<Receipt> => this.one(member, data, rest)
+      const kept = this.#node.resolver.awaitsReturn(template.name) ? cloneData(data) : data
+      const send = (member: Target): Promise<Receipt> => this.one(member, kept, rest)
       return awaitedTogether(() => fanOut(this.#node.resolver, template, options, send))
     }
     const kept = cloneData(data)

@@ -33,6 +33,8 @@ export class CausalSource {
   highest = 0
   /** When the current stall began, in monotonic ms. */
   stalled = 0
+  /** When the producer was last unreachable during a stall, in monotonic ms. */
+  awayAt = Number.NEGATIVE_INFINITY
   /** When the producer last reported that a message is still coming, in monotonic ms. */
   promisedAt = Number.NEGATIVE_INFINITY
   /** When missing messages were last requested, and how often since the last progress. */

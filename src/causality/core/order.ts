@@ -36,6 +36,8 @@ export interface CausalHost extends LateBroadcastsHost {
   unreceived(peer: string): number
   /** When a transfer with the peer was last in progress on the links that a delivery path uses. */
   movedAt?(peer: string, way: DeliveryPath): number
+  /** Whether the peer is unreachable but may return. That state has its own time limit. */
+  isAway?(peer: string): boolean
   /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
   broadcastingSince?(): number
   /** Returns true if the missing broadcasts may still reach the peer. The input `synced` follows once they cannot. */
@@ -65,7 +67,7 @@ export type CausalInput =
   | { kind: 'clock'; peer: string; answer: ClockAnswer | undefined }
   /** A link that carried ordered messages to the peer has closed. */
   | { kind: 'severed'; peer: string }
-  /** The peer left or was declared dead. */
+  /** The peer has left, or was declared dead and is not reconnecting. */
   | { kind: 'gone'; peer: string }
   /** The peer does not implement the causality protocol. */
   | { kind: 'unsupported'; peer: string }
@@ -346,7 +348,8 @@ export class CausalOrder<T> {
         source.promisedAt = now
         continue
       }
-      const stalled = now - source.stalled
+      if (!source.ended && this.#host.isAway?.(source.peer)) source.awayAt = now
+      const stalled = now - Math.max(source.stalled, source.awayAt)
       const isPromised = now - source.promisedAt < gapTimeout
       // A transfer can also delay the answer `coming`.
       const isOverdue =

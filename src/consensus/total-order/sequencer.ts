@@ -25,7 +25,7 @@ export interface SequencerEvent {
 
 export interface SequencerComponents {
   readonly clock: Clock
-  readonly links: Pick<LinkTable, 'all'>
+  readonly links: Pick<LinkTable, 'all' | 'limits'>
   readonly gapTimeout: number
   readonly deliver: Deliver
   emit(event: SequencerEvent): void
@@ -50,7 +50,7 @@ export class Sequencer {
       waiting: MAX_HELD_MESSAGES,
       sequences: MAX_SEQUENCES
     })
-    const tick = (now: number) => this.#machine.tick(now, this.#sink, this.#arrivingSince())
+    const tick = (now: number) => this.#machine.tick(now, this.#sink, this.#arrivingSince(), this.#graceOf)
     this.#wakeup = new Wakeup(components.clock, () => this.#machine.wakeAt, tick)
   }
 
@@ -84,6 +84,17 @@ export class Sequencer {
     if (this.#stopped !== undefined) return
     this.#machine.ended(inbound, over, this.#components.clock.monotonic(), this.#sink)
     this.#wakeup.arm()
+  }
+
+  /** A message to all instances cannot take a new number, so its gap outlasts the outage of a link that may hold it. */
+  readonly #graceOf = ({ message }: SequencedInbound): number => {
+    if ((message as WireMessage).extra?.series !== 'all') return 0
+    const { links, clock, gapTimeout } = this.#components
+    for (const { protocol, direction, suspendedUntil } of links.all()) {
+      if (protocol === POINT_TO_POINT && direction === 'inbound' && clock.monotonic() - suspendedUntil < gapTimeout)
+        return links.limits.resumeTimeout ?? 0
+    }
+    return 0
   }
 
   #arrivingSince(): number {

@@ -54,7 +54,8 @@ export class AtLeastOnce implements AttemptRunnerOwner<PlainSend> {
     const send = new PlainSend(template, draft, overrides?.constraints, expires)
     this.runner.add(send)
     this.ready(send)
-    const late = overrides?.timeout === undefined ? undefined : send.stillTravelling.bind(send, overrides.timeout)
+    const late =
+      overrides?.timeout === undefined ? undefined : this.runner.timedOut.bind(this.runner, send, overrides.timeout)
     return withDeadline(send.receipt.promise, clock, overrides, late)
   }
 

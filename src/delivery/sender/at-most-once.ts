@@ -3,7 +3,8 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { withDeadline } from '../../base/deadline.ts'
-import type { LinkProgress } from '../../links/progress.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
+import type { StreamLink } from '../../links/link.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { SettledReceipt } from '../../messaging/outgoing/receipt.ts'
@@ -11,6 +12,7 @@ import type { Deliver } from '../../messaging/point-to-point/inbound.ts'
 import { LocalInbound } from '../../messaging/point-to-point/local-inbound.ts'
 import { LocalWindow } from '../../messaging/point-to-point/local-window.ts'
 import type { Receipt } from '../../messaging/types.ts'
+import { reconnectingError } from '../../routing/errors.ts'
 import {
   checkWithin,
   constraintsFor,
@@ -23,8 +25,10 @@ import {
 /** Maximum messages in flight to local agents: a default link queue's worth at 256 bytes each. */
 const LOCAL_MESSAGES = 32_768
 
+/** Approximates the memory of a waiting send, apart from its data. */
+const WAITING_SEND_BYTES = 512
+
 interface Drainable {
-  readonly progress?: LinkProgress
   drained(): Promise<void>
 }
 
@@ -32,6 +36,10 @@ interface Drainable {
 export class AtMostOnce {
   readonly #components: SendingComponents
   readonly #local = new LocalWindow(LOCAL_MESSAGES)
+  /** The sends that wait for a reconnecting host, and their bytes by agent. */
+  readonly #waiting = new Set<Promise<void>>()
+  readonly #waitingBytes = new Map<string, number>()
+  #isStopped = false
 
   constructor(components: SendingComponents) {
     this.#components = components
@@ -54,14 +62,18 @@ export class AtMostOnce {
     const member = router.choose(template.name, undefined, links.iteration.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
-    if (member === undefined) return this.#postLater(template, kept(), overrides, deadlines)
+    if (member === undefined) {
+      return this.#awaitsReturn(template, overrides)
+        ? this.#postOnReturn(template, kept(), overrides, deadlines)
+        : this.#postLater(template, kept(), overrides, deadlines)
+    }
     router.unanswered(member)
     const { peer } = member.target.locality
     const ordered = template.ordering === 'causal'
     const wait =
       pointToPoint.paused.waitFor(peer, template.flow, template.attributes) ??
       (ordered ? order.whenWritable() : undefined)
-    if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, deadlines)
+    if (wait !== undefined) return this.#postAfter(wait, peer, template, kept(), overrides, deadlines)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
     const outside = foreign.at(peer)
@@ -79,7 +91,96 @@ export class AtMostOnce {
     const writable = pointToPoint.send(link, draft)
     if (ordered) order.sent(link)
     const receipt = new SettledReceipt(draft, 'sent', 1, peer, sent, link.transport)
-    return writable ? Promise.resolve(receipt) : this.#postDrained(link, receipt, overrides)
+    return writable
+      ? Promise.resolve(receipt)
+      : this.#postDrained(link, receipt, overrides, this.#stalledFrom.bind(this, link, template, overrides))
+  }
+
+  /** Resolves once the sends that now wait for a reconnecting host have ended their wait. */
+  drained(): Promise<unknown> {
+    return Promise.allSettled(this.#waiting)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** A placed agent gets another host, and has its own wait. */
+  #awaitsReturn({ name }: Template, overrides: SendOverrides | undefined): boolean {
+    const { resolver } = this.#components
+    return resolver.awaitsReturn(name, overrides?.constraints) && !resolver.placed.has(name, overrides?.constraints)
+  }
+
+  /** A stall resumes its items synchronously, so a later send cannot overtake this one. */
+  async #postOnReturn(
+    template: Template,
+    data: unknown,
+    overrides: SendOverrides | undefined,
+    deadlines = this.#deadlines(overrides)
+  ): Promise<Receipt> {
+    const { stalls, pools, clock } = this.#components
+    const { name } = template
+    const bytes = this.#reserve(template, data)
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const place = { ticket: pools.nextTicket(), since: clock.monotonic(), wanted: overrides?.constraints }
+    const item = { template, ...place, attempts: 1, failedOn: undefined, gone: false }
+    const isDefault = overrides?.timeout === undefined
+    const absent = (): MeshError => reconnectingError(name)
+    const leave = (): void => {
+      if (!item.gone) this.#charge(name, -bytes)
+      item.gone = true
+    }
+    const post = async (): Promise<Receipt> => {
+      if (this.#isStopped) throw stoppedError()
+      const { until } = isDefault ? this.#deadlines(overrides) : deadlines
+      return this.post(template, data, overrides, { ...deadlines, until })
+    }
+    let receipt: Promise<Receipt> | undefined
+    const resume = (): void => {
+      leave()
+      receipt = post()
+      resolve()
+    }
+    stalls.add(item, { resume, expire: () => reject(absent()) }, absent())
+    const until = isDefault ? Number.POSITIVE_INFINITY : deadlines.until
+    const waiting = this.#awaitCapacity(promise, overrides, { ...deadlines, until }, undefined, absent)
+    this.#waiting.add(waiting)
+    try {
+      await waiting
+    } catch (error) {
+      if (receipt === undefined) throw error
+    } finally {
+      this.#waiting.delete(waiting)
+      leave()
+    }
+    return receipt!
+  }
+
+  /** Returns the bytes that the message is charged. Throws `ERR_QUEUE_FULL`. */
+  #reserve({ name, attributes }: Template, data: unknown): number {
+    const { messageBuilder, limits } = this.#components
+    if ((this.#waitingBytes.get(name) ?? 0) >= limits.linkQueueBytes) {
+      const summary = `Too many messages wait for the host of agent "${name}", which is reconnecting.`
+      throw new MeshError('ERR_QUEUE_FULL', `${summary} Await earlier sends before sending more.`)
+    }
+    const draft = new Draft(attributes)
+    messageBuilder.encodeTransient(draft, data)
+    const bytes = draft.data.length + WAITING_SEND_BYTES
+    this.#charge(name, bytes)
+    return bytes
+  }
+
+  #charge(name: string, bytes: number): void {
+    const total = (this.#waitingBytes.get(name) ?? 0) + bytes
+    if (total === 0) this.#waitingBytes.delete(name)
+    else this.#waitingBytes.set(name, total)
+  }
+
+  /** An outage stops the producer only if no other instance can take its next message. */
+  #stalledFrom(link: StreamLink, template: Template, overrides: SendOverrides | undefined): number {
+    const moves =
+      link.isSuspended && this.#components.resolver.hasAlternative(template, overrides?.constraints, link.peer)
+    return moves ? Number.NEGATIVE_INFINITY : link.progress.stalledFrom
   }
 
   async #postLater(
@@ -104,12 +205,15 @@ export class AtMostOnce {
 
   async #postAfter(
     wait: Promise<void>,
+    peer: string,
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
     deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
-    await this.#awaitCapacity(wait, overrides, deadlines)
+    const { links, clock } = this.#components
+    const movedAt = (): number => (links.reconnections.isAway(peer) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
+    await this.#awaitCapacity(wait, overrides, deadlines, movedAt)
     return this.post(template, data, overrides, deadlines)
   }
 
@@ -117,8 +221,12 @@ export class AtMostOnce {
    * Slows the sender after the message was accepted. It must not fail with a retryable error, or the caller would send
    * a duplicate.
    */
-  async #postDrained(link: Drainable, receipt: Receipt, overrides: SendOverrides | undefined): Promise<Receipt> {
-    const movedAt = (): number => link.progress?.stalledFrom ?? Number.NEGATIVE_INFINITY
+  async #postDrained(
+    link: Drainable,
+    receipt: Receipt,
+    overrides: SendOverrides | undefined,
+    movedAt?: () => number
+  ): Promise<Receipt> {
     await this.#awaitCapacity(link.drained(), overrides, this.#deadlines(overrides), movedAt).catch(
       (error: MeshError) => {
         if (!IGNORED_AFTER_WRITE.has(error.code)) throw error
@@ -157,20 +265,25 @@ export class AtMostOnce {
     wait: Promise<void>,
     overrides: SendOverrides | undefined,
     { until, expires }: SendDeadlines,
-    movedAt?: () => number
+    movedAt?: () => number,
+    timedOut = notAccepted
   ): Promise<void> {
     const late = (): MeshError =>
       expires <= until
         ? new MeshError('ERR_TTL', "The message's ttl expired while it waited for the receiver.")
-        : new MeshError(
-            'ERR_BACKPRESSURE',
-            'Timed out waiting for the receiver to accept more messages. The message was not sent.'
-          )
+        : timedOut()
     const timeout = Math.max(0, Math.min(until, expires) - this.#components.clock.monotonic())
     const isDefault = overrides?.timeout === undefined && expires === Number.POSITIVE_INFINITY
     const bounds = { timeout, signal: overrides?.signal, movedAt: isDefault ? movedAt : undefined }
     return withDeadline(wait, this.#components.clock, bounds, late)
   }
+}
+
+function notAccepted(): MeshError {
+  return new MeshError(
+    'ERR_BACKPRESSURE',
+    'Timed out waiting for the receiver to accept more messages. The message was not sent.'
+  )
 }
 
 /** The caller's deadline and the message's expiry, in monotonic ms. They cover all waits of one send. */

@@ -135,7 +135,8 @@ export class DeliveryService {
     const receipt = send.identity === undefined ? this.#dispatcher.sendReliably(send) : this.#idempotent.send(send)
     const { draft } = send
     const late = (): MeshError | undefined =>
-      (template.group === undefined ? undefined : unplaced(draft!)) ?? send.stillTravelling(overrides?.timeout)
+      (template.group === undefined ? undefined : unplaced(draft!)) ??
+      this.#dispatcher.runner.timedOut(send, overrides?.timeout)
     return withDeadline(receipt, this.#components.clock, overrides, late)
   }
 
@@ -186,7 +187,7 @@ export class DeliveryService {
 
   async drained(): Promise<void> {
     await this.scheduler.drain()
-    await Promise.all([this.#atLeastOnce.drained(), this.#dispatcher.drained()])
+    await Promise.all([this.#atLeastOnce.drained(), this.#dispatcher.drained(), this.#atMostOnce.drained()])
   }
 
   /** Whether a handler is running a message that would be lost with this process. */
@@ -196,6 +197,7 @@ export class DeliveryService {
 
   stop(): void {
     this.scheduler.stop()
+    this.#atMostOnce.stop()
     this.#dispatcher.stop()
     this.#atLeastOnce.runner.stop()
     this.#components.pointToPoint.paused.forgetAll()

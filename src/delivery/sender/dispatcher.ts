@@ -113,7 +113,8 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
     const { router, resolver } = this.#components
     const { name } = send.template
     send.accepted = router.has(name) || resolver.placed.has(name, send.constraints)
-    if (!send.accepted && resolver.complete) this.runner.giveUp(send, noAgentError(name), undefined)
+    if (!send.accepted && resolver.complete && !this.runner.awaitsReturn(send))
+      this.runner.giveUp(send, noAgentError(name), undefined)
   }
 
   /** Queues stored messages. Their payloads are loaded on admission. */
@@ -169,9 +170,27 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
       (error: unknown) => {
         const outcome = outcomeOfError(error)
         const isNew = send.setbacks === undefined && !send.numbering.transmitted && !send.template.durable
-        this.runner.judge(send, isNew ? (outcome === 'failed' ? 'refused' : 'invalid') : outcome, error)
+        if (outcome === 'not-started' && this.runner.awaitsReturn(send)) this.runner.notFound(send, error)
+        else
+          this.runner.judge(
+            send,
+            isNew && !(outcome === 'not-started' && this.#mayBeCutOff(send))
+              ? outcome === 'failed'
+                ? 'refused'
+                : 'invalid'
+              : outcome,
+            error
+          )
       }
     )
+  }
+
+  /** If no host of the agent is steady, a missing quorum is probably due to this node's own outage. */
+  #mayBeCutOff({ template }: TrackedSend): boolean {
+    const { router, links } = this.#components
+    const { reconnections } = links
+    const hosts = router.group(template.name)?.targets.keys()
+    return hosts?.every((peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer)) === true
   }
 
   // ---- AttemptRunnerOwner ------------------------------------------------------------------------------------------

@@ -156,6 +156,12 @@ class SecondLeg implements Tracked {
     this.#inbound.done()
   }
 
+  /** The original sender decides where the message goes next, unless it cannot be reached either. */
+  shouldMove(isUnsent: boolean): boolean {
+    const { peer, message } = this.#inbound
+    return (isUnsent || message.guarantee?.maxRetries !== 0) && this.#components.links.reconnections.isSteady(peer)
+  }
+
   recognised(): void {
     this.acknowledged()
   }

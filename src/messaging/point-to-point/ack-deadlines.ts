@@ -75,11 +75,18 @@ export class AckDeadlines {
       const state = link.state as LinkState
       if (state.sent.size === 0) continue
       this.awaited()
+      const { progress } = link
+      // An outage stops the timeout only for the messages that have nowhere else to go.
+      const isStalled = link.isInterrupted && !progress.isSending && !progress.isReceiving
       for (const [sequence, { entry, at, transfer }] of [...state.sent]) {
         // A heartbeat also vouches for later messages, which wait for credit or are still on their way.
         const heard = sequence <= state.heldUpTo ? state.heldAt : Math.max(at, state.heldAt)
         if (now - heard <= entry.timeout || (entry.exclusive && !link.attached)) continue
-        if (link.progress.timeLeft(transfer, heard, entry.timeout) > 0) continue
+        const moves =
+          isStalled &&
+          now - progress.travelledUntil(transfer) > entry.timeout &&
+          entry.shouldMove?.(state.isUnsent(sequence))
+        if (!moves && progress.timeLeft(transfer, heard, entry.timeout) > 0) continue
         state.lose(sequence, new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`), true, false)
       }
     }
@@ -120,10 +127,10 @@ export class AckDeadlines {
     for (const link of this.#links) {
       const state = link.state as LinkState
       state.startReports = START_REPORTS
-      if (state.open === 0) state.cancelled = undefined
+      if (state.open === 0 && state.lastRevoked < state.received) state.cancelled = state.withdrawn = undefined
       if (state.open === 0) state.holdIntervalMs = HOLD_INTERVAL_MS
       if (state.open === 0 || link.closed) continue
-      link.send(Kind.hold, encodeNumber(state.received - 1), false)
+      if (!link.isSuspended) link.send(Kind.hold, encodeNumber(state.received - 1), false)
       intervalMs = Math.min(intervalMs, state.holdIntervalMs)
     }
     if (intervalMs < Number.POSITIVE_INFINITY) this.#holdWithin(intervalMs)

@@ -1,13 +1,16 @@
 /** The interface of an incoming message, independent of its transport. */
 
 import type { Message } from '../../../protocols/envelope/message/message.ts'
-import type { RetryAdvice } from '../../../protocols/errors.ts'
+import { MeshError, type RetryAdvice } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Portable } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import type { CallTiming, RunSlot, StepRunner } from '../step.ts'
 import type { PausedSenders } from './paused-senders.ts'
+
+/** The answer to a withdrawn message. The code is not final, so a total order waits for the next copy. */
+export const WITHDRAWN: MeshError = new MeshError('ERR_LINK_CLOSED', 'The sender has stopped waiting for this attempt.')
 
 /** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
 export interface Lease {
@@ -20,6 +23,8 @@ export interface Lease {
   /** The message may have crashed earlier workers and must run alone. */
   readonly suspect: boolean
   readonly cancelled: boolean
+  /** The sender has ended this attempt, so the message must not start. A later copy can still adopt a run. */
+  readonly isWithdrawn?: boolean
   /** Reports that the handler is about to start. If this returns a promise, the handler waits for it. Never rejects. */
   start(): Promise<unknown> | undefined
   /** Reports that a crash from now on is not this handler's doing. */

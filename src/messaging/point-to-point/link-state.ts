@@ -3,6 +3,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { RunState } from '../../../protocols/jobs/messages.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
+import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { Kind } from '../../../protocols/point-to-point/constants.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { FlushScheduler } from '../../links/flow/flush-scheduler.ts'
@@ -10,6 +11,7 @@ import type { StreamLink } from '../../links/link.ts'
 import type { Transmission } from '../transmission.ts'
 import { AckBatch } from './ack-batch.ts'
 import { SentWindow } from './sent-window.ts'
+import { UnconfirmedCount } from './unconfirmed-count.ts'
 
 /** The default interval between `hold` frames, in ms. */
 export const HOLD_INTERVAL_MS = 1_000
@@ -38,6 +40,8 @@ export interface Tracked {
   readonly cancelled?: boolean
   /** Once sent, it cannot go to another worker. It waits for its link to open or fail, so that its fate is known. */
   readonly exclusive?: boolean
+  /** Whether the attempt should end instead of waiting for its link to resume. `isUnsent` rules out that it has run. */
+  shouldMove?(isUnsent: boolean): boolean
   /** Replaces `failed` if no answer came. The receiver was `silent` unless the link closed while it was in use. */
   lost?(error: unknown, run: RunState, silent: boolean): void
 }
@@ -70,6 +74,15 @@ export class LinkState {
   suspect = -1
   /** Numbers of received messages that their sender has cancelled. */
   cancelled: Set<number> | undefined
+  /** Numbers of the messages whose attempts their sender has ended. */
+  withdrawn: Set<number> | undefined
+  /** The highest number in those two sets. Its message may still be on its way. */
+  lastRevoked = -1
+  /** The messages that have arrived since the link resumed, while their withdrawals may still follow. */
+  deferred: (() => void)[] | undefined
+  /** The first number that was queued during the current suspension. */
+  unsentFrom = Number.POSITIVE_INFINITY
+  readonly unconfirmed = new UnconfirmedCount()
 
   constructor(link: StreamLink, flushes: FlushScheduler) {
     this.#link = link
@@ -80,9 +93,22 @@ export class LinkState {
   /** Fails a message that has had no answer. `busy` says that another message of the link was running. */
   lose(sequence: number, error: MeshError, silent: boolean, busy: boolean): void {
     const entry = this.sent.settle(sequence)?.entry
-    if (entry !== undefined && !this.#link.closed) (this.overdue ??= new BoundedMap(MAX_OVERDUE)).set(sequence, entry)
-    if (entry?.lost === undefined) entry?.failed(error, undefined)
+    if (entry === undefined) return
+    if (!this.#link.closed) (this.overdue ??= new BoundedMap(MAX_OVERDUE)).set(sequence, entry)
+    if (this.canRevoke) this.#link.send(Kind.withdraw, encodeNumber(sequence), false)
+    if (entry.lost === undefined) entry.failed(error, undefined)
     else entry.lost(error, this.#runOf(sequence, busy), silent)
+  }
+
+  /** Whether the peer understands `withdraw`, and a `cancel` that overtakes its message. */
+  get canRevoke(): boolean {
+    return this.#link.resumable !== undefined || this.#link.isInterrupted
+  }
+
+  /** Whether the message has not left this node, and cannot start once it is lost. */
+  isUnsent(sequence: number): boolean {
+    const { attached, closed } = this.#link
+    return attached ? sequence >= this.unsentFrom : closed || this.canRevoke
   }
 
   /** Removes and returns the overdue messages in an inclusive range. */
@@ -95,8 +121,8 @@ export class LinkState {
 
   /** What is known about a message whose start was not reported. */
   #runOf(sequence: number, busy: boolean): RunState {
-    const { attached, closed, reader, greeted } = this.#link
-    if (closed && !attached) return 'unsent'
+    const { reader, greeted } = this.#link
+    if (this.isUnsent(sequence)) return 'unsent'
     if (reader !== undefined && !supportsJobs(reader)) return 'unreported'
     return greeted && (busy || sequence <= this.heldUpTo) ? 'queued' : 'sent'
   }

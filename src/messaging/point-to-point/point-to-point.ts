@@ -1,5 +1,6 @@
 /** The driver of `protocols/point-to-point`: reads and writes message, acknowledgement and backpressure frames. */
 
+import type { IncomingStamp } from '../../../protocols/causality/messages.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/bytes/varint.ts'
 import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
 import type { Outgoing } from '../../../protocols/envelope/header/outgoing.ts'
@@ -27,7 +28,7 @@ import { EARLY_FLUSH_MESSAGES, type FlushScheduler } from '../../links/flow/flus
 import type { StreamLink } from '../../links/link.ts'
 import type { Link, LinkHandler } from '../../links/types.ts'
 import { AckDeadlines } from './ack-deadlines.ts'
-import type { Deliver } from './inbound.ts'
+import { type Deliver, WITHDRAWN } from './inbound.ts'
 import { HOLD_INTERVAL_MS, LinkState, type Sent, type Tracked } from './link-state.ts'
 import { PausedFlows } from './paused-flows.ts'
 import { type Forwarding, RemoteInbound } from './remote-inbound.ts'
@@ -45,9 +46,9 @@ export interface PointToPointOptions {
   order: Pick<CausalDriver, 'arrive' | 'severed'>
   /** An at-most-once message arrived after its causal successors. */
   late: (peer: string) => void
-  /** At least `count` at-most-once messages were still queued when their link closed. */
+  /** `count` at-most-once messages were still queued or unconfirmed when their link closed. */
   dropped: (peer: string, count: number, cause: Error | undefined) => void
-  /** A link closed while messages received on it were queued or running. */
+  /** Messages that are queued or running here have lost their link, or were withdrawn. */
   orphaned: (reason: MeshError) => void
   /** A sender has cancelled a message that may be queued or running here. */
   cancelled?: () => void
@@ -56,6 +57,7 @@ export interface PointToPointOptions {
 export class PointToPoint implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes = LANES
+  readonly resumable = true
   readonly securable = true
   readonly adaptiveCredit = true
   readonly batched = true
@@ -67,7 +69,7 @@ export class PointToPoint implements LinkHandler {
   readonly #onwardNumbered: Forwarding
   readonly #deadlines: AckDeadlines
   /** Pending `ready` calls. */
-  readonly #awaited = new Map<StreamLink, PromiseWithResolvers<void>>()
+  readonly #awaited = new Map<StreamLink, Map<PromiseWithResolvers<void>, Tracked | undefined>>()
   readonly #cursor = new Cursor()
 
   constructor(options: PointToPointOptions) {
@@ -81,8 +83,12 @@ export class PointToPoint implements LinkHandler {
   /** Sends without acknowledgement. Returns false if the sender should wait for the link to drain. */
   send(link: StreamLink, message: Outgoing): boolean {
     const bound = link.encoder.measure(message)
+    const { unconfirmed } = this.#stateOf(link)
+    unconfirmed.checkpoint(link)
     const at = link.begin(Kind.message | COUNTED, bound)
-    return link.end(link.encoder.write(link.buffer, at, message), true)
+    const end = link.encoder.write(link.buffer, at, message)
+    unconfirmed.sent()
+    return link.end(end, true)
   }
 
   /**
@@ -91,6 +97,8 @@ export class PointToPoint implements LinkHandler {
    */
   track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked, position?: ProducerSequence): boolean {
     const state = this.#stateOf(link)
+    state.unconfirmed.checkpoint(link)
+    if (link.resumable?.isSuspended) state.unsentFrom = Math.min(state.unsentFrom, state.sent.next)
     if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT + (position === undefined ? 0 : MAX_PLACE_BYTES)
     let at = link.begin((position === undefined ? Kind.tracked : Kind.numbered) | COUNTED, bound)
@@ -105,8 +113,11 @@ export class PointToPoint implements LinkHandler {
   cancel(peer: string, entry: Tracked): void {
     for (const link of this.#deadlines.links) {
       if (link.peer !== peer) continue
-      for (const [sequence, sent] of (link.state as LinkState).sent) {
+      const state = link.state as LinkState
+      for (const [sequence, sent] of state.sent) {
         if (sent.entry !== entry) continue
+        // The first copy overtakes a queued message. The second ends an earlier run that the message has joined.
+        if (state.canRevoke) link.send(Kind.cancel, encodeNumber(sequence), false)
         this.ready(link).then(
           () => this.#sendJobFrame(link, Kind.cancel, sequence),
           () => {}
@@ -132,13 +143,16 @@ export class PointToPoint implements LinkHandler {
     this.#deadlines.awaited()
   }
 
-  /** Resolves when the peer's hello has arrived. Rejects with `ERR_LINK_CLOSED`. */
-  ready(link: StreamLink): Promise<void> {
+  /**
+   * Resolves when the peer's hello has arrived and the link is not suspended. Rejects with `ERR_LINK_CLOSED`, also if
+   * `entry` should move.
+   */
+  ready(link: StreamLink, entry?: Tracked): Promise<void> {
     if (link.closed) return Promise.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`))
-    if (link.greeted) return Promise.resolve()
-    let awaited = this.#awaited.get(link)
-    if (awaited === undefined) this.#awaited.set(link, (awaited = Promise.withResolvers()))
-    return awaited.promise
+    if (link.greeted && !link.isSuspended) return Promise.resolve()
+    const waiter = Promise.withResolvers<void>()
+    this.#awaited.set(link, (this.#awaited.get(link) ?? new Map()).set(waiter, entry))
+    return waiter.promise
   }
 
   stop(): void {
@@ -182,6 +196,9 @@ export class PointToPoint implements LinkHandler {
       case Kind.cancel:
         this.#cancelled(this.#stateOf(link), decodeNumber(body))
         break
+      case Kind.withdraw:
+        this.#withdrawn(this.#stateOf(link), decodeNumber(body))
+        break
       case Kind.pause:
         this.paused.pause(link.peer, decodeFlow(body), link)
         break
@@ -196,32 +213,61 @@ export class PointToPoint implements LinkHandler {
   }
 
   opened(link: Link): void {
-    this.#awaited.get(link as StreamLink)?.resolve()
+    for (const [{ resolve }] of this.#awaited.get(link as StreamLink) ?? []) resolve()
     this.#awaited.delete(link as StreamLink)
+  }
+
+  overdue(given: Link): void {
+    const link = given as StreamLink
+    const state = this.#stateOf(link)
+    const cause = unanswered(link, undefined)
+    const awaited = this.#awaited.get(link)
+    for (const [waiter, entry] of awaited ?? []) {
+      if (entry?.shouldMove?.(true) && awaited!.delete(waiter)) waiter.reject(cause)
+    }
+    this.#lose(link, cause, (sequence, entry) => entry.shouldMove?.(state.isUnsent(sequence)) === true)
+  }
+
+  /** The sender may have revoked messages during the outage. Those frames arrive before the answer to an echo. */
+  resumed(given: Link): void {
+    const link = given as StreamLink
+    const state = this.#stateOf(link)
+    state.unsentFrom = Number.POSITIVE_INFINITY
+    if (link.greeted) this.opened(link)
+    if (link.direction === 'outbound') return
+    // Only the echo of the latest resumption counts.
+    const deferred = (state.deferred = [...(state.deferred ?? [])])
+    const release = (): void => {
+      if (state.deferred !== deferred) return
+      state.deferred = undefined
+      for (const admit of deferred) admit()
+    }
+    link.echo().then(release, release)
   }
 
   closed(given: Link, error?: Error): void {
     const link = given as StreamLink
-    this.#awaited
-      .get(link)
-      ?.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`, { cause: error }))
+    for (const [{ reject }] of this.#awaited.get(link) ?? [])
+      reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`, { cause: error }))
     this.#awaited.delete(link)
     this.#deadlines.delete(link)
     this.paused.forget(link.peer, link)
     if (link.order !== undefined) this.#options.order.severed(link.peer)
     const state = link.state as LinkState | undefined
-    // Tracked messages are retried, so they do not count as lost.
-    const lost = link.unsent - (state?.sent.size ?? 0)
-    if (lost > 0) this.#options.dropped(link.peer, lost, error)
     if (state === undefined) return
-    const cause = new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed before an acknowledgement`, {
-      cause: error
-    })
+    const lost = state.unconfirmed.lostWith(link, state.sent.size)
+    if (lost > 0) this.#options.dropped(link.peer, lost, error)
+    const cause = unanswered(link, error)
+    this.#lose(link, cause, () => true)
+    if (state.open > 0) this.#options.orphaned(cause)
+  }
+
+  #lose(link: StreamLink, cause: MeshError, matches: (sequence: number, entry: Tracked) => boolean): void {
+    const state = link.state as LinkState
     const open = [...state.sent]
     const busy = open.some(([, { entry }]) => entry.running)
     const silent = this.#options.clock.monotonic() - link.heardAt > 2 * HOLD_INTERVAL_MS
-    for (const [sequence] of open) state.lose(sequence, cause, silent, busy)
-    if (state.open > 0) this.#options.orphaned(cause)
+    for (const [sequence, { entry }] of open) if (matches(sequence, entry)) state.lose(sequence, cause, silent, busy)
   }
 
   busy(link: Link): boolean {
@@ -250,13 +296,28 @@ export class PointToPoint implements LinkHandler {
     return isSpent
   }
 
-  /** Delivers the message just decoded, or passes it to causal ordering if it has a stamp. */
+  /** Takes the message just decoded. */
   #arrived(link: StreamLink, inbound: RemoteInbound, onward: Forwarding): void {
     const { decoder } = link
-    if (!decoder.stamped) onward.deliver(inbound)
-    else {
-      inbound.onward = onward
-      this.#options.order.arrive(decoder.stamp, link, inbound, inbound.bytes)
+    const stamp = decoder.stamped ? decoder.stamp : undefined
+    const deferred = (link.state as LinkState | undefined)?.deferred
+    inbound.onward = onward
+    if (deferred === undefined) this.#admit(link, inbound, stamp)
+    else deferred.push(this.#defer(link, inbound, stamp && copyOf(stamp)))
+  }
+
+  #admit(link: StreamLink, inbound: RemoteInbound, stamp: IncomingStamp | undefined): void {
+    if (stamp === undefined) inbound.deliver(undefined)
+    else this.#options.order.arrive(stamp, link, inbound, inbound.bytes)
+  }
+
+  /** The message keeps its credit meanwhile. If the link closes, its withdrawal may have been lost. */
+  #defer(link: StreamLink, inbound: RemoteInbound, stamp: IncomingStamp | undefined): () => void {
+    inbound.detach()
+    return () => {
+      if (link.closed && inbound.orphaned) return inbound.refuse(WITHDRAWN)
+      this.#admit(link, inbound, stamp)
+      if (inbound.lease?.cancelled) this.#options.cancelled?.()
     }
   }
 
@@ -267,12 +328,27 @@ export class PointToPoint implements LinkHandler {
   }
 
   #cancelled(state: LinkState, sequence: number): void {
-    if (sequence >= state.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
-    if (state.open === 0) return
+    if (sequence >= state.received && !state.canRevoke)
+      throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
+    if (!this.#noteRevoked(state, sequence)) return
     // Cancellations that crossed their acks stay in the set, so it needs a bound.
     state.cancelled ??= new BoundedSet(MAX_CANCELLED)
     state.cancelled.add(sequence)
     this.#options.cancelled?.()
+  }
+
+  #withdrawn(state: LinkState, sequence: number): void {
+    if (!this.#noteRevoked(state, sequence)) return
+    // No number may be evicted, because an exactly-once message that was withdrawn runs elsewhere.
+    if ((state.withdrawn ??= new Set()).add(sequence).size > MAX_CANCELLED)
+      throw new MeshError('ERR_LIMIT', `The peer withdrew more than ${MAX_CANCELLED} messages.`)
+    if (sequence < state.received) this.#options.orphaned(WITHDRAWN)
+  }
+
+  /** Returns false if the message is known to be settled. */
+  #noteRevoked(state: LinkState, sequence: number): boolean {
+    state.lastRevoked = Math.max(state.lastRevoked, sequence)
+    return state.open > 0 || sequence >= state.received
   }
 
   #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {
@@ -293,6 +369,18 @@ export class PointToPoint implements LinkHandler {
     }
     return link.state as LinkState
   }
+}
+
+function unanswered({ peer }: Link, cause: Error | undefined): MeshError {
+  return new MeshError('ERR_LINK_CLOSED', `the link to ${peer} closed before an acknowledgement`, { cause })
+}
+
+/** A decoder overwrites its stamp with each message. */
+function copyOf(stamp: IncomingStamp): IncomingStamp {
+  const { epoch, number, previous, count } = stamp
+  const changes = stamp.changes.slice(0, count).map((change) => ({ ...change }))
+  const unread = { repeats: false, elsewhere: false, source: undefined, keeper: undefined }
+  return { epoch, number, previous, changes, count, told: count, ...unread }
 }
 
 function acknowledged({ entry }: Sent): void {

@@ -11,7 +11,7 @@ import { Kind, MAX_FLOW_BYTES } from '../../../protocols/point-to-point/constant
 import { supportsSenderPauses } from '../../../protocols/point-to-point/messages.ts'
 import type { OrderedMessage } from '../../causality/ordered-message.ts'
 import type { StreamLink } from '../../links/link.ts'
-import type { Inbound, Lease } from './inbound.ts'
+import { type Inbound, type Lease, WITHDRAWN } from './inbound.ts'
 import type { LinkState } from './link-state.ts'
 import { flowToPause, type PausedSenders } from './paused-senders.ts'
 
@@ -29,7 +29,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   readonly arrivalTime: number
   readonly suspect: boolean
   readonly position: ProducerSequence | undefined
-  /** Set if the message passes through causal ordering. */
+  /** Set on arrival. */
   onward: Forwarding | undefined
   readonly #link: StreamLink
   /** Undefined for an unacknowledged message. */
@@ -82,7 +82,11 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   }
 
   get orphaned(): boolean {
-    return this.#linkState !== undefined && this.#link.closed
+    return this.#linkState !== undefined && (this.#link.closed || this.isWithdrawn)
+  }
+
+  get isWithdrawn(): boolean {
+    return this.#linkState?.withdrawn?.has(this.#sequence) === true
   }
 
   get lease(): Lease | undefined {
@@ -125,12 +129,13 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
 
   deliver(waited: Readonly<Record<string, number>> | undefined): void {
     if (waited !== undefined) this.message.waited = waited
-    this.onward!.deliver(this)
+    if (this.isWithdrawn) this.refuse(WITHDRAWN)
+    else this.onward!.deliver(this)
   }
 
   late(): void {
     // A tracked message is delivered even if late, because its sender waits for the outcome.
-    if (this.#linkState !== undefined) this.onward!.deliver(this)
+    if (this.#linkState !== undefined) this.deliver(undefined)
     else {
       this.release()
       this.onward!.late(this.peer)

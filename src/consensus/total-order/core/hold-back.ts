@@ -113,11 +113,17 @@ export class HoldBack<T extends SequencedItem> {
 
   /**
    * Skips the gaps that have timed out. `arrivingSince` is when the oldest incomplete message began to arrive. Its
-   * number is not known yet, so a gap waits for it if it began in time. Later messages prolong no gap.
+   * number is not known yet, so a gap waits for it if it began in time. Later messages prolong no gap. `graceOf`
+   * gives the further ms for which the gap before a message may last.
    */
-  tick(now: number, sink: HoldBackSink<T>, arrivingSince = Number.POSITIVE_INFINITY): void {
+  tick(
+    now: number,
+    sink: HoldBackSink<T>,
+    arrivingSince = Number.POSITIVE_INFINITY,
+    graceOf?: (item: T) => number
+  ): void {
     for (let queue = this.#deadlines.take(now); queue !== undefined; queue = this.#deadlines.take(now)) {
-      if (arrivingSince <= queue.timeoutAt) {
+      if (arrivingSince <= queue.timeoutAt || now < queue.timeoutAt + (graceOf?.(queue.held[0]!) ?? 0)) {
         queue.at = now + RECHECK_MS
         this.#deadlines.add(queue)
         continue

@@ -2,7 +2,7 @@
 
 import { rootTrace } from '../../../../protocols/envelope/message/message-trace.ts'
 import { isSampled } from '../../../../protocols/envelope/message/trace.ts'
-import { adviceOf, type ErrorCode } from '../../../../protocols/errors.ts'
+import { adviceOf, type ErrorCode, type MeshError } from '../../../../protocols/errors.ts'
 import {
   backoff,
   DEFAULT_MAX_RETRIES,
@@ -17,12 +17,13 @@ import { Wakeup } from '../../../base/wakeup.ts'
 import type { CallOutcome } from '../../../routing/core/outcome.ts'
 import { RefusedHosts } from '../../../routing/core/refused-hosts.ts'
 import { ANY_INSTANCE, type Member } from '../../../routing/core/target-group.ts'
+import { reconnectingError } from '../../../routing/errors.ts'
 import { codeOf, type Outcome, outcomeOfError, outcomeOfLoss } from '../../core/failure-policy.ts'
 import { Outbox } from '../../core/outbox.ts'
 import { acquitSurvivors, processOf, WorkerLoss } from '../../core/worker-loss.ts'
 import { hasCode, isSilence, poisoned, undelivered } from '../../failures.ts'
 import type { StallLimit, StallOwner } from '../pools/stalled-items.ts'
-import { isHandled } from '../pools/waiting-item.ts'
+import { isHandled, isRepeatable } from '../pools/waiting-item.ts'
 import type { Attempt, AttemptListener } from '../sends/attempt.ts'
 import { OpenSends } from '../sends/open-sends.ts'
 import type { PendingSend } from '../sends/pending-send.ts'
@@ -111,14 +112,15 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   }
 
   #routeAgain(send: S): void {
-    const { router, clock, limits } = this.#components
+    const { router, clock, limits, links } = this.#components
     const { charges, loss } = send.history
     const group = router.group(send.template.name)
     const next = loss?.review(group, clock.monotonic(), charges.isPoison(limits.maxCrashes), limits.failureTimeout)
     if (loss?.excused) charges.acquit((process) => process === loss.process)
     if (next === 'wait') this.#suspend(send, false, LOSS_REVIEW_MS)
     else if (charges.isPoison(limits.maxCrashes)) this.#poison(send)
-    else if (next === undefined || next === 'move') this.#finder.find(send)
+    else if (next === undefined || next === 'move' || links.reconnections.isReconnecting(next.target.locality.peer))
+      this.#finder.find(send)
     else this.#finder.dispatch(send, next)
   }
 
@@ -134,6 +136,20 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     if (!this.settle(send)) return
     if (!this.stopped) this.traceOutcome(send, error)
     this.#owner.givenUp(send, error, code)
+  }
+
+  /** Whether the only hosts that may take the message are reconnecting. */
+  awaitsReturn({ template, wanted }: S): boolean {
+    return this.#components.resolver.awaitsReturn(template.name, wanted)
+  }
+
+  /** The error for a caller whose timeout has passed. A message that no pool has accepted is then never sent. */
+  timedOut(send: S, timeout: number | undefined): MeshError | undefined {
+    if (send.state !== 'ready' || this.#mayWait(send) || send.attempt !== undefined || !this.awaitsReturn(send))
+      return send.stillTravelling(timeout)
+    const error = reconnectingError(send.template.name)
+    this.giveUp(send, error, undefined)
+    return error
   }
 
   /** Tells the worker, if there is one. The owner settles the message. */
@@ -163,7 +179,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   notFound(send: S, error: unknown): void {
     // An instance id is valid for one run, so only an outage can bring that instance back.
     const forGood = send.constraints?.instance !== undefined && send.attempt?.loss !== 'silent'
-    if (!this.#mayWait(send)) this.giveUp(send, error, undefined)
+    if (this.awaitsReturn(send)) this.#stall(send, error)
+    else if (!this.#mayWait(send)) this.giveUp(send, error, undefined)
     else if (forGood && !send.template.durable && hasCode(error, 'ERR_NO_RESPONDERS')) this.judge(send, 'shed', error)
     else this.#stall(send, error)
   }
@@ -494,8 +511,4 @@ function isPatient({ template, history: { charges }, draft }: PendingSend): bool
   const { strategy, maxRetries, retryDelay, maxRetryDelay } = template.policy
   const isDefault = strategy === 'exponential' && (retryDelay ?? maxRetryDelay ?? draft?.extra?.deadline) === undefined
   return isDefault && charges.isLast(maxRetries)
-}
-
-function isRepeatable({ durable, policy }: PendingSend['template']): boolean {
-  return durable || policy.maxRetries > 0
 }

@@ -11,7 +11,7 @@ import { isPinned } from '../../../routing/core/route-constraints.ts'
 import type { Member } from '../../../routing/core/target-group.ts'
 import { codeOf, isWorkerFault } from '../../core/failure-policy.ts'
 import { hasCode } from '../../failures.ts'
-import { limitTypeOf } from '../pools/waiting-item.ts'
+import { isRepeatable, isReplicated, limitTypeOf } from '../pools/waiting-item.ts'
 import { Attempt, type AttemptListener } from '../sends/attempt.ts'
 import type { PendingSend } from '../sends/pending-send.ts'
 import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from '../sends/send-policy.ts'
@@ -32,7 +32,16 @@ export class AttemptSender<S extends PendingSend> {
     const { router, pools, links, limits } = this.#components
     const suspect = send.setbacks?.charges.isSuspect(limits.maxCrashes) === true
     router.began(member, limitTypeOf(send.template), 'message')
-    return new Attempt(send, member, suspect, pools.sent(send, member), links.iteration.monotonic, listener)
+    return new Attempt(send, member, suspect, pools.sent(send, member), links.iteration.monotonic, listener, this)
+  }
+
+  /** A replicated job keeps the time of its lease. A cancelled message stays, so that its worker learns of that. */
+  shouldMove({ send, peer }: Attempt<S>, isUnsent: boolean): boolean {
+    const { template } = send
+    if (isReplicated(template)) return true
+    if (send.gone || !(isUnsent || isRepeatable(template))) return false
+    const isUnbound = isUnsent && send.attempts === 1
+    return this.#components.resolver.hasAlternative(template, isUnbound ? send.constraints : send.wanted, peer)
   }
 
   /** Eventually reports exactly one result to the attempt's listener. */
@@ -155,7 +164,7 @@ export class AttemptSender<S extends PendingSend> {
     const ordered = template.ordering === 'causal'
     const link = this.#linkFor(attempt)
     const write = async (): Promise<void> => {
-      await pointToPoint.ready(link)
+      await pointToPoint.ready(link, attempt)
       for (let wait = ordered && order.whenWritable(); wait; wait = order.whenWritable()) await wait
       messageBuilder.fit(draft!, link)
       if (ordered) draft!.stamp = order.stamp(link)
@@ -165,7 +174,7 @@ export class AttemptSender<S extends PendingSend> {
     write().then(
       () => attempt.acknowledged(),
       (error: unknown) => {
-        if (link.closed) attempt.lost(error, 'unsent', false)
+        if (link.closed || hasCode(error, 'ERR_LINK_CLOSED')) attempt.lost(error, 'unsent', false)
         else attempt.failed(error, undefined)
       }
     )

@@ -88,7 +88,11 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     const type = limitTypeOf(template)
     const now = links.iteration.monotonic
     const open = constraintsFor(this.#components, template, route, setbacks?.refusals)
-    if (formerPeer !== undefined && (send.wanted?.peer ?? formerPeer) === formerPeer) {
+    if (
+      formerPeer !== undefined &&
+      (send.wanted?.peer ?? formerPeer) === formerPeer &&
+      !links.reconnections.isReconnecting(formerPeer)
+    ) {
       const former = router.choose(name, type, now, { ...send.wanted, peer: formerPeer })
       if (former !== undefined) return former
     }

@@ -36,7 +36,7 @@ export function lossesOf(counters: Counters, emit: (event: DeliveryEvent) => voi
       counters.dropped++
       notify(peer, 1, 'ERR_GAP', 'the message arrived after its causal successors')
     },
-    /** The messages were queued on a link that closed. */
+    /** The messages were queued or unconfirmed on a link that closed. */
     dropped: (peer: string, count: number, cause: Error | undefined): void => {
       counters.dropped += count
       notify(peer, count, 'ERR_LINK_CLOSED', cause?.message ?? 'closed')

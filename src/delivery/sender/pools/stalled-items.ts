@@ -10,7 +10,7 @@ import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { LOST_FOLDER_GRACE_MS, NO_HANDLER_GRACE_MS, STALL_LIMIT_MS } from '../../core/failure-policy.ts'
 import { type JobsWaitingEvent, jobsWaiting, type WaitReason } from '../../events.ts'
 import { HeldItems } from './held-items.ts'
-import { flowKeyOf, isHandled, routeOf, type WaitingItem } from './waiting-item.ts'
+import { flowKeyOf, isHandled, isReplicated, routeOf, type WaitingItem } from './waiting-item.ts'
 
 /** How often a stall is checked at first, and for as long as its workers are unreachable. */
 const CHECK_MS = 250
@@ -38,7 +38,7 @@ export interface StallOwner<T> {
 export interface StalledItemsComponents {
   readonly clock: Clock
   readonly router: Router
-  readonly resolver: Pick<Resolver, 'resolve' | 'widen'>
+  readonly resolver: Pick<Resolver, 'resolve' | 'widen' | 'awaitsReturn' | 'whenReturned'>
   readonly emit: (event: JobsWaitingEvent) => void
 }
 
@@ -68,8 +68,10 @@ interface Stall {
   reason: StallReason
   cause: unknown
   /** When the flow last made progress, and when it got its current reason. */
-  readonly since: number
+  since: number
   reasonSince: number
+  /** Its hosts were reconnecting at the last check. Their return counts as progress. */
+  awaitedReturn?: boolean
   /** When an item was last known to be held up. */
   seenAt: number
   /** No item reaches its limit before then. */
@@ -142,6 +144,8 @@ export class StalledItems {
     this.#resume(
       stalls.filter((stall) => {
         const item = firstOf(stall)
+        if (stall.awaitedReturn && item !== undefined && this.#reasonOf(item) === undefined)
+          stall.since = this.#components.clock.monotonic()
         // The other keys of the stall may have a new owner.
         const mayMove = item?.wanted?.key !== undefined && stall.reason === 'unreachable'
         return item !== undefined && (mayMove || this.#reasonOf(item) !== stall.reason)
@@ -163,10 +167,17 @@ export class StalledItems {
     const { router, clock } = this.#components
     const { name } = item.template
     const now = clock.monotonic()
-    if (!router.hosts(name, item.wanted))
+    if (!router.hosts(name, item.wanted)) {
+      if (this.#awaitsReturn(item)) return 'unreachable'
       return item.boundTo !== undefined && router.has(name) ? 'worker-lost' : 'no-worker'
+    }
     if (!isHandled(router, item, now)) return 'no-handler'
     return router.reachable(name, now, routeOf(router, item, now)) ? undefined : 'unreachable'
+  }
+
+  /** `limits.resumeTimeout` bounds this wait, so the item's own limit does not end it. */
+  #awaitsReturn({ template, wanted }: WaitingItem): boolean {
+    return !isReplicated(template) && this.#components.resolver.awaitsReturn(template.name, wanted)
   }
 
   #keyOf({ template, wanted = {} }: WaitingItem): string {
@@ -249,8 +260,13 @@ export class StalledItems {
       stall.reported = stall.reason
       emit(jobsWaiting(stall.template, stall.reason, stall.items.count(), item.wanted?.peer))
     }
-    if (now >= stall.deadline) this.#expire(stall, now)
-    if (this.#reasonOf(item) !== stall.reason) this.#resume([stall])
+    const hasChanged = this.#reasonOf(item) !== stall.reason
+    stall.awaitedReturn = this.#awaitsReturn(item)
+    // A waiter keeps the hosts being dialled.
+    if (stall.awaitedReturn)
+      resolver.whenReturned(item.template.name, item.wanted, { timeout: CHECK_MS }).catch(() => {})
+    else if (now >= stall.deadline && !hasChanged) this.#expire(stall, now)
+    if (hasChanged) this.#resume([stall])
     else if (stall.reason === 'no-handler' || stall.reason === 'unreachable') void resolver.widen(item.template.name)
     // A lookup adds what it finds to the router, which calls `changed`.
     else resolver.resolve(item.template.name, undefined, item.wanted).catch(() => {})
@@ -316,8 +332,4 @@ export class StalledItems {
 
 function firstOf({ items }: Stall): WaitingItem | undefined {
   return items.first()?.item
-}
-
-function isReplicated({ attributes }: Template): boolean {
-  return attributes.guarantee?.job !== undefined
 }

@@ -30,6 +30,14 @@ export function routeOf(router: Router, item: WaitingItem, now: number): RouteCo
   return template.group === undefined ? router.narrow(template, now, wanted, failedOn, undefined, lastOn) : wanted
 }
 
+export function isRepeatable({ durable, policy }: Template): boolean {
+  return durable || policy.maxRetries > 0
+}
+
+export function isReplicated({ attributes }: Template): boolean {
+  return attributes.guarantee?.job !== undefined
+}
+
 export function hasFailed({ failedOn, lastOn }: WaitingItem): boolean {
   return lastOn !== undefined || Boolean(failedOn?.length)
 }

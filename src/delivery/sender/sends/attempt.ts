@@ -18,6 +18,11 @@ export interface AttemptListener<S extends Attempted> {
   failed(attempt: Attempt<S>, error: unknown, delay: number | undefined): void
 }
 
+/** Decides whether an attempt ends because its worker is unreachable. */
+export interface FailoverPolicy<S extends Attempted> {
+  shouldMove(attempt: Attempt<S>, isUnsent: boolean): boolean
+}
+
 interface Attempted {
   readonly template: Template
   readonly cancelled: boolean
@@ -42,6 +47,7 @@ export class Attempt<S extends Attempted> implements Tracked {
   way: SendPath
   transmission: Transmission | undefined
   readonly #listener: AttemptListener<S>
+  readonly #failover: FailoverPolicy<S>
 
   constructor(
     send: S,
@@ -49,7 +55,8 @@ export class Attempt<S extends Attempted> implements Tracked {
     suspect: boolean,
     previousMark: number,
     began: number,
-    listener: AttemptListener<S>
+    listener: AttemptListener<S>,
+    failover: FailoverPolicy<S>
   ) {
     this.send = send
     this.member = member
@@ -57,6 +64,7 @@ export class Attempt<S extends Attempted> implements Tracked {
     this.previousMark = previousMark
     this.began = began
     this.#listener = listener
+    this.#failover = failover
   }
 
   get peer(): string {
@@ -77,6 +85,10 @@ export class Attempt<S extends Attempted> implements Tracked {
 
   get running(): boolean {
     return this.run === 'running'
+  }
+
+  shouldMove(isUnsent: boolean): boolean {
+    return this.#failover.shouldMove(this, isUnsent)
   }
 
   progress(running: boolean): Promise<unknown> | undefined {

@@ -78,16 +78,24 @@ export const NO_OVERRIDES: Readonly<SendOverrides> = {
   signal: undefined
 }
 
-/** Adds a preference for nodes that have neither paused the flow nor rejected the message. */
+/** Adds a preference for nodes that are not reconnecting, and have neither paused the flow nor rejected the message. */
 export function constraintsFor(
-  { pointToPoint: { paused } }: Pick<SendingComponents, 'pointToPoint'>,
+  { pointToPoint: { paused }, links: { reconnections } }: Pick<SendingComponents, 'pointToPoint' | 'links'>,
   { flow, attributes }: Template,
   constraints: RouteConstraints | undefined,
   refusals?: RefusedHosts
 ): RouteConstraints | undefined {
-  const full = paused.by(flow, attributes)
+  const hasPaused = paused.by(flow, attributes)
+  const full = reconnections.size === 0 ? hasPaused : orReconnecting(hasPaused, reconnections)
   const open = full === undefined ? constraints : { ...constraints, full }
   return refusals === undefined ? open : refusals.narrow(open)
+}
+
+function orReconnecting(
+  test: RouteConstraints['full'],
+  reconnections: LinkTable['reconnections']
+): RouteConstraints['full'] {
+  return (peer) => reconnections.isReconnecting(peer) || test?.(peer) === true
 }
 
 /** Payloads larger than one batch use the bulk lane, so they cannot delay small messages. */
