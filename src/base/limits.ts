@@ -97,6 +97,8 @@ export interface Limits {
   idleTimeout: number
   /** The time within which a dead peer or half-open connection is detected, or twice that on a lossy path. Default 5,000 ms. */
   failureTimeout: number
+  /** The longest outage through which calls to a live peer continue. With 0, they end with their connection. Default 60,000 ms. */
+  resumeTimeout: number
   /**
    * Maximum peers in the membership view. Agents on other peers are found through the directory. The default and
    * maximum is 512, which takes about 1 MB.
@@ -253,6 +255,7 @@ const members = v.strictObject(
     readTimeout: ms(30_000),
     idleTimeout: ms(300_000),
     failureTimeout: ms(5_000),
+    resumeTimeout: v.optional(whole('milliseconds', 0, MAX_TIMER), 60_000),
     members: v.optional(whole('members', 1, 512), 512),
     fullMesh: count('members', 50, 0),
     agents: count('agents', 30_000),

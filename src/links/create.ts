@@ -41,7 +41,9 @@ export function createLinks({ limits, formats, compression }: Config, components
       streamsPerPeer: limits.streamsPerPeer,
       handshakeTimeout: limits.handshakeTimeout,
       readTimeout: limits.readTimeout,
-      idleTimeout: limits.idleTimeout
+      idleTimeout: limits.idleTimeout,
+      failureTimeout: limits.failureTimeout,
+      resumeTimeout: limits.resumeTimeout
     },
     secureChannels,
     storeId,

@@ -33,10 +33,12 @@ export function deadlineError(link: StreamLink, now: number, host: Host, limits:
       `An agent key of the secure link with ${link.peer} has expired or was revoked`
     )
   }
+  if (link.isSuspended) return undefined
   if (link.held > 0 && now - link.progress.steadyUntil > readTimeout) {
     return new MeshError('ERR_LIMIT', `a frame stayed unfinished for ${readTimeout} ms without progress`)
   }
   if (link.greeted) return undefined
   const timeout = handshakeTime(host, link.peer, limits)
-  return now - link.attachedAt > timeout ? new MeshError('ERR_LIMIT', `no hello within ${timeout} ms`) : undefined
+  const waited = now - Math.max(link.attachedAt, link.suspendedUntil)
+  return waited > timeout ? new MeshError('ERR_LIMIT', `no hello within ${timeout} ms`) : undefined
 }

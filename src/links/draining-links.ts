@@ -55,7 +55,8 @@ export class DrainingLinks {
     await before
     const since = this.#clock.monotonic()
     while (!(await atMost(arrived, this.#clock, this.#stallTimeout / PINGS_PER_TIMEOUT))) {
-      if (this.#clock.monotonic() - Math.max(since, link.heardAt, link.progress.movedAt) > this.#stallTimeout) {
+      const silentSince = Math.max(since, link.heardAt, link.progress.movedAt, link.suspendedUntil)
+      if (this.#clock.monotonic() - silentSince > this.#stallTimeout) {
         const message = `A replaced link to ${link.peer} was silent for ${this.#stallTimeout} ms.`
         link.abort(new MeshError('ERR_LINK_CLOSED', message))
       }

@@ -27,12 +27,15 @@ import {
   WAIT_PROBES_FEATURE
 } from '../../protocols/publish-subscribe/constants.ts'
 import { JOB_WAITS_FEATURE, REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
+import { RESUMABLE, RESUME_FEATURE } from '../../protocols/resumption/constants.ts'
+import { resumes } from '../../protocols/resumption/handshake.ts'
 import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
 import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
+import type { AbsenceLimits } from './core/absence.ts'
 import { crowdedUntil } from './core/crowding.ts'
 import { deadlineError, type LinkDeadlines } from './deadlines.ts'
 import { DrainingLinks } from './draining-links.ts'
@@ -41,6 +44,8 @@ import { InboundLinks } from './inbound.ts'
 import { type LinkLimits, type LinkOwner, StreamLink } from './link.ts'
 import { OutboundLinkTable } from './outbound.ts'
 import { OversizedLinks } from './oversized-links.ts'
+import { limitKeptBytes } from './resumption/kept-bytes.ts'
+import { type ReconnectionEvent, Reconnections } from './resumption/reconnections.ts'
 import { slowSenders } from './slow-sender-guard.ts'
 import { StreamOpener } from './stream-opener.ts'
 import { type LaneTraffic, TrafficCounters } from './traffic.ts'
@@ -54,7 +59,8 @@ export interface LinkTableOptions {
   /** Default: none. */
   compressions?: readonly Compression[]
   limits: LinkLimits &
-    LinkDeadlines & {
+    LinkDeadlines &
+    Partial<AbsenceLimits> & {
       /** Inbound streams that one peer may have open. */
       streamsPerPeer: number
       /** The memory by which all windows together may grow. */
@@ -70,6 +76,7 @@ export interface LinkTableOptions {
 }
 
 export type LinkEvent =
+  | ReconnectionEvent
   /** The peer has stopped granting credit, so local senders wait. */
   | { kind: 'slow-consumer'; peer: string; lane: Lane; queued: number }
   /** A stream was reset for a protocol violation. */
@@ -84,6 +91,7 @@ export class LinkTable implements Links, LinkOwner {
   readonly iteration: FlushScheduler
   /** Shared by the windows of links, streams and topics. */
   readonly budget: WindowBudget
+  readonly reconnections: Reconnections
   readonly #hello: Hello
   readonly limits: LinkTableOptions['limits']
   /** How many streams were reset, by error code. */
@@ -108,7 +116,13 @@ export class LinkTable implements Links, LinkOwner {
     this.#options = options
     this.clock = options.clock
     this.#draining = new DrainingLinks(options.clock, options.limits.readTimeout)
-    this.#opener = new StreamOpener(options, this.#draining)
+    this.reconnections = new Reconnections({
+      ...options,
+      limits: { failureTimeout: options.limits.readTimeout, resumeTimeout: 0, ...options.limits },
+      suspendedLinks: (peer) => [...this.linksOf(peer)].filter((link) => link.isSuspended),
+      emit: options.onEvent
+    })
+    this.#opener = new StreamOpener(options, this.#draining, this.reconnections)
     this.limits = options.limits
     this.budget = new WindowBudget(options.limits.windowBudgetBytes)
     this.iteration = new FlushScheduler(options.clock)
@@ -138,7 +152,8 @@ export class LinkTable implements Links, LinkOwner {
         HEARTBEATS_FEATURE,
         PROGRESS_FEATURE,
         CLOCK_FEATURE,
-        BUSY_RESPONSES_FEATURE
+        BUSY_RESPONSES_FEATURE,
+        ...(this.reconnections.isEnabled ? [RESUME_FEATURE] : [])
       ]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
@@ -150,9 +165,11 @@ export class LinkTable implements Links, LinkOwner {
     const { host, secureChannels } = this.#options
     for (const lane of handler.lanes) {
       const id = `${handler.protocol}/${lane}`
-      host.handle(id, (channel) => this.#accept(handler, lane, channel))
-      if (secureChannels === undefined || !handler.securable) continue
-      host.handle(id + SECURE, (channel) => this.#accept(handler, lane, channel, secureChannels.link()))
+      for (const suffix of handler.resumable && this.reconnections.isEnabled ? ['', RESUMABLE] : ['']) {
+        host.handle(id + suffix, (channel) => this.#accept(handler, lane, channel))
+        if (secureChannels === undefined || !handler.securable) continue
+        host.handle(id + SECURE + suffix, (channel) => this.#accept(handler, lane, channel, secureChannels.link()))
+      }
     }
   }
 
@@ -196,7 +213,9 @@ export class LinkTable implements Links, LinkOwner {
 
   /** Whether any link has data that is unsent or waits for the network. */
   get waiting(): boolean {
-    for (const link of this.all()) if (link.queued > 0 || link.progress.isSending) return true
+    for (const link of this.all()) {
+      if (link.queued > 0 || link.progress.isSending || (link.isSuspended && !link.isDelivered)) return true
+    }
     return false
   }
 
@@ -218,12 +237,14 @@ export class LinkTable implements Links, LinkOwner {
   async stop(): Promise<void> {
     this.#stopped = true
     this.#rounds.stop()
+    this.reconnections.stop()
     await Promise.allSettled([...this.all()].map((link) => link.close()))
   }
 
   /** Ends the backoff for a peer that has connected. */
   reachable(peer: string): void {
     this.#opener.reachable(peer)
+    this.reconnections.changed(peer)
     // The peer may have restarted with different limits.
     this.#hellos.delete(peer)
   }
@@ -247,6 +268,16 @@ export class LinkTable implements Links, LinkOwner {
   #retire(link: StreamLink): void {
     this.#outbound.delete(link)
     this.#draining.add(link)
+  }
+
+  /** Call before closing an idle connection, so that neither side dials again to resume its links. */
+  release(peer: string): void {
+    for (const link of [...this.linksOf(peer)]) if (link.resumable !== undefined) link.close().catch(() => {})
+  }
+
+  /** The bytes that the links with a peer hold. */
+  keptFor(peer: string): number {
+    return Iterator.from(this.linksOf(peer)).reduce((sum, link) => sum + link.kept, 0)
   }
 
   /** The peer's latest hello, if known. */
@@ -275,6 +306,7 @@ export class LinkTable implements Links, LinkOwner {
       for (const known of stale.slice(0, -MAX_STALE_HELLOS)) this.#hellos.delete(known)
     }
     this.#hellos.set(peer, hello)
+    this.reconnections.met(peer, resumes(hello))
     for (const known of this.#outdated) if (!this.#hellos.has(known)) this.#outdated.delete(known)
     if (hello.runtime === RUNTIME && !supportsTypedArrays(hello)) this.#outdated.add(peer)
     else this.#outdated.delete(peer)
@@ -304,7 +336,8 @@ export class LinkTable implements Links, LinkOwner {
     return this.#uncountedQuota.take(peer, frames, this.iteration.monotonic)
   }
 
-  heard(peer: string): void {
+  heard(peer: string, now: number): void {
+    this.reconnections.heard(peer, now)
     this.#options.onHeard(peer)
   }
 
@@ -338,7 +371,7 @@ export class LinkTable implements Links, LinkOwner {
   /** Unlike `movedAt`, this outlasts a stall, for up to `readTimeout`. A hello that is still missing counts too. */
   isTransferring(peer: string, protocol?: string): boolean {
     for (const link of this.linksOf(peer)) {
-      if ((protocol ?? link.protocol) !== link.protocol) continue
+      if ((protocol ?? link.protocol) !== link.protocol || link.isSuspended) continue
       if (link.progress.isSending || link.progress.isReceiving || (link.attached && !link.greeted)) return true
     }
     return false
@@ -368,7 +401,9 @@ export class LinkTable implements Links, LinkOwner {
     }
     const link = new StreamLink(this, handler, peer, lane, 'inbound', undefined, security)
     this.#inbound.add(link)
-    link.attach(channel)
+    const isResumable = channel.protocol.endsWith(RESUMABLE)
+    if (isResumable) this.reconnections.met(peer, true)
+    link.attach(isResumable ? this.reconnections.channels.accept(channel) : channel)
   }
 
   #refused(peer: string, protocol: string, error: MeshError): void {
@@ -382,10 +417,12 @@ export class LinkTable implements Links, LinkOwner {
     this.#inbound.sweep(now)
     this.#crowdedUntil = crowdedUntil(this.all(), now) ?? this.#crowdedUntil
     for (const [link, error] of slowSenders([...this.all()], now, this.limits)) link.abort(error)
+    limitKeptBytes([...this.all()], this.reconnections, this.limits.readTimeout / SWEEP_MS)
     for (const link of [...this.all()]) {
+      link.resumable?.sweep()
       const wrong = deadlineError(link, now, this.#options.host, this.limits)
       if (wrong !== undefined) link.abort(wrong)
-      else if (link.direction === 'inbound') continue
+      else if (link.direction === 'inbound' || link.isSuspended) continue
       else if (link.retired) void link.closeIfIdle()
       else if (!link.busy && this.#hasExpired(link, now)) void link.close().catch(() => {})
       else if (link.security?.state === 'ending' || this.#oversized.check(link, now)) this.#retire(link)

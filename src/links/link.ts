@@ -20,6 +20,8 @@ import { LinkSender } from './flow/sender.ts'
 import type { SenderOwner } from './flow/sender-port.ts'
 import { PendingPings } from './pending-pings.ts'
 import { LinkProgress, type ProgressOwner } from './progress.ts'
+import type { Reconnections } from './resumption/reconnections.ts'
+import { ResumableChannel } from './resumption/resumable-channel.ts'
 import type { Link, LinkHandler, LinkSecurity, WindowSizing } from './types.ts'
 
 export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits'] & ProgressOwner['limits']
@@ -28,6 +30,7 @@ export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits'] & P
 export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing {
   readonly hello: Hello
   readonly limits: LinkLimits
+  readonly reconnections: Pick<Reconnections, 'isReconnecting' | 'isSilent'>
   greeted(link: StreamLink, hello: Hello): void
   helloOf(peer: string): Hello | undefined
   linkClosed(link: StreamLink, error: Error | undefined): void
@@ -68,6 +71,8 @@ export class StreamLink implements Link {
   remote: Hello | undefined
   /** The actual transport, if the channel reports it. */
   carrier: ConnectionTransport | undefined
+  /** Set if the link outlives its connection. */
+  resumable: ResumableChannel | undefined
 
   readonly #owner: LinkOwner
   readonly #sender: LinkSender
@@ -75,6 +80,7 @@ export class StreamLink implements Link {
   readonly #pings = new PendingPings()
   #channel: Channel | undefined
   #roundTrip: MinRoundTrip | undefined
+  #resumedAt = Number.NEGATIVE_INFINITY
 
   constructor(
     owner: LinkOwner,
@@ -113,6 +119,31 @@ export class StreamLink implements Link {
   /** While false, nothing has been transmitted. */
   get attached(): boolean {
     return this.#channel !== undefined
+  }
+
+  get isSuspended(): boolean {
+    if (this.attached) return this.resumable?.isSuspended === true
+    return !this.closed && this.handler.resumable === true && this.#owner.reconnections.isReconnecting(this.peer)
+  }
+
+  /** Whether the link is suspended, or will be unless its peer is heard soon. */
+  get isInterrupted(): boolean {
+    const canResume = this.attached ? this.resumable !== undefined : this.handler.resumable === true
+    return canResume && !this.closed && (this.isSuspended || this.#owner.reconnections.isSilent(this.peer))
+  }
+
+  /** The last monotonic time at which the link was suspended. Timeouts start again from it. */
+  get suspendedUntil(): number {
+    return this.isSuspended ? this.now() : this.#resumedAt
+  }
+
+  get isDelivered(): boolean | undefined {
+    return this.resumable && this.resumable.kept + this.queued + this.unsent === 0
+  }
+
+  /** The bytes that are unsent, unacknowledged or part of an incomplete frame. */
+  get kept(): number {
+    return this.queued + this.held + (this.resumable?.kept ?? 0)
   }
 
   /** Whether the link carries agent traffic. Only those protocols have a bulk lane. */
@@ -214,9 +245,13 @@ export class StreamLink implements Link {
   }
 
   attach(given: Channel): void {
-    const channel = this.security?.secure(given) ?? given
+    const channel = this.security?.secure(given, () => this.suspendedUntil) ?? given
     this.#channel = channel
     this.carrier = given.transport
+    if (given instanceof ResumableChannel) {
+      this.resumable = given
+      given.onResume = () => this.#resumed(given)
+    }
     this.attachedAt = this.#owner.clock.monotonic()
     this.progress.opened()
     channel.onBytes = (chunk) => this.#receiver.push(chunk)
@@ -235,6 +270,20 @@ export class StreamLink implements Link {
       this.#close(error)
     }
     this.#sender.attach(channel)
+  }
+
+  #resumed({ transport }: Channel): void {
+    if (this.closed) return
+    this.carrier = transport
+    this.#resumedAt = this.now()
+    this.#roundTrip = undefined
+    this.#receiver.heard()
+    this.progress.resumed()
+    this.handler.resumed?.(this)
+  }
+
+  overdue(): void {
+    if (!this.closed) this.handler.overdue?.(this)
   }
 
   // ---- sending -----------------------------------------------------------------------------------------------------
@@ -369,7 +418,7 @@ export class StreamLink implements Link {
    * the queue can take far longer than a channel waits for its close. Never rejects.
    */
   async closeIfIdle(): Promise<void> {
-    if (this.busy) return
+    if (this.busy || this.isSuspended) return
     const { carried, written } = this
     try {
       await this.echo()
@@ -388,6 +437,7 @@ export class StreamLink implements Link {
     this.#sender.finish()
     const channel = this.#channel
     this.#close(undefined)
+    if (this.isSuspended) channel?.abort(new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} closed`))
     await channel?.close()
   }
 

@@ -32,6 +32,8 @@ export interface ProgressOwner {
 export interface ProgressLink extends SendPosition {
   readonly peer: string
   readonly closed: boolean
+  readonly isSuspended: boolean
+  readonly isInterrupted: boolean
   readonly remote: Hello | undefined
   /** All bytes received, and those of them that belong to an incomplete frame. */
   readonly read: number
@@ -94,7 +96,7 @@ export class LinkProgress {
 
   /** For a wait until the link has room: the time from which a lack of progress counts. It may lie ahead. */
   get stalledFrom(): number {
-    if (this.isSending) return this.#owner.clock.monotonic()
+    if (this.isSending || this.#link.isSuspended) return this.#owner.clock.monotonic()
     return Math.max(this.#openedAt, this.#sent.movedAt) + this.#roundTrip
   }
 
@@ -186,6 +188,7 @@ export class LinkProgress {
   timeLeftToSend(transfer: Transfer, since: number, timeout: number): number {
     const left = Math.max(since, this.travelledUntil(transfer)) + timeout - this.#owner.clock.monotonic()
     if (left >= 1) return left
+    if (this.#link.isInterrupted) return PROGRESS_INTERVAL_MS
     const awaitsEcho =
       this.#needsEcho && !this.#sent.has(this.#link.written) && this.#isRecent(this.#echoAt ?? Infinity)
     return transfer.arrivedAt === undefined && (this.isSending || awaitsEcho) ? PROGRESS_INTERVAL_MS : 0
@@ -205,7 +208,8 @@ export class LinkProgress {
 
   /** Packet loss can halt a transfer for longer than a protocol's timeout. A dead peer is detected by membership. */
   #isRecent(movedAt: number): boolean {
-    return !this.#link.closed && this.#owner.clock.monotonic() - movedAt < this.#owner.limits.readTimeout
+    const { closed, isSuspended } = this.#link
+    return !closed && !isSuspended && this.#owner.clock.monotonic() - movedAt < this.#owner.limits.readTimeout
   }
 
   get #roundTrip(): number {
@@ -218,6 +222,15 @@ export class LinkProgress {
   opened(): void {
     this.#openedAt = this.#owner.clock.monotonic()
     if (this.#needsEcho) this.#schedule()
+  }
+
+  /** Call when the link continues on a new connection. The outage counts against no timeout. */
+  resumed(): void {
+    const now = this.#owner.clock.monotonic()
+    this.#openedAt = this.steadyUntil = now
+    this.#peakAt = Number.NEGATIVE_INFINITY
+    if (this.#sent.backlogged) this.#sent.movedAt = now
+    if (this.#isAnnounced) this.#receivedAt = now
   }
 
   /** Call after a chunk of `bytes` has been parsed. */

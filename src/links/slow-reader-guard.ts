@@ -37,7 +37,8 @@ export class SlowReaderGuard {
     for (const link of links) {
       const stalled = this.#stalledFor(link, now)
       const { isSending, isReported } = link.progress
-      waiting += isSending || (isReported && stalled < REPORT_WAIT_MS) ? link.queued / MOVING_DISCOUNT : link.queued
+      const awaitsNetwork = isSending || link.isInterrupted || (isReported && stalled < REPORT_WAIT_MS)
+      waiting += awaitsNetwork ? link.queued / MOVING_DISCOUNT : link.queued
       if (waiting <= MAX_QUEUES * this.#limits.queueBytes && stalled <= this.#limits.readTimeout) continue
       yield [link, new MeshError('ERR_LIMIT', `${link.peer} does not read its replies`)]
     }

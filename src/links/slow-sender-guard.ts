@@ -17,7 +17,9 @@ export function slowSenders(
   now: number,
   { maxFrame, readTimeout }: { readonly maxFrame: number; readonly readTimeout: number }
 ): [StreamLink, MeshError][] {
-  const slow = links.filter(({ held, progress }) => held > 0 && now - progress.frameBeganAt > readTimeout)
+  const slow = links.filter(
+    ({ held, progress, isSuspended }) => held > 0 && !isSuspended && now - progress.frameBeganAt > readTimeout
+  )
   const aborted: [StreamLink, MeshError][] = []
   const byPeer = new Map<string, number>()
   let total = 0

@@ -1,14 +1,17 @@
 /** Opens the stream of each outbound link, after any backoff, predecessor link and link limit. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { RESUMABLE } from '../../protocols/resumption/constants.ts'
+import { resumes } from '../../protocols/resumption/handshake.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { afterTimeLeft } from '../base/deadline.ts'
-import type { Clock, Host, RandomSource } from '../base/ports.ts'
+import type { Channel, Clock, Host, OpenOptions, RandomSource } from '../base/ports.ts'
 import { handshakeTime, type LinkDeadlines } from './deadlines.ts'
 import { DialBackoff } from './dial-backoff.ts'
 import type { DrainingLinks } from './draining-links.ts'
 import type { StreamLink } from './link.ts'
 import { LinkLimiter } from './link-limiter.ts'
+import type { Reconnections } from './resumption/reconnections.ts'
 
 export interface StreamOpenerOptions {
   readonly host: Host
@@ -23,14 +26,16 @@ export interface StreamOpenerOptions {
 export class StreamOpener {
   readonly #options: StreamOpenerOptions
   readonly #draining: DrainingLinks
+  readonly #reconnections: Reconnections
   readonly #backOff: DialBackoff
   /** Secure links may use half of the peer's stream limit. The rest is reserved for ordinary links. */
   readonly #secured: LinkLimiter
 
-  constructor(options: StreamOpenerOptions, draining: DrainingLinks) {
+  constructor(options: StreamOpenerOptions, draining: DrainingLinks, reconnections: Reconnections) {
     const { clock, rng, limits } = options
     this.#options = options
     this.#draining = draining
+    this.#reconnections = reconnections
     this.#backOff = new DialBackoff(clock, rng)
     this.#secured = new LinkLimiter(clock, Math.ceil(limits.streamsPerPeer / 2))
   }
@@ -38,7 +43,7 @@ export class StreamOpener {
   /** Attaches a channel to the link, or aborts the link with the dial error. */
   async open(link: StreamLink): Promise<void> {
     const { peer, transport } = link
-    const { clock, limits } = this.#options
+    const { host, clock, limits } = this.#options
     // Each transport backs off independently.
     const target = transport === undefined ? peer : `${peer} over ${transport}`
     if (this.#backOff.holds(target)) await this.#backOff.wait(target)
@@ -47,19 +52,53 @@ export class StreamOpener {
     const former = this.#draining.before(link)
     if (former !== undefined) await former
     if (link.security !== undefined) await this.#secured.take(link)
-    const until = clock.monotonic() + limits.handshakeTimeout
-    for (let error = await this.#dial(link, target); error !== undefined; error = await this.#dial(link, target)) {
-      const isUnreachable = (error as MeshError).code === 'ERR_PEER_UNREACHABLE'
-      const retriesOpen = link.handler.retryOpen === true && !link.closed
-      if (!isUnreachable || !retriesOpen || clock.monotonic() >= until) return link.abort(error)
+    let until = clock.monotonic() + limits.handshakeTimeout
+    for (let wanted = transport; ; ) {
+      if (link.isSuspended) {
+        await this.#reconnections.whenConnected(peer)
+        until = clock.monotonic() + limits.handshakeTimeout
+        // The peer may be back on another transport.
+        wanted = host.connections(peer).find((connection) => connection.transport === transport)?.transport
+      }
+      const wasConnected = host.connections(peer).some(({ transport }) => (wanted ?? transport) === transport)
+      const error = await this.#dial(link, target, wanted)
+      if (error === undefined) return
+      const canResume = link.handler.resumable === true && this.#reconnections.canResume(peer)
+      if (canResume && !host.isConnected(peer)) this.#reconnections.lost(peer)
+      const { code } = error as MeshError
+      const retries = link.handler.retryOpen === true || (canResume && wasConnected)
+      const isInTime = code === 'ERR_PEER_UNREACHABLE' && clock.monotonic() < until
+      if (link.closed || !(link.isSuspended || (retries && isInTime))) return link.abort(error)
       await this.#backOff.wait(target)
     }
   }
 
+  /** Until its hello is known, a peer is asked for a resumable stream first. */
+  async #attach(link: StreamLink, options: OpenOptions & { signal: AbortSignal }): Promise<void> {
+    const { host } = this.#options
+    const { peer } = link
+    const reconnections = this.#reconnections
+    const id = `${link.protocol}/${link.lane}${link.security === undefined ? '' : SECURE}`
+    const attach = (channel: Channel): void => {
+      if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while opening'))
+      else link.attach(channel)
+    }
+    if (link.handler.resumable && reconnections.isEnabled && (link.reader === undefined || resumes(link.reader))) {
+      try {
+        const carrier = await host.open(peer, id + RESUMABLE, options)
+        reconnections.met(peer, true)
+        return await reconnections.channels.open(carrier, options.signal, attach)
+      } catch (error) {
+        if ((error as MeshError).code !== 'ERR_UNSUPPORTED') throw error
+      }
+    }
+    attach(await host.open(peer, id, options))
+  }
+
   /** Resolves with the error on failure. */
-  async #dial(link: StreamLink, target: string): Promise<Error | undefined> {
+  async #dial(link: StreamLink, target: string, transport: OpenOptions['transport']): Promise<Error | undefined> {
     if (link.closed) return undefined
-    const { peer, transport } = link
+    const { peer } = link
     const { host, clock, limits } = this.#options
     const deadline = new AbortController()
     const begunAt = clock.monotonic()
@@ -69,13 +108,9 @@ export class StreamOpener {
       deadline.abort(new MeshError('ERR_TIMEOUT', `no stream to ${peer} within ${timeout()} ms`))
     )
     try {
-      const { signal } = deadline
-      const id = `${link.protocol}/${link.lane}${link.security === undefined ? '' : SECURE}`
-      const channel = await host.open(peer, id, { signal, transport })
+      await this.#attach(link, { signal: deadline.signal, transport })
       this.#backOff.open(target)
       this.#backOff.open(protocolKey(link))
-      if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while opening'))
-      else link.attach(channel)
       return undefined
     } catch (error) {
       // A peer that refuses one protocol is still reachable, so its other streams must not be delayed.

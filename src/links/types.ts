@@ -7,6 +7,7 @@ import type { Hello } from '../../protocols/framing/messages.ts'
 import type { WindowBudget } from '../base/core/flow/adaptive-window.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
 import type { LinkProgress } from './progress.ts'
+import type { Reconnections } from './resumption/reconnections.ts'
 
 export type { Lane }
 
@@ -28,6 +29,10 @@ export interface Link {
   readonly remote?: Hello | undefined
   /** While false, nothing has been transmitted. */
   readonly attached: boolean
+  /** Whether the link waits for a new connection with its peer. Frames queue meanwhile. */
+  readonly isSuspended?: boolean
+  /** Whether the peer has acknowledged every byte, which takes up to a second. Undefined if the link cannot resume. */
+  readonly isDelivered?: boolean | undefined
   /** True while there is credit and queue capacity for another counted frame. */
   readonly writable: boolean
   readonly progress: LinkProgress
@@ -87,8 +92,8 @@ export interface LinkSecurity {
   readonly decoder: HeaderDecoder
   /** Bytes added per batch and per message. */
   readonly overhead: { readonly batch: number; readonly message: number }
-  /** Wraps the host-to-host channel in a secure channel. */
-  secure(channel: Channel): Channel
+  /** Wraps the host-to-host channel in a secure channel. The handshake timeout starts again at `interruptedAt`. */
+  secure(channel: Channel, interruptedAt?: () => number): Channel
   /** Hashes of the messages written since the last call, to be signed. */
   evidence(): Uint8Array | undefined
   /** `'ending'`: a key was rotated and the link should be replaced. `'over'`: a key has expired or was revoked. */
@@ -112,6 +117,12 @@ export interface LinkHandler {
   frame(link: Link, kind: number, body: Uint8Array): unknown
   opened?(link: Link): void
   closed?(link: Link, error?: Error): void
+  /** The protocol's links outlive their connections, and close only when the peer is gone. */
+  readonly resumable?: boolean
+  /** Called four times a second while the link is suspended and its peer has been silent for the failure timeout. */
+  overdue?(link: Link): void
+  /** Called before the first frame from a new connection. */
+  resumed?(link: Link): void
   /** Supports agent-to-agent secure links. */
   readonly securable?: boolean
   /** Lets the credit window grow on a long path. The protocol must be able to hold whatever the credit admits. */
@@ -137,6 +148,7 @@ export interface WindowSizing {
 }
 
 export interface Links {
+  readonly reconnections?: Reconnections
   register(handler: LinkHandler): void
   /** The latest `LinkProgress.movedAt` of the open links with a peer, optionally for one protocol. */
   movedAt(peer: string, protocol?: string): number

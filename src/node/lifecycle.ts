@@ -122,6 +122,7 @@ export class Lifecycle {
   async drained(): Promise<void> {
     const services = this.#services
     services.caller.beginDrain()
+    services.links.reconnections.drain()
     services.monitoring.drain()
     this.#readiness.stopping()
     services.pubsub.flush()
@@ -177,6 +178,7 @@ export class Lifecycle {
     const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
     services.handling.stop(stopped)
     services.placedHosts.stop()
+    services.absentHosts.stop()
     services.cycles.stop()
     services.sequencer.stop()
     await Promise.allSettled((services.platform.gateways ?? []).map((gateway) => gateway.stop()))

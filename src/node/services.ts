@@ -34,6 +34,7 @@ import type { GossipDriver } from '../gossip/gossip.ts'
 import { ReplicatedJobs } from '../jobs/create.ts'
 import { createLinks } from '../links/create.ts'
 import type { LinkTable } from '../links/link-table.ts'
+import { reportAbsences } from '../membership/absences.ts'
 import { createMembership } from '../membership/create.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
 import type { FirstJoin } from '../membership/types.ts'
@@ -51,6 +52,7 @@ import type { Pipelines } from '../pipeline/pipelines.ts'
 import { createPublicationCheck, createPublishSubscribe } from '../pubsub/create.ts'
 import type { PubSub } from '../pubsub/pubsub.ts'
 import { RateLimitDriver } from '../rate-limits/rate-limit-driver.ts'
+import type { AbsentHosts } from '../routing/absent-hosts.ts'
 import type { Router } from '../routing/core/router.ts'
 import { createRouting } from '../routing/create.ts'
 import type { AgentChange } from '../routing/events.ts'
@@ -100,6 +102,7 @@ export class Services {
   readonly router: Router
   readonly routeSync: RouteSync
   readonly placedHosts: PlacedHosts
+  readonly absentHosts: AbsentHosts
   readonly foreign: ForeignTable
   readonly paths: PathMonitor
   readonly sent: SentLog
@@ -198,6 +201,7 @@ export class Services {
     this.policy = security.policy
     const links = (this.links = createLinks(config, { ...foundation, ...security, ...later }))
     const membership = (this.membership = createMembership({ ...config, name: this.name }, { ...foundation, links }))
+    reportAbsences(membership, links.reconnections)
     this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
     const ownRecord = () => membership.signedRecord(host.peer)
     const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, ownRecord }))
@@ -209,6 +213,7 @@ export class Services {
     const mayVote = (peer: string): boolean => security.authority.checkHost('vote', peer, CONTROL_PLANE) === undefined
     const routing = createRouting(config, { ...networkTier, claims: security.authority, mayVote })
     this.placedHosts = routing.placedHosts
+    this.absentHosts = routing.absentHosts
     this.router = routing.router
     this.routeSync = routing.routeSync
     this.foreign = routing.foreign
@@ -327,6 +332,7 @@ export class Services {
       if (keys.connected(peer)) membership.connected(peer)
     }
     host.onDisconnect = (peer) => {
+      links.reconnections.disconnected(peer, !membership.partial)
       membership.disconnected(peer)
       this.overlay.disconnected(peer)
       keys.disconnected(peer)

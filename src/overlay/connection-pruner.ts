@@ -17,7 +17,7 @@ const NOTICE_REVIEWS = 5
 
 export interface ConnectionPrunerComponents {
   host: Host
-  links: Pick<LinkTable, 'usedAt'>
+  links: Pick<LinkTable, 'usedAt' | 'release'>
   membership: Pick<MembershipDriver, 'member' | 'parting' | 'isPinned'>
   clock: Clock
   neighbours: NeighbourManager
@@ -47,6 +47,7 @@ export class ConnectionPruner {
       if (isWanted || reviews > 1) continue
       connected.delete(peer)
       membership.parting(peer, true)
+      this.#components.links.release(peer)
       host.hangUpIfUnused(peer).catch(() => {})
     }
     let notices = 0

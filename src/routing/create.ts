@@ -2,8 +2,10 @@
 
 import type { Limits } from '../base/limits.ts'
 import type { Directory } from '../directory/types.ts'
+import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { AbsentHosts } from './absent-hosts.ts'
 import type { CircuitEvent } from './core/circuit-breaker.ts'
 import type { EjectionEvent } from './core/outlier-detector.ts'
 import { Router } from './core/router.ts'
@@ -21,6 +23,7 @@ interface Config {
 
 interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent | EjectionEvent> {
   membership: MembershipDriver
+  links: Pick<LinkTable, 'reconnections'>
   directory: Directory
   /** Decides which hosts may offer an agent name. */
   claims: Claims
@@ -34,6 +37,7 @@ interface RoutingServices {
   foreign: ForeignTable
   resolver: Resolver
   placedHosts: PlacedHosts
+  absentHosts: AbsentHosts
   /** Checks all routes again. Call it when the access rules change. */
   reviewRoutes: () => void
 }
@@ -49,7 +53,10 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     mayHost: (name, peer) => claims.mayHost(name, peer),
     widen: (name) => resolver.widen(name)
   })
+  const { reconnections } = components.links
+  const absentHosts = new AbsentHosts({ clock, router, reconnections, announceTimeout: limits.failureTimeout })
   const changed = (event: AgentChange | PeerEvent): void => {
+    if ('instance' in event) absentHosts.agentChanged(event)
     emit(event)
     if (event.kind === 'agent-up') placedHosts.check(event.name)
   }
@@ -60,6 +67,8 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     router,
     foreign,
     placedHosts,
+    absentHosts,
+    reconnections,
     resolveTimeout: limits.resolveTimeout,
     unauthorizedHosts: (name) => routeSync.unauthorizedHosts(name),
     throttled: () => void counters.throttled++
@@ -69,5 +78,5 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     foreign.review()
     resolver.review()
   }
-  return { router, routeSync, foreign, resolver, placedHosts, reviewRoutes }
+  return { router, routeSync, foreign, resolver, placedHosts, absentHosts, reviewRoutes }
 }

@@ -19,6 +19,11 @@ export function noHostError(name: string): MeshError {
   })
 }
 
+export function reconnectingError(name: string): MeshError {
+  const advice = 'Its host is reconnecting. Retry later, or pass a larger "timeout".'
+  return new MeshError('ERR_NO_RESPONDERS', `${noAgentError(name).message}. ${advice}`, { details: { agent: name } })
+}
+
 export function circuitOpenError(name: string): MeshError {
   return new MeshError(
     'ERR_CIRCUIT_OPEN',

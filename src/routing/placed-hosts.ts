@@ -1,13 +1,13 @@
 /** Lets calls wait while a placed agent is between two hosts. */
 
-import { type WaitBounds, withDeadline } from '../base/deadline.ts'
-import type { Clock, Timer } from '../base/ports.ts'
-import { stoppedError } from '../base/stopped-error.ts'
+import type { WaitBounds } from '../base/deadline.ts'
+import type { Clock } from '../base/ports.ts'
 import type { Membership } from '../membership/types.ts'
 import { PlacedNames, type PlacementRights } from './core/placed-names.ts'
 import type { RouteConstraints } from './core/route-constraints.ts'
 import type { Router } from './core/router.ts'
 import { noHostError } from './errors.ts'
+import { HostWaiters } from './host-waiters.ts'
 
 export interface PlacedHostsComponents extends PlacementRights {
   readonly clock: Clock
@@ -19,23 +19,18 @@ export interface PlacedHostsComponents extends PlacementRights {
 
 /** The longest wait of a call. It covers a failover after the host and the leader have died together. */
 export const HOST_WAIT_MS = 30_000
-/** A circuit breaker admits calls again without an event. */
-const POLL_MS = 100
-/** The limit for each name, because at-most-once messages have no other. */
-const MAX_WAITERS = 16_384
 
 /** Invariant: the calls for one name resume in the order in which they began to wait. */
 export class PlacedHosts {
   readonly #components: PlacedHostsComponents
   readonly #names: PlacedNames
-  readonly #waiters = new Map<string, Set<PromiseWithResolvers<void>>>()
-  #timer: Timer | undefined
-  #stopped = false
+  readonly #waiters: HostWaiters
 
   constructor(components: PlacedHostsComponents) {
     this.#components = components
     this.#names = new PlacedNames(components)
     const { membership, clock } = components
+    this.#waiters = new HostWaiters(clock)
     membership.subscribe((event) => {
       const { record, entries } = event.member
       if (event.kind === 'entry') this.#names.update(record.peer, event.entry.key, event.entry.value, clock.monotonic())
@@ -72,45 +67,25 @@ export class PlacedHosts {
    * Resolves at the next check that finds the agent reachable or no longer placed. Rejects with `ERR_NO_RESPONDERS` at
    * the timeout or after `HOST_WAIT_MS`, or with `ERR_ABORTED` or `ERR_STOPPED`.
    */
-  async wait(name: string, { timeout = HOST_WAIT_MS, signal }: WaitBounds = {}): Promise<void> {
-    if (this.#stopped) throw stoppedError()
-    const { clock, widen } = this.#components
-    const waiters = this.#waiters.get(name) ?? new Set()
-    if (timeout <= 0 || waiters.size >= MAX_WAITERS) throw noHostError(name)
-    if (waiters.size === 0 && this.lacksHost(name)) void widen(name)?.then(() => this.check(name))
-    const waiter = Promise.withResolvers<void>()
-    this.#waiters.set(name, waiters.add(waiter))
-    this.#schedule()
-    try {
-      const bounds = { timeout: Math.min(timeout, HOST_WAIT_MS), signal }
-      await withDeadline(waiter.promise, clock, bounds, () => noHostError(name))
-    } finally {
-      waiters.delete(waiter)
+  wait(name: string, { timeout = HOST_WAIT_MS, signal }: WaitBounds = {}): Promise<void> {
+    if (!this.#waiters.has(name) && this.lacksHost(name))
+      void this.#components.widen(name)?.then(() => this.check(name))
+    const mustWait = (): boolean => {
+      const lacksHost = this.lacksHost(name)
+      if (lacksHost) void this.#components.widen(name)
+      return lacksHost
     }
+    return this.#waiters.wait(name, mustWait, { timeout: Math.min(timeout, HOST_WAIT_MS), signal }, () =>
+      noHostError(name)
+    )
   }
 
   /** Resumes the calls for a name if their wait is over. */
   check(name: string): void {
-    const waiters = this.#waiters.get(name)
-    if (waiters === undefined || (waiters.size > 0 && this.lacksHost(name))) return
-    this.#waiters.delete(name)
-    for (const { resolve } of waiters) resolve()
+    this.#waiters.check(name)
   }
 
   stop(): void {
-    this.#stopped = true
-    this.#timer?.cancel()
-    const error = stoppedError()
-    for (const waiters of this.#waiters.values()) for (const { reject } of waiters) reject(error)
-    this.#waiters.clear()
-  }
-
-  #schedule(): void {
-    this.#timer ??= this.#components.clock.after(POLL_MS, () => {
-      this.#timer = undefined
-      for (const name of this.#waiters.keys()) this.check(name)
-      for (const name of this.#waiters.keys()) void this.#components.widen(name)
-      if (this.#waiters.size > 0) this.#schedule()
-    })
+    this.#waiters.stop()
   }
 }

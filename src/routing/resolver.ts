@@ -6,9 +6,11 @@ import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
 import type { Directory } from '../directory/types.ts'
 import { visitHosts } from '../directory/visit-hosts.ts'
+import type { Reconnections } from '../links/resumption/reconnections.ts'
 import type { Membership } from '../membership/types.ts'
-import { fits, type RouteConstraints } from './core/route-constraints.ts'
-import type { Router } from './core/router.ts'
+import type { AbsentHosts } from './absent-hosts.ts'
+import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
+import type { Route, Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
 import { circuitOpenError, noAgentError, noHostError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
@@ -25,6 +27,8 @@ export interface ResolverComponents {
   directory: Pick<Directory, 'find' | 'forget'>
   foreign: Pick<ForeignTable, 'at'>
   placedHosts: PlacedHosts
+  absentHosts: AbsentHosts
+  reconnections: Pick<Reconnections, 'isSteady'>
   claims: Pick<Claims, 'mayHost'>
   /** Counts the nodes that announce the name but are not authorized to host it. */
   unauthorizedHosts: (name: string) => number
@@ -105,6 +109,28 @@ export class Resolver {
       this.#components.throttled()
       router.wait(name, type, constraints, found, false, sender)
     } else this.#found(name, constraints).then(found, failed)
+  }
+
+  /** Whether every matching instance is on a host that is reconnecting. */
+  awaitsReturn(name: string, constraints?: RouteConstraints): boolean {
+    return this.#components.absentHosts.awaited(name, constraints).length > 0
+  }
+
+  /** Resolves when `awaitsReturn` may have become false. Rejects with `ERR_NO_RESPONDERS` at the timeout. */
+  whenReturned(name: string, constraints?: RouteConstraints, bounds: WaitBounds = {}): Promise<void> {
+    return this.#components.absentHosts.wait(name, constraints, bounds)
+  }
+
+  /** Whether work that waits for `peer` could move to a steady instance on another node. */
+  hasAlternative(route: Route, constraints: RouteConstraints | undefined, peer: string): boolean {
+    const { router, clock, reconnections } = this.#components
+    void this.widen(route.name)
+    const group = router.group(route.name)
+    const required = group && constraints && only(group, constraints)
+    return (required ? [required] : [...(group?.targets.values() ?? [])]).some(({ locality: { peer: other } }) => {
+      if (other === peer || (constraints?.peer ?? other) !== other || !reconnections.isSteady(other)) return false
+      return router.handles(route, clock.monotonic(), { ...constraints, peer: other })
+    })
   }
 
   /** Whether a name without a known instance certainly has none. */

@@ -124,6 +124,7 @@ export function createKeys({ security, limits }: Config, components: KeysCompone
     fetchRole: (peer, via) => authority.roles?.fetchRole(peer, via),
     hangUp: (peer) => {
       authority.reconsider()
+      components.links.reconnections.gone(peer, 'refused')
       void host.hangUp(peer).catch(() => {})
     }
   })
@@ -160,10 +161,12 @@ export function createSealing({ security, limits }: Config, components: SealingC
     reads: (reader, topic) => readers.reads(reader, topic)
   })
   readers.onRemoved = (agent) => sealing.secrets.releaseUnread(agent)
+  const { reconnections } = components.links
   const unsealing = new Unsealer({
     clock,
     opener: sealing.opener,
     silentFor: (peer) => sealing.silentFor(peer),
+    isInterrupted: (peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer),
     retention: limits.retention.age,
     policy,
     refused: (peer, reason) =>

@@ -47,6 +47,8 @@ export interface StageCallOptions {
   readonly lastOn?: string | undefined
   /** The stage has answered before, so a missing handler is not a mistake in the pipeline. */
   readonly established: boolean
+  /** The pipeline repeats a call that has lost its worker. */
+  readonly isRepeatable?: boolean
   /** Reports the worker of each attempt. */
   sentTo(member: Member): void
 }

@@ -3,13 +3,13 @@ import { senderOf } from '../../../protocols/point-to-point/messages.ts'
 import { MOVE_ABOVE_BYTES, PROTOCOL } from '../../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../links/link.ts'
 import type { Transfer } from '../../links/progress.ts'
-import type { ClientCall, Requester } from '../../messaging/calls/client-call.ts'
+import type { ClientCall, Requester, ShouldMove } from '../../messaging/calls/client-call.ts'
 import type { Template } from '../../messaging/options/templates.ts'
 import { Draft } from '../../messaging/outgoing/message-builder.ts'
 import { hasCode } from '../failures.ts'
 import { isRealTime, laneFor } from '../sender/sends/send-policy.ts'
 import { LinkFullError } from './link-waiters.ts'
-import { type CallerComponents, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+import { type CallerComponents, type CallOptions, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
 /** Sends requests to other nodes over links or datagrams. A call fails when its link closes. */
 export class RemoteCalls {
@@ -55,10 +55,22 @@ export class RemoteCalls {
         ? new LinkFullError(error as Error, link, draft.size, senderOf(template.attributes))
         : error
     }
+    if (!streamed) call.shouldMove = this.#shouldMove(template, options)
     if (!isSmall) this.#latestLarger.set(link, link.progress.mark())
     if (!options.internal) sent.asked(draft, peer, link.transport)
     if (source !== undefined) void this.#pump(call, template, source)
     return call
+  }
+
+  /** A reservation is worth nothing while its worker is away. */
+  #shouldMove(template: Template, { internal, idempotent, constraints, stage }: CallOptions): ShouldMove {
+    return ({ link, transmitted, receivedBytes }) => {
+      const isRepeatable = !transmitted || stage?.isRepeatable === true || (idempotent && receivedBytes === 0)
+      return (
+        internal === true ||
+        (isRepeatable && this.#components.resolver.hasAlternative(template, constraints, link.peer))
+      )
+    }
   }
 
   /** Requests that are too small for the bulk lane can still fill a slow link, which needs a round trip to notice that. */

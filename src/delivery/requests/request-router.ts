@@ -19,7 +19,7 @@ import { type CallerComponents, type OutgoingRequest, streamOf } from './outgoin
 
 /**
  * A request waits for capacity until its deadline. It waits for an absent worker only if it is the call of a pipeline
- * stage, or if its agent is placed.
+ * stage, if its agent is placed, or while the worker's node is reconnecting.
  */
 export class RequestRouter {
   readonly #components: CallerComponents
@@ -90,8 +90,29 @@ export class RequestRouter {
       call,
       options.stage?.lastOn
     )
-    const open = avoid === undefined ? route : { ...route, avoid }
+    const present = links.reconnections.size === 0 ? route : this.#withoutAbsent(route)
+    const open = avoid === undefined ? present : { ...present, avoid }
     return refusals === undefined ? open : refusals.narrow(open)
+  }
+
+  /** A request that is queued for a reconnecting host could no longer go to another one. */
+  #withoutAbsent(route: RouteConstraints | undefined): RouteConstraints {
+    const { reconnections } = this.#components.links
+    const eligible = (member: Member): boolean =>
+      !reconnections.isReconnecting(member.target.locality.peer) && route?.eligible?.(member) !== false
+    return { ...route, eligible }
+  }
+
+  /** A default timeout starts again afterwards. It does not limit the wait of a request that a pipeline or a backlog has accepted. */
+  async #awaitReturn(request: OutgoingRequest, route: RouteConstraints | undefined): Promise<void> {
+    const { resolver, clock } = this.#components
+    const { template, options, deadline = Number.POSITIVE_INFINITY } = request
+    const left = deadline - clock.monotonic()
+    const isPaused = options.timeout === undefined && (options.stage !== undefined || request.backlogged === true)
+    const timeout = isPaused || request.deadline === undefined ? undefined : left
+    await resolver.whenReturned(template.name, route, { timeout, signal: options.signal })
+    if (options.timeout === undefined && request.timeout !== undefined)
+      request.deadline = clock.monotonic() + request.timeout
   }
 
   /** Follows `ERR_NO_HANDLER`, which is final unless another instance has the type or the stage is known to work. */
@@ -199,11 +220,13 @@ export class RequestRouter {
     while (member === undefined) {
       if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))
       const sender = senderOf(template.attributes)
-      await this.#withinTimeout(request, (bounds) => resolver.resolve(name, type, route, { ...bounds, sender }))
+      if (resolver.awaitsReturn(name, route)) await this.#awaitReturn(request, route)
+      else await this.#withinTimeout(request, (bounds) => resolver.resolve(name, type, route, { ...bounds, sender }))
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.
       if (member !== undefined || lacksHost() || router.throttled(name, type, clock.monotonic(), route)) continue
+      if (resolver.awaitsReturn(name, route)) continue
       if (router.hosts(name, route)) throw circuitOpenError(name)
       throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
     }

@@ -1,11 +1,12 @@
 /** Paces the bulk lane while the control lane to the same peer is active. */
 
+import { RECORD_HEADER_BYTES } from '../../../protocols/resumption/constants.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 
 /** The control lane counts as active for this long after its last frame. */
 const CONTROL_ACTIVE_MS = 20
-/** Two full Noise messages, less one Yamux header. One portion every 2 ms still gives 500 Mbit/s. */
-export const PORTION_BYTES = 2 * 65_519 - 12
+/** Two full Noise messages, less a Yamux and a record header. One portion every 2 ms still gives 500 Mbit/s. */
+export const PORTION_BYTES = 2 * 65_519 - 12 - RECORD_HEADER_BYTES
 const PAUSE_MS = 2
 
 /**

@@ -26,7 +26,7 @@ export interface LinkReceiverOwner {
     readonly adaptiveCredit?: boolean
     readonly maxFrame: number
   }
-  heard(peer: string): void
+  heard(peer: string, now: number): void
   /** Charges uncounted frames to the peer's rate limit. Returns false if it is exceeded. */
   allowsUncounted(peer: string, frames: number): boolean
 }
@@ -74,7 +74,7 @@ export class LinkReceiver {
     this.heardAt = this.#owner.clock.monotonic()
     if (this.heardAt - this.#reportedAt >= HEARD_INTERVAL_MS) {
       this.#reportedAt = this.heardAt
-      this.#owner.heard(this.#link.peer)
+      this.#owner.heard(this.#link.peer, this.heardAt)
     }
   }
 

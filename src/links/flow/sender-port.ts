@@ -31,7 +31,7 @@ export interface SenderOwner {
 export interface SenderLink {
   readonly peer: string
   readonly lane: Lane
-  readonly handler: Pick<LinkHandler, 'batched'>
+  readonly handler: Pick<LinkHandler, 'batched' | 'resumable'>
   /** Agent-to-agent protection, if any. */
   readonly security: Pick<LinkSecurity, 'overhead' | 'evidence'> | undefined
   /** The most frames by which the link's receive window has exceeded its minimum. */

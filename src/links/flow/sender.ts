@@ -4,6 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { BATCH_BYTES, BATCH_EXPANSION, BATCH_FRAMES, COUNTED } from '../../../protocols/framing/constants.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import type { Credit, Hello } from '../../../protocols/framing/messages.ts'
+import { RECORD_HEADER_BYTES } from '../../../protocols/resumption/constants.ts'
 import { paceCollector } from '../../base/collector-pacing.ts'
 import type { Channel, Timer } from '../../base/ports.ts'
 import type { Flushable } from './flush-scheduler.ts'
@@ -54,7 +55,7 @@ export class LinkSender implements Flushable {
     this.#link = link
     const { batch, message } = link.security?.overhead ?? NO_OVERHEAD
     const limits = (link.handler.batched && link.lane !== 'control' && owner.limits.batch) || DEFAULT_BATCH
-    this.#batchBytes = Math.min(limits.bytes, BATCH_BYTES - batch)
+    this.#batchBytes = Math.min(limits.bytes, BATCH_BYTES - batch - (link.handler.resumable ? RECORD_HEADER_BYTES : 0))
     this.#batchFrames = limits.frames
     this.#batchWait = limits.wait
     this.#frameBytes = message

@@ -145,7 +145,7 @@ export class CallMoves {
     const move = new CallMove(call, ++this.#lastTicket)
     moves.byTicket.set(move.ticket, move)
     // The `move` frame may wait behind other answers.
-    const movedAt = (): number => call.link.progress.movedAt
+    const movedAt = (): number => Math.max(call.link.progress.movedAt, call.link.suspendedUntil)
     move.timer = afterStall(this.#clock, MOVE_TIMEOUT_MS, movedAt, () => {
       this.#end(move)
       call.link.sendInOrder(Kind.cancel, encodeNumber(call.number))

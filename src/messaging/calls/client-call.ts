@@ -27,6 +27,9 @@ export interface CallOwner {
   cancel(call: ClientCall, reason: unknown): void
 }
 
+/** Whether a call whose peer is overdue should fail now, so that it can go to another instance. */
+export type ShouldMove = (call: ClientCall) => boolean
+
 /** Opens the link for a large answer to a request that went over `link`. */
 export type AnswerLink = (link: StreamLink) => StreamLink
 
@@ -37,6 +40,7 @@ export class ClientCall implements Due, HasId, Answered {
   link: StreamLink
   /** Opens the link for a large answer. Set until the call has moved, if it may. */
   answerLink: AnswerLink | undefined
+  shouldMove: ShouldMove | undefined
   /** The end of what was last sent on `link`, and the bytes of the request so far. Not for datagrams. */
   transfer: Transfer | undefined
   bytes = 0
@@ -95,7 +99,7 @@ export class ClientCall implements Due, HasId, Answered {
 
   /** Whether the request or its answer has waited for the network. */
   get wasDelayed(): boolean {
-    return this.transfer !== undefined && this.link.progress.movedAt > this.sentAt
+    return this.transfer !== undefined && Math.max(this.link.progress.movedAt, this.link.suspendedUntil) > this.sentAt
   }
 
   /**

@@ -61,6 +61,8 @@ interface Calls {
   keepUntil: number
   /** Calls that were not open when they were cancelled. Their requests may still be on their way. */
   cancelled?: BoundedSet<number>
+  /** The requests that have arrived since the link resumed, while their cancellations may still follow. */
+  deferred?: ServedRemoteCall[] | undefined
 }
 
 export interface RequestOptions {
@@ -81,6 +83,7 @@ export interface RequestOptions {
 export class RequestResponse implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes = LANES
+  readonly resumable = true
   readonly securable = true
   readonly adaptiveCredit = true
   readonly batched = true
@@ -169,11 +172,11 @@ export class RequestResponse implements LinkHandler {
     const { link, number } = call
     const isSlow = link.progress.isSending || this.#clock.monotonic() - link.progress.movedAt < SLOW_MS
     // The first copy overtakes a request that is still queued, so that its handler never starts.
-    if (isSlow) link.send(Kind.cancel, encodeNumber(number), false)
+    if (isSlow || link.isInterrupted) link.send(Kind.cancel, encodeNumber(number), false)
     link.sendInOrder(Kind.cancel, encodeNumber(number))
     call.reject(reason)
     // A queued frame cannot be withdrawn. Resetting a link that no call needs frees the network at once.
-    if (isSlow && link.lane === 'bulk' && !this.busy(link))
+    if (((isSlow && link.lane === 'bulk') || link.isSuspended) && !this.busy(link))
       link.abort(new MeshError('ERR_LINK_CLOSED', 'Every call of the link was cancelled.'))
   }
 
@@ -264,15 +267,39 @@ export class RequestResponse implements LinkHandler {
     this.#opening.changed(link as StreamLink)
   }
 
+  /** Calls that were never sent can only move together, because a queued frame cannot be withdrawn. */
+  overdue(link: Link): void {
+    const calls = [...this.#callsOf(link as StreamLink).client.values()]
+    const moving = calls.filter((call) => call.shouldMove?.(call))
+    if (link.attached) for (const call of moving) this.cancel(call, linkClosed(link))
+    else if (moving.length > 0 && calls.every((call) => call.window === undefined)) link.abort(linkClosed(link))
+  }
+
+  /** The client may have given up on a request during the outage. Its cancellation arrives before the answer to an echo. */
+  resumed(given: Link): void {
+    const link = given as StreamLink
+    if (link.direction === 'outbound') return
+    const calls = this.#callsOf(link)
+    const deferred = (calls.deferred = [...(calls.deferred ?? [])])
+    const start = (): void => {
+      if (calls.deferred !== deferred) return
+      calls.deferred = undefined
+      for (const call of deferred) {
+        if (call.timeout !== undefined) call.at = this.#clock.monotonic() + call.timeout
+        call.renewTimeout(this.#clock.monotonic())
+        if (!call.finished) this.#start(calls, call)
+      }
+    }
+    link.echo().then(start, () => {})
+  }
+
   closed(given: Link, error?: Error): void {
     const link = given as StreamLink
     this.#opening.changed(link)
     this.#moves.discard(link)
     const calls = link.state as Calls | undefined
     if (calls === undefined) return
-    const reason = new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed before the reply`, {
-      cause: error
-    })
+    const reason = linkClosed(link, error)
     for (const call of calls.client.values()) if (this.#settle(call)) call.reject(reason)
     for (const call of calls.server.values()) call.cancel(reason)
   }
@@ -316,11 +343,17 @@ export class RequestResponse implements LinkHandler {
     if ((flags & RequestFlag.elastic) !== 0 && timeout > 0) call.timeout = timeout
     calls.server.add(call)
     if (calls.cancelled?.delete(id)) call.cancel(cancelled())
-    else this.#serve(call)
-    if (call.finished) return isSpent
-    if (timeout !== 0) this.#timerQueue.add(call)
-    if (!calls.reporting) this.#scheduleReport(link, calls)
+    else if (calls.deferred === undefined) this.#start(calls, call)
+    else if (calls.deferred.push(call) > MAX_CALLS)
+      throw new MeshError('ERR_LIMIT', `${link.peer} does not answer pings`)
     return isSpent
+  }
+
+  #start(calls: Calls, call: ServedRemoteCall): void {
+    this.#serve(call)
+    if (call.finished) return
+    if (call.at !== Number.POSITIVE_INFINITY) this.#timerQueue.add(call)
+    if (!calls.reporting) this.#scheduleReport(call.link, calls)
   }
 
   #resumed(link: StreamLink, calls: Calls, { call: id, ticket, parts, bytes }: Resume): void {
@@ -473,7 +506,7 @@ export class RequestResponse implements LinkHandler {
       call.at = this.#clock.monotonic() + left
       this.#timerQueue.add(call)
     } else if (call instanceof ServedRemoteCall) call.expire()
-    else this.cancel(call, noReply())
+    else this.cancel(call, call.link.isSuspended ? linkClosed(call.link) : noReply())
   }
 }
 
@@ -496,6 +529,10 @@ function decodeRequest(
 function checkNewCall({ server }: Calls, id: number): void {
   if (server.get(id) !== undefined) throw new MeshError('ERR_PROTOCOL', `call ${id} is already open`)
   if (server.size >= MAX_CALLS) throw new MeshError('ERR_LIMIT', `more than ${MAX_CALLS} calls at once`)
+}
+
+function linkClosed({ peer }: Link, cause?: Error): MeshError {
+  return new MeshError('ERR_LINK_CLOSED', `the link to ${peer} closed before the reply`, { cause })
 }
 
 function answerLost({ peer }: StreamLink): MeshError {

@@ -98,7 +98,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   }
 
   get awaitsNetwork(): boolean {
-    return this.link.siblings().some(({ progress }) => progress.isSending)
+    return this.link.isInterrupted || this.link.siblings().some(({ progress }) => progress.isSending)
   }
 
   setAside(): boolean {
@@ -116,7 +116,9 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   /** The ms that are left of an elastic timeout. The guard against slow readers bounds the wait of an answer. */
   timeLeft(timeout: number): number {
     const now = this.link.now()
-    const awaitsBody = this.streamed && !this.#hasBody && this.link.progress.isReceiving
+    const lacksBody = this.streamed && !this.#hasBody
+    if (lacksBody) this.renewedAt = Math.max(this.renewedAt, this.link.suspendedUntil)
+    const awaitsBody = lacksBody && (this.link.progress.isReceiving || this.link.isInterrupted)
     if (this.#hasAnswer || awaitsBody || (!this.#started && this.isHeldUp?.())) this.renewedAt = now
     return this.renewedAt + timeout - now
   }

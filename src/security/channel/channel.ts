@@ -5,6 +5,7 @@ import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { encodeRefusal } from '../../../protocols/secure-channel/codec.ts'
 import { Kind, MAX_HANDSHAKE, MAX_RECORD } from '../../../protocols/secure-channel/constants.ts'
+import { afterStall } from '../../base/deadline.ts'
 import type { Channel, Clock, Timer } from '../../base/ports.ts'
 import type { ChannelSecuritySpec } from '../../links/types.ts'
 import type { ChannelHandshake } from './handshake.ts'
@@ -56,11 +57,16 @@ export class SecureChannel implements Channel {
   #closed = false
 
   /** `securitySpec` is set on the initiating side. */
-  constructor(inner: Channel, parts: SecureChannelComponents, securitySpec: ChannelSecuritySpec | undefined) {
+  constructor(
+    inner: Channel,
+    parts: SecureChannelComponents,
+    securitySpec: ChannelSecuritySpec | undefined,
+    interruptedAt = (): number => Number.NEGATIVE_INFINITY
+  ) {
     this.#inner = inner
     this.#components = parts
     this.#established.promise.catch(ignore)
-    this.#timer = parts.clock.after(parts.timeout, () =>
+    this.#timer = afterStall(parts.clock, parts.timeout, interruptedAt, () =>
       this.abort(new MeshError('ERR_LIMIT', `The secure channel handshake with ${inner.peer} timed out`))
     )
     inner.onBytes = (chunk) => this.#bytes(chunk)

@@ -64,8 +64,8 @@ export class SecuredLink implements LinkSecurity {
     return this.#channel?.held ?? 0
   }
 
-  secure(channel: Channel): Channel {
-    this.#channel = new SecureChannel(channel, this.#components, this.securitySpec)
+  secure(channel: Channel, interruptedAt?: () => number): Channel {
+    this.#channel = new SecureChannel(channel, this.#components, this.securitySpec, interruptedAt)
     this.#channel.beforeRecord = ({ peer }) => {
       if (this.#components.keys().isGood(peer)) return
       // This code does not count as a violation, so the peer can send again under its next key.

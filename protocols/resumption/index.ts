@@ -1,0 +1,5 @@
+/** Exports of resumable streams. */
+
+export * from './constants.ts'
+export * from './handshake.ts'
+export * from './records.ts'

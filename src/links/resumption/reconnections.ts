@@ -1,0 +1,321 @@
+/** Tracks the peers that are unreachable but not yet gone, dials them, and ends their links if they stay away. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
+import type { Timer } from '../../base/ports.ts'
+import { type Absence, type AbsenceLimits, isSilent, stageOf } from '../core/absence.ts'
+import { ChannelResumer, type ChannelResumerOptions } from './channel-resumer.ts'
+
+const REVIEW_MS = 250
+/** How long a peer is dialled after it was last needed. Membership goes on dialling it, with backoff. */
+const DIAL_MS = 2_000
+/** How soon an absence begins if a channel cannot resume although its peer is connected. */
+const STUCK_MS = 2_000
+/** More than a host has connections. */
+const MAX_PEERS = 4_096
+
+const GONE = {
+  left: 'has left the mesh',
+  restarted: 'has restarted',
+  refused: 'refuses connections or is not allowed to connect',
+  timeout: 'did not reconnect in time',
+  limit: 'was away while too much data was kept for absent peers'
+} as const
+
+/** Why a node has stopped waiting for a peer. */
+export type GoneReason = keyof typeof GONE
+
+/** A peer's calls wait for a new connection, continue on one, or have failed. */
+export type ReconnectionEvent =
+  | { kind: 'peer-reconnecting'; peer: string }
+  | { kind: 'peer-reconnected'; peer: string }
+  | { kind: 'peer-gone'; peer: string; reason: GoneReason }
+
+export interface SuspendedLink {
+  readonly attached: boolean
+  /** Called at each review once repeatable work may move. */
+  overdue(): void
+  abort(error: Error): void
+}
+
+export interface ReconnectionsOptions extends ChannelResumerOptions {
+  readonly limits: ChannelResumerOptions['limits'] & AbsenceLimits
+  suspendedLinks(peer: string): SuspendedLink[]
+  emit(event: ReconnectionEvent): void
+}
+
+/** What membership knows about a peer. */
+export interface PeerStanding {
+  readonly state: 'alive' | 'suspect' | 'dead' | 'left'
+  readonly record: { readonly addresses: readonly string[] }
+}
+
+/** A peer that can resume. Times are monotonic ms. */
+interface Contact {
+  heardAt: number
+  /** The end of its latest silence, and of its latest absence. */
+  spokeAgainAt: number
+  returnedAt: number
+}
+
+interface Reconnection extends Absence {
+  neededAt: number
+  dial: AbortController | undefined
+  /** Resolves when the peer has a connection again, or is gone. */
+  connected: PromiseWithResolvers<void> | undefined
+}
+
+/** Invariant: each `peer-reconnecting` is followed by one `peer-reconnected` or `peer-gone`, unless the node stops. */
+export class Reconnections {
+  readonly channels: ChannelResumer
+  /** Set by membership. */
+  standingOf: (peer: string) => PeerStanding | undefined = () => undefined
+  readonly #options: ReconnectionsOptions
+  readonly #contacts = new BoundedMap<string, Contact>(MAX_PEERS)
+  readonly #absent = new Map<string, Reconnection>()
+  /** The peers that are absent or have a suspended channel, with the time of their first review. */
+  readonly #watched = new Map<string, number>()
+  readonly #listeners = new Set<(event: ReconnectionEvent) => void>()
+  /** Stands for all peers together. Their silence is this node's own outage. */
+  readonly #anyPeer: Contact
+  #timer: Timer | undefined
+  #isDraining = false
+  #isStopped = false
+
+  constructor(options: ReconnectionsOptions) {
+    this.#options = options
+    this.#anyPeer = newContact(options.clock.monotonic())
+    this.channels = new ChannelResumer(options, (peer) => this.changed(peer))
+    if (this.isEnabled) this.channels.listen()
+  }
+
+  // ---- queries -----------------------------------------------------------------------------------------------------
+
+  get isEnabled(): boolean {
+    return this.#options.limits.resumeTimeout > 0
+  }
+
+  /** The number of reconnecting peers. */
+  get size(): number {
+    return this.#absent.size
+  }
+
+  peers(): string[] {
+    return [...this.#absent.keys()]
+  }
+
+  isReconnecting(peer: string): boolean {
+    return this.#absent.has(peer)
+  }
+
+  /** Whether this node would wait for the peer. */
+  canResume(peer: string): boolean {
+    return !this.#isStopped && this.#contacts.has(peer) && this.standingOf(peer)?.state !== 'left'
+  }
+
+  /** Whether an outage may have begun that has not closed a connection yet, or has only just ended. */
+  isSilent(peer: string): boolean {
+    const contact = this.#contacts.get(peer)
+    if (contact === undefined) return false
+    const now = this.#options.clock.monotonic()
+    return isSilent(contact.heardAt, now, this.#options.limits) || now - contact.spokeAgainAt < 2 * REVIEW_MS
+  }
+
+  /** Whether the peer is reconnecting, or silent on an open connection. Neither state lasts. */
+  isAway(peer: string): boolean {
+    return this.isReconnecting(peer) || (this.isSilent(peer) && this.#options.host.isConnected(peer))
+  }
+
+  /** Whether work may move to the peer. Peers leave and return one by one in a shared outage, which is no reason to move. */
+  isSteady(peer: string): boolean {
+    const { host, clock, limits } = this.#options
+    const state = this.standingOf(peer)?.state
+    if (peer === host.peer || (state === undefined && !this.#contacts.has(peer))) return true
+    const now = clock.monotonic()
+    if (this.#absent.has(peer) || state === 'suspect' || isSilent(this.#anyPeer.heardAt, now, limits)) return false
+    const returnedAt = Math.max(this.#anyPeer.spokeAgainAt, this.#contacts.get(peer)?.returnedAt ?? -Infinity)
+    return now - returnedAt > limits.failureTimeout
+  }
+
+  /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
+  subscribe(listener: (event: ReconnectionEvent) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Undefined unless the peer is reconnecting and has no connection. Also resolves if the peer is gone. */
+  whenConnected(peer: string): Promise<void> | undefined {
+    const absence = this.#absent.get(peer)
+    if (absence === undefined || this.#options.host.isConnected(peer)) return undefined
+    return (absence.connected ??= Promise.withResolvers()).promise
+  }
+
+  // ---- inputs ------------------------------------------------------------------------------------------------------
+
+  /** Records whether the peer's current process can resume. */
+  met(peer: string, canResume: boolean): void {
+    if (!this.isEnabled) return
+    if (canResume) this.#contacts.touch(peer, this.#contacts.get(peer) ?? newContact(this.#options.clock.monotonic()))
+    else if (this.#contacts.delete(peer)) this.gone(peer, 'restarted')
+    this.changed(peer)
+  }
+
+  heard(peer: string, now: number): void {
+    this.#hear(this.#anyPeer, now)
+    this.#hear(this.#contacts.get(peer), now)
+  }
+
+  #hear(contact: Contact | undefined, now: number): void {
+    if (contact === undefined) return
+    if (isSilent(contact.heardAt, now, this.#options.limits)) contact.spokeAgainAt = now
+    contact.heardAt = now
+  }
+
+  /** Keeps a reconnecting peer being dialled, because a call waits for it. */
+  hasten(peer: string): void {
+    const absence = this.#absent.get(peer)
+    if (absence !== undefined) absence.neededAt = this.#options.clock.monotonic()
+  }
+
+  /** Call when the last connection with the peer has closed. `isWanted` says that it was not closed for being idle. */
+  disconnected(peer: string, isWanted: boolean): void {
+    this.channels.disconnected(peer)
+    if (isWanted || this.channels.of(peer).length > 0) this.lost(peer)
+  }
+
+  /** Starts to wait for the peer, if it can resume. */
+  lost(peer: string, wasDeclaredDead = false): void {
+    const known = this.#absent.get(peer)
+    if (known !== undefined) known.wasDeclaredDead ||= wasDeclaredDead
+    else if (this.canResume(peer)) {
+      const lostAt = this.#options.clock.monotonic()
+      const { heardAt } = this.#contacts.get(peer)!
+      this.#absent.set(peer, {
+        lostAt,
+        heardAt,
+        wasDeclaredDead,
+        neededAt: lostAt,
+        dial: undefined,
+        connected: undefined
+      })
+      this.#emit({ kind: 'peer-reconnecting', peer })
+    }
+    this.changed(peer)
+  }
+
+  /** Ends the peer's suspended links. Its other links end with their connection. */
+  gone(peer: string, reason: GoneReason): void {
+    // The new process may have sent its hello already.
+    if (reason !== 'restarted' || !this.#options.host.isConnected(peer)) this.#contacts.delete(peer)
+    // A link that has sent nothing can open to the new process.
+    const links = this.#options.suspendedLinks(peer).filter((link) => link.attached || reason !== 'restarted')
+    const wasAbsent = this.#endAbsence(peer)
+    const code = 'ERR_PEER_UNREACHABLE'
+    for (const link of links) link.abort(new MeshError(code, `Peer ${peer} ${GONE[reason]}.`, { details: { peer } }))
+    if (wasAbsent) this.#emit({ kind: 'peer-gone', peer, reason })
+  }
+
+  /** Reviews the peer soon. A closing connection ends its streams first, so the host's state may still change. */
+  changed(peer: string): void {
+    if (!this.#absent.has(peer) && !this.#hasSuspended(peer)) return
+    this.#options.clock.endOfIteration(() => this.#review(peer))
+  }
+
+  /** From now on, an absent peer gets only the failure timeout. */
+  drain(): void {
+    this.#isDraining = true
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    for (const peer of this.peers()) this.#endAbsence(peer)
+  }
+
+  // ---- reviews -----------------------------------------------------------------------------------------------------
+
+  #hasSuspended(peer: string): boolean {
+    return this.channels.of(peer).some((channel) => channel.isSuspended)
+  }
+
+  #review(peer: string): void {
+    if (this.#isStopped) return
+    const { host, clock } = this.#options
+    const now = clock.monotonic()
+    const absence = this.#absent.get(peer)
+    const since = this.#watched.get(peer) ?? now
+    this.#watched.delete(peer)
+    if (absence === undefined && !this.#hasSuspended(peer)) return
+    if (!this.canResume(peer)) return this.gone(peer, 'left')
+    this.#watched.set(peer, since)
+    this.#timer ??= clock.after(REVIEW_MS, () => {
+      this.#timer = undefined
+      for (const watched of [...this.#watched.keys()]) this.#review(watched)
+    })
+    if (host.isConnected(peer)) this.channels.resume(peer)
+    if (absence !== undefined) this.#reviewAbsence(peer, absence, now)
+    else if (!host.isConnected(peer) || now - since >= STUCK_MS) this.lost(peer)
+  }
+
+  #reviewAbsence(peer: string, absence: Reconnection, now: number): void {
+    const { host, limits, suspendedLinks } = this.#options
+    const isConnected = host.isConnected(peer)
+    if (isConnected) {
+      absence.connected?.resolve()
+      absence.connected = undefined
+    }
+    if (this.#isBack(peer, absence)) {
+      this.#contacts.get(peer)!.returnedAt = now
+      this.#endAbsence(peer)
+      return this.#emit({ kind: 'peer-reconnected', peer })
+    }
+    const isDialable = isConnected || this.#isDialable(peer)
+    const stage = stageOf(absence, now, limits, { isDialable, isDraining: this.#isDraining })
+    if (stage === 'expired') return this.gone(peer, 'timeout')
+    if (stage === 'overdue') for (const link of suspendedLinks(peer)) link.overdue()
+    if (suspendedLinks(peer).length > 0 || this.#isRevived(peer, absence)) absence.neededAt = now
+    if (now - absence.neededAt > DIAL_MS) absence.dial?.abort()
+    else if (!isConnected && absence.dial === undefined) void this.#dial(peer, absence)
+  }
+
+  /** Other nodes have heard from the peer since it was declared dead. */
+  #isRevived(peer: string, { wasDeclaredDead }: Absence): boolean {
+    return wasDeclaredDead && this.standingOf(peer)?.state === 'alive'
+  }
+
+  #isBack(peer: string, absence: Absence): boolean {
+    if (this.#hasSuspended(peer) || this.standingOf(peer)?.state === 'dead') return false
+    return this.#options.host.isConnected(peer) && this.#contacts.get(peer)!.heardAt > absence.heardAt
+  }
+
+  /** A peer behind a relay counts, because it has no address while the relay is down. */
+  #isDialable(peer: string): boolean {
+    if (this.standingOf(peer)?.record.addresses.length !== 0 || this.#options.host.offers(peer).length > 0) return true
+    return this.channels.of(peer).some(({ transport }) => transport === 'relay')
+  }
+
+  async #dial(peer: string, absence: Reconnection): Promise<void> {
+    absence.dial = new AbortController()
+    const { signal } = absence.dial
+    const outcome = await this.#options.host.reconnect(peer, signal).catch(() => undefined)
+    absence.dial = undefined
+    if (outcome === 'refused' && !signal.aborted) this.gone(peer, 'refused')
+  }
+
+  #endAbsence(peer: string): boolean {
+    const absence = this.#absent.get(peer)
+    absence?.dial?.abort()
+    absence?.connected?.resolve()
+    this.#watched.delete(peer)
+    return this.#absent.delete(peer)
+  }
+
+  #emit(event: ReconnectionEvent): void {
+    for (const listener of this.#listeners) listener(event)
+    this.#options.emit(event)
+  }
+}
+
+function newContact(now: number): Contact {
+  return { heardAt: now, spokeAgainAt: Number.NEGATIVE_INFINITY, returnedAt: Number.NEGATIVE_INFINITY }
+}
