@@ -28,6 +28,9 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
 
   'peer-joined': 'info',
   'peer-left': 'info',
+  'peer-reconnecting': 'info',
+  'peer-reconnected': 'info',
+  'peer-gone': 'info',
   reachability: 'info',
   refused: 'info',
   'slow-consumer': 'info',
@@ -194,6 +197,12 @@ export function messageOf(event: NodeEvent): string {
       return `joined by ${event.name}, PeerId ${event.peer}`
     case 'peer-left':
       return `${event.name} is gone (${event.reason})`
+    case 'peer-reconnecting':
+      return `lost the connection to ${event.peer}; its calls wait for up to limits.resumeTimeout`
+    case 'peer-reconnected':
+      return `reconnected to ${event.peer}; its calls continue`
+    case 'peer-gone':
+      return `stopped waiting for ${event.peer} to reconnect (${event.reason})`
     case 'bootstrap-failed':
       return `${event.code}: ${event.message}; trying again`
     case 'trace-export-failed':

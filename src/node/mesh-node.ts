@@ -40,8 +40,9 @@ import { explainer } from './explain/explainer.ts'
 import { type Gate, gate } from './gate.ts'
 import { Lifecycle } from './lifecycle.ts'
 import { metricsOf } from './metrics/metrics.ts'
-import type { Node, Peer, StopOptions } from './node.ts'
+import type { Node, Peer, PeerFilter, StopOptions } from './node.ts'
 import { type Overlay, overlay } from './overlay.ts'
+import { PeerList } from './peer-list.ts'
 import type { Services } from './services.ts'
 
 /** Equal to the default delivery timeout. */
@@ -68,6 +69,7 @@ export class MeshNode implements Node {
   readonly explain: Node['explain']
   readonly #services: Services
   readonly #lifecycle: Lifecycle
+  readonly #peers: PeerList
   readonly #libp2p: Libp2p | undefined
   #state: Node['state'] = 'stopped'
   #starting: Promise<void> | undefined
@@ -77,6 +79,7 @@ export class MeshNode implements Node {
     this.config = config
     this.#services = services
     this.#lifecycle = new Lifecycle(services)
+    this.#peers = new PeerList(services)
     this.#libp2p = libp2p
     services.membership.onDisplaced = () => void this.stop({ drain: false })
     const { peer } = services.host
@@ -207,22 +210,8 @@ export class MeshNode implements Node {
     return this.#services.discovery.discover(undefined, query, options)
   }
 
-  peers(): Peer[] {
-    const { membership, host, roles } = this.#services
-    const agents = Map.groupBy(this.#services.routeSync.locations(undefined, []), ({ peer }) => peer)
-    return Array.from(membership.members(), ({ record: { peer, name, region, zone } }) => {
-      const role = roles?.knownRoleOf(peer)
-      return {
-        peerId: peer,
-        name,
-        ...(role !== undefined && { role }),
-        region,
-        zone,
-        rtt: membership.rtt(peer),
-        agents: [...new Set(agents.get(peer)?.map((agent) => agent.name))],
-        transport: host.transportTo(peer)
-      }
-    })
+  peers(filter?: PeerFilter): Peer[] {
+    return this.#peers.list(filter)
   }
 
   agents(name?: string): AgentLocation[] {

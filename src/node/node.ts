@@ -47,6 +47,14 @@ export interface Peer {
   agents: string[]
   /** The connection's transport, such as `'tcp'`, `'relay'` or `'memory'`. Undefined if not connected. */
   transport: string | undefined
+  /** Present while the connection is lost and calls wait for a new one, for up to `limits.resumeTimeout`. */
+  reconnecting?: true
+}
+
+/** Selects the nodes that `node.peers()` lists. */
+export interface PeerFilter {
+  /** Also lists the reconnecting peers that have been declared dead, without their agents. Default false. */
+  all?: boolean | undefined
 }
 
 /** Options of `node.stop()`. */
@@ -127,8 +135,9 @@ export interface Node extends AsyncDisposable {
    *
    * @example
    * for (const { name, rtt } of node.peers()) console.log(name, rtt) // ms
+   * const away = node.peers({ all: true }).filter(({ reconnecting }) => reconnecting)
    */
-  peers(): Peer[]
+  peers(filter?: PeerFilter): Peer[]
   /**
    * Lists known local and remote agent instances, optionally only those called `name`. In a mesh larger than
    * `limits.members`, it covers only the nodes in the membership view.

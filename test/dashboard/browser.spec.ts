@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Locator, Page } from 'playwright-core'
-import { Phoenix } from '../cli/phoenix.ts'
+import { Phoenix, within } from '../cli/phoenix.ts'
 import { launchBrowser } from '../kit/browser.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { type HostProcess, hostProcess } from '../kit/host-process.ts'
@@ -170,6 +170,23 @@ needs('chromium').describe('the dashboard in a browser [slow]', () => {
     await page.getByText('No dead letters').waitFor()
     await until('the replays', async () => (await back.call('parcels')).length >= 3)
     assert.deepEqual(await back.call('parcels'), ['fourth', 'first', 'second'])
+  })
+
+  it('shows a silent node as reconnecting, also once it is declared dead', async () => {
+    await open('topology')
+    middle.freeze()
+    try {
+      await card('Recent changes').getByText('middle failed').waitFor()
+      await marker('middle: Reconnecting').waitFor()
+      await card('Needs attention').getByText('middle is unreachable, and its calls wait').waitFor()
+      const peers = async (...flags: string[]) => (await within(['peers', '--data', dataDir, ...flags])).stdout
+      assert.match(await peers(), /middle .* reconnecting/)
+      assert.match(await peers('--json', '--all'), /"reconnecting": ?true/)
+      assert.doesNotMatch(await peers('--json'), /middle/)
+    } finally {
+      middle.thaw()
+    }
+    await marker('middle: Up').waitFor()
   })
 
   it('turns a killed node red', async () => {

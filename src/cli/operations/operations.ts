@@ -41,6 +41,7 @@ const explainParameters = v.object({
   delivery: v.optional(v.picklist(['at-most-once', 'at-least-once', 'exactly-once']))
 })
 const shape = {
+  peers: v.object({ all: v.optional(v.boolean()) }),
   agents: v.object({ name: text }),
   letters: v.object({ agent: text }),
   letter: v.object({ id: v.string() }),
@@ -101,8 +102,10 @@ export function operationsOf(node: Node): Operations {
     decodedBytes: () => node.config.limits.decodedBytes,
     counters: () => node.counters(),
     metrics: () => node.metrics(),
-    peers: () =>
-      node.peers().map((peer) => ({ ...peer, agents: peer.agents.filter((name) => name !== COMMAND_AGENT) })),
+    peers: (params) =>
+      node
+        .peers({ all: parseParameters(shape.peers, params ?? {}).all })
+        .map((peer) => ({ ...peer, agents: peer.agents.filter((name) => name !== COMMAND_AGENT) })),
     agents: (params) =>
       node.agents(parseParameters(shape.agents, params).name).filter(({ name }) => name !== COMMAND_AGENT),
     describe: async (params, signal) =>

@@ -38,6 +38,8 @@ interface Entry {
  * Invariant: only nodes that are `up`, `suspect`, `silent` or `failed` have metrics.
  */
 export class MeshState {
+  /** The peers that the observing node waits for. This is independent of their states. */
+  readonly reconnecting: Set<string> = new Set()
   readonly #members = new Map<string, Entry>()
   readonly #departed = new BoundedMap<string, Entry>(MAX_DEPARTED)
   readonly #events: ControlReport[] = []
@@ -45,7 +47,9 @@ export class MeshState {
   readonly #latestLogs = new BoundedMap<string, LogReport>(MAX_LOG_SOURCES)
 
   nodes(): NodeView[] {
-    return [...this.#members.values(), ...this.#departed.values()].map(({ view }) => view)
+    return [...this.#members.values(), ...this.#departed.values()].map(({ view }) =>
+      this.reconnecting.has(view.peer) ? { ...view, reconnecting: true } : view
+    )
   }
 
   stateOf(peer: string): NodeState | undefined {
@@ -153,7 +157,7 @@ export class MeshState {
       changed = true
     }
     for (const [peer, { deadline }] of this.#departed) {
-      if (now.monotonic >= deadline) changed = this.#departed.delete(peer)
+      if (now.monotonic >= deadline && !this.reconnecting.has(peer)) changed = this.#departed.delete(peer)
     }
     return changed
   }

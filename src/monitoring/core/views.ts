@@ -57,6 +57,8 @@ export interface NodeView {
   region?: string | undefined
   zone?: string | undefined
   state: NodeState
+  /** Present while the observing node waits for a new connection to this node, also in the state `failed`. */
+  reconnecting?: true
   /** When the node entered this state, by the observer's clock. */
   since: number
   /** When its last report arrived, by the observer's clock. */

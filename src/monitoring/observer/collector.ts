@@ -5,6 +5,7 @@ import { type WaitBounds, withDeadline } from '../../base/deadline.ts'
 import { PeriodicCheck } from '../../base/periodic-check.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { Jobs } from '../../jobs/types.ts'
+import type { LinkTable } from '../../links/link-table.ts'
 import type { Link, Links } from '../../links/types.ts'
 import type { MemberRecord, MembershipEvent } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -29,7 +30,7 @@ const LEAVE_REASONS = { left: 'left', dead: 'failed', replaced: 'restarted' } as
 export type ReportListener = (report: Report) => void
 
 export interface CollectorComponents extends OperationComponents {
-  links: Links
+  links: Links & Pick<LinkTable, 'reconnections'>
   membership: Membership
   routeSync: Pick<RouteSync, 'locations'>
   registry: Iterable<{ name: string; instance: string }>
@@ -52,7 +53,7 @@ export class Collector implements Watcher {
   readonly #unanswered = new Set<string>()
   readonly #ticks: PeriodicCheck
   #firstAnswers: Timer | undefined
-  #unsubscribe: (() => void) | undefined
+  #unsubscribers: (() => void)[] = []
   #snapshot: MeshSnapshot | undefined
 
   constructor(components: CollectorComponents) {
@@ -67,11 +68,15 @@ export class Collector implements Watcher {
   }
 
   start(): void {
-    const { membership, reporter, clock } = this.#components
-    this.#unsubscribe = membership.subscribe((event) => this.#onMembership(event))
+    const { membership, reporter, clock, links } = this.#components
+    this.#unsubscribers = [
+      membership.subscribe((event) => this.#onMembership(event)),
+      links.reconnections.subscribe(({ kind, peer }) => this.#setReconnecting(peer, kind === 'peer-reconnecting'))
+    ]
     this.#add(membership.self)
     for (const { record } of membership.members()) this.#add(record)
     for (const { peer } of this.state.nodes()) this.#unanswered.add(peer)
+    for (const peer of links.reconnections.peers()) this.#addReconnecting(peer)
     this.#firstAnswers = clock.after(FIRST_ANSWERS_MS, this.#answered.resolve)
     this.#ticks.start()
     reporter.watch(this)
@@ -80,7 +85,7 @@ export class Collector implements Watcher {
   stop(): void {
     if (this.stopped) return
     this.stopped = true
-    this.#unsubscribe?.()
+    for (const unsubscribe of this.#unsubscribers) unsubscribe()
     this.#ticks.stop()
     this.#firstAnswers?.cancel()
     this.#answered.resolve()
@@ -162,6 +167,23 @@ export class Collector implements Watcher {
     })
     this.#clients.set(peer, client)
     client.renew(clock.monotonic())
+  }
+
+  /** The peer may have been declared dead before the observation began. */
+  #addReconnecting(peer: string): void {
+    const member = this.#components.membership.member(peer)
+    if (member?.state === 'dead') {
+      const { name, region, zone } = member.record
+      this.state.added({ peer, name, region, zone }, this.#now())
+      this.state.removed(peer, 'failed', this.#now())
+    }
+    this.#setReconnecting(peer, true)
+  }
+
+  #setReconnecting(peer: string, isReconnecting: boolean): void {
+    if (isReconnecting) this.state.reconnecting.add(peer)
+    else this.state.reconnecting.delete(peer)
+    this.#changed()
   }
 
   #onMembership(event: MembershipEvent): void {

@@ -12,6 +12,7 @@ export function meshMetrics({ membership, host, links, router }: Services): Metr
   const times = members.flatMap(({ record }) => membership.rtt(record.peer) ?? []).sort((a, b) => a - b)
   const connected = host.connected().flatMap((peer) => host.transportTo(peer) ?? [])
   const circuits = Array.from(router.circuits(), ({ state }) => state)
+  const reconnecting = links.reconnections.peers()
   return [
     gauge(
       'phoenix_members',
@@ -19,6 +20,12 @@ export function meshMetrics({ membership, host, links, router }: Services): Metr
       count(['alive', 'suspect'], 'state', (state) => members.filter((member) => member.state === state).length)
     ),
     gauge('phoenix_connected_peers', 'Connected peers', by('transport', tally(connected))),
+    gauge('phoenix_reconnecting_peers', 'Peers whose calls wait for a new connection', reconnecting.length),
+    gauge(
+      'phoenix_reconnecting_bytes',
+      'Unacknowledged bytes kept for reconnecting peers',
+      reconnecting.reduce((sum, peer) => sum + links.keptFor(peer), 0)
+    ),
     gauge(
       'phoenix_links',
       'Open links to and from peers',

@@ -14,7 +14,7 @@ export interface Status {
 const COMMAND_NODE = 'phoenix-command'
 const COMMAND_AGENT = 'phoenix.command'
 
-const STATES: Record<NodeState | 'starting' | 'overloaded' | 'draining', Status> = {
+const STATES: Record<NodeState | 'starting' | 'overloaded' | 'draining' | 'reconnecting', Status> = {
   up: { label: 'Up', tone: 'good', meaning: 'is up' },
   connecting: { label: 'Connecting', tone: 'neutral', meaning: 'has not reported yet' },
   starting: { label: 'Starting', tone: 'neutral', meaning: 'is starting' },
@@ -25,10 +25,16 @@ const STATES: Record<NodeState | 'starting' | 'overloaded' | 'draining', Status>
   overloaded: { label: 'Overloaded', tone: 'warn', meaning: 'is overloaded and sheds work' },
   silent: { label: 'Silent', tone: 'warn', meaning: 'has stopped reporting' },
   suspect: { label: 'Suspect', tone: 'warn', meaning: 'does not answer probes' },
+  reconnecting: {
+    label: 'Reconnecting',
+    tone: 'warn',
+    meaning: 'is unreachable, and its calls wait for it to reconnect'
+  },
   failed: { label: 'Failed', tone: 'bad', meaning: 'has failed' }
 }
 
-export function statusOf({ state, health }: NodeView): Status {
+export function statusOf({ state, health, reconnecting }: NodeView): Status {
+  if (reconnecting) return STATES.reconnecting
   return STATES[state === 'up' && health !== undefined && health.status !== 'ready' ? health.status : state]
 }
 

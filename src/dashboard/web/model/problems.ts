@@ -48,8 +48,8 @@ function* nodeProblems(mesh: Mesh): Generator<Problem> {
   }
   for (const [{ tone, label, meaning }, nodes] of Map.groupBy(mesh.nodes, statusOf)) {
     if (tone !== 'bad' && tone !== 'warn') continue
-    const one = ({ name, peer, state, since }: NodeView): Problem => {
-      const text = state === 'failed' ? `failed ${age(mesh.snapshot.at - since)} ago` : meaning
+    const one = ({ name, peer, state, since, reconnecting }: NodeView): Problem => {
+      const text = state === 'failed' && !reconnecting ? `failed ${age(mesh.snapshot.at - since)} ago` : meaning
       return { tone, subject: name, text, view: 'topology', query: { node: peer } }
     }
     if (nodes.length <= MAX_NODES_PER_STATE) yield* nodes.map(one)
