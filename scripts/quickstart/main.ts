@@ -1,6 +1,7 @@
 /**
- * Demo: six local processes form a mesh and process three public data sets. One is killed halfway and restarted. Then
- * the mesh finishes a batch of replicated jobs, whose submitter and leader are killed.
+ * Demo: six local processes form a mesh and process three public data sets. One is killed halfway and restarted. A
+ * stream survives the reset of its connection. Then the mesh finishes a batch of replicated jobs, whose submitter and
+ * leader are killed.
  *
  *   npm start              keep the mesh running, with a dashboard, until Ctrl-C
  *   npm start -- --once    exit when done, with code 1 if a result does not match the source data
@@ -58,6 +59,10 @@ async function runPipeline(bootstrap: string[]): Promise<Outcome> {
     gateway.on('message', (message) => {
       if (message.kind === 'outcome') resolve(message.outcome)
       if (message.kind === 'failed') reject(new Error(message.error))
+      if (message.kind === 'cut')
+        console.log(
+          `\n${gateway.plan.name} had its ${message.connections} TCP connections reset after part ${message.parts} of a stream`
+        )
       if (message.kind !== 'progress') return
       console.log(progressLine(message.done, message.total))
       if (restarted === undefined && message.done >= message.total / 2) {
@@ -67,6 +72,7 @@ async function runPipeline(bootstrap: string[]): Promise<Outcome> {
     })
     gateway.tell({ kind: 'work' })
   })
+  console.log(`the same stream continued to its end, part ${outcome.stream.days}, without a retry`)
   await restarted
   return outcome
 }

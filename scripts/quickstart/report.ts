@@ -56,7 +56,7 @@ function counts(outcome: Results): string[][] {
       'alerts',
       `${count(alerts.all)}, including ${alerts.strongQuakes} earthquakes of magnitude 5.5 or more and ${alerts.longDelays} delays of 3 hours or more`
     ],
-    ['streamed', `${stream.days} days of 2014, ${(stream.rain / 10).toFixed(1)} mm of rain`],
+    ['streamed', `${stream.days} days of 2014, ${(stream.rain / 10).toFixed(1)} mm of rain, across a cut connection`],
     ['airport lookups', `${count(airports.asked)}, answered ${shares(airports.answeredBy)}`],
     ['replicated jobs', `${Object.keys(reports).length} results, read after their submitter and the leader were killed`]
   ]

@@ -8,6 +8,7 @@ import type { Outcome, Reports } from './outcome.ts'
 export type FromHost =
   | { kind: 'up'; pid: number; peerId: string; addresses: string[] }
   | { kind: 'progress'; done: number; total: number }
+  | { kind: 'cut'; parts: number; connections: number }
   | { kind: 'outcome'; outcome: Outcome }
   | { kind: 'submit'; ids: string[] }
   | { kind: 'role'; isLeader: boolean }

@@ -14,6 +14,7 @@ describe('npm start -- --once [slow]', () => {
     const { stdout } = await run(process.execPath, [MAIN, '--once'])
     assert.match(stdout, /portland was killed/)
     assert.match(stdout, /portland is back after/)
+    assert.match(stdout, /had its [1-9]\d* TCP connections reset after part 100 .*continued to its end, part 365,/s)
     assert.match(stdout, /records in +13,168\n/)
     // The hosts may appear in either order.
     assert.match(stdout, /enriched +(?=.*[\d,]+ by portland)(?=.*[\d,]+ by newark)/, 'the twin took over')

@@ -3,6 +3,7 @@ import { inspect } from 'node:util'
 import type { Agent, Node } from '../../../src/index.ts'
 import { rawRecords } from '../dataset.ts'
 import type { Outcome, Reports } from '../outcome.ts'
+import { resetConnections } from '../sockets.ts'
 import type { FromHost, ToHost } from '../supervisor.ts'
 import { watchAlerts } from './alerts.ts'
 import { ingest } from './ingest.ts'
@@ -10,6 +11,7 @@ import { interview, lookUpAirports } from './interview.ts'
 import { withRetries } from './with-retries.ts'
 
 const JOB_TIMEOUT_MS = 120_000
+const CUT_AT_DAY = 100
 
 export async function desk(node: Node, _host: string, tell: (message: FromHost) => void): Promise<void> {
   const agent = await node.agent('desk')
@@ -43,17 +45,23 @@ async function work(node: Node, agent: Agent, tell: (message: FromHost) => void)
     ...flow.figures,
     statistics,
     alerts: await alerts.counted(published),
-    stream: await withRetries(() => weatherOf(agent, '2014')),
+    stream: await withRetries(() => weatherOf(agent, '2014', tell)),
     airports,
     latency: { pipeline: flow.latency, alerts: alerts.latency(), ...latency }
   }
 }
 
-async function weatherOf(agent: Agent, year: string): Promise<Outcome['stream']> {
+/** Reads one stream to its end, and cuts this host's connections on the way. */
+async function weatherOf(agent: Agent, year: string, tell: (message: FromHost) => void): Promise<Outcome['stream']> {
   const stream = { days: 0, rain: 0 }
-  for await (const { data: day } of agent.stream('archive', year, { type: 'days' })) {
-    stream.days++
-    stream.rain += Math.round(day.rain * 10)
+  try {
+    for await (const { data: day } of agent.stream('archive', year, { type: 'days' })) {
+      stream.rain += Math.round(day.rain * 10)
+      if (++stream.days === CUT_AT_DAY) tell({ kind: 'cut', parts: stream.days, connections: resetConnections() })
+    }
+  } catch (cause) {
+    // A retry would hide that the stream has not survived.
+    throw stream.days === 0 ? cause : new Error(`The stream broke after ${stream.days} parts.`, { cause })
   }
   return stream
 }
