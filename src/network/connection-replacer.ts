@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection, Libp2p, PeerId } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { MeshError } from '../../protocols/errors.ts'
-import { RESUMABLE } from '../../protocols/resumption/constants.ts'
+import { RESUMABLE, RESUME } from '../../protocols/resumption/constants.ts'
 import { type ConnectionMonitor, probe } from './connection-monitor.ts'
 import { relayOf } from './dialing/known-paths.ts'
 import type { Redialer } from './dialing/redialer.ts'
@@ -18,17 +18,24 @@ const CONGESTION = { failureTimeouts: 0.5, roundTrips: 16 }
 /** A stall that was no outage leaves a spare connection. These must stay well below the peer's limit. */
 const MAX_CONNECTIONS = 4
 
+interface Attempt {
+  readonly old: readonly Connection[]
+  /** This node's own network has changed. */
+  hasMoved: boolean
+  /** False once an old connection has answered its probe, or all of them have closed. */
+  isNeeded(): boolean
+}
+
 /**
- * The old connections are reset only after a new one has worked, and one byte on any of them ends the attempt. A short
- * loss of the network therefore costs no connection.
+ * The old connections are reset only after a new one has worked, and never while bytes arrive on them. Only an answered
+ * probe ends the attempt, because each direction of a connection waits for its own retransmission.
  */
 export class ConnectionReplacer {
   readonly #libp2p: Libp2p
   readonly #monitor: ConnectionMonitor
   readonly #redialer: Redialer
   readonly #failureTimeout: number
-  /** The running attempt for each peer. `hasMoved` means that this node's own network has changed. */
-  readonly #running = new Map<string, { hasMoved: boolean; isSilent(): boolean }>()
+  readonly #running = new Map<string, Attempt>()
 
   constructor(libp2p: Libp2p, monitor: ConnectionMonitor, redialer: Redialer, failureTimeout: number) {
     this.#failureTimeout = failureTimeout
@@ -45,8 +52,8 @@ export class ConnectionReplacer {
   /** See `Host.stalled`. Only streams that can resume gain from a new connection. */
   stalled(id: PeerId): void {
     const connections = this.#libp2p.getConnections(id)
-    const canResume = connections.some(({ streams }) => streams.some(({ protocol }) => protocol.endsWith(RESUMABLE)))
-    if (!canResume) return
+    const protocols = connections.flatMap(({ streams }) => streams.map(({ protocol }) => protocol))
+    if (!protocols.some((protocol) => protocol === RESUME || protocol.endsWith(RESUMABLE))) return
     void this.#replace(id, false, 0)
     // The fault of a relayed connection may lie in the connection that carries it.
     for (const { remoteAddr } of connections) {
@@ -62,37 +69,43 @@ export class ConnectionReplacer {
   async #replace(id: PeerId, hasMoved: boolean, delay: number): Promise<void> {
     const peer = id.toString()
     const running = this.#running.get(peer)
-    if (running?.isSilent()) {
+    if (running?.isNeeded()) {
       running.hasMoved ||= hasMoved
       return
     }
-    const old = new Map(this.#libp2p.getConnections(id).map((each) => [each, this.#monitor.received(each)]))
-    if (!hasMoved && old.size >= MAX_CONNECTIONS) return
-    const isSilent = (): boolean =>
-      old.keys().some(({ status }) => status === 'open') &&
-      old.entries().every(([connection, bytes]) => this.#monitor.received(connection) === bytes)
-    const attempt = { hasMoved, isSilent }
+    const old = [...this.#libp2p.getConnections(id)]
+    if (!hasMoved && old.length >= MAX_CONNECTIONS) return
+    let isAnswered = false
+    for (const connection of old) void probe(connection).then(() => (isAnswered ||= isOpen(connection)))
+    const attempt = { old, hasMoved, isNeeded: () => !isAnswered && old.some(isOpen) }
     this.#running.set(peer, attempt)
-    if (delay > 0) for (const connection of old.keys()) void probe(connection)
-    await pause(delay)
-    const fresh = await this.#connect(id, (connection) => !old.has(connection), isSilent)
-    if (fresh !== undefined) {
+    await this.#untilSilent(attempt, delay)
+    while (attempt.isNeeded()) {
+      const fresh = await this.#connect(id, attempt)
+      if (fresh === undefined) {
+        await pause(PATIENCE.ms)
+        continue
+      }
       const congested = CONGESTION.failureTimeouts * this.#failureTimeout + CONGESTION.roundTrips * fresh.roundTrip
-      await pause(attempt.hasMoved || fresh.isConclusive ? patience(fresh.roundTrip) : congested)
+      await this.#untilSilent(attempt, attempt.hasMoved || fresh.isConclusive ? patience(fresh.roundTrip) : congested)
+      const error = new MeshError('ERR_LINK_CLOSED', `A silent connection to ${peer} was given up.`)
+      if (attempt.isNeeded()) for (const connection of old) connection.abort(error)
     }
     if (this.#running.get(peer) === attempt) this.#running.delete(peer)
-    if (fresh === undefined || !isSilent()) return
-    const error = new MeshError('ERR_LINK_CLOSED', `A silent connection to ${peer} was replaced with a new one.`)
-    for (const connection of old.keys()) connection.abort(error)
+  }
+
+  /** Resolves when the old connections have received nothing for `ms`, or the attempt is over. */
+  async #untilSilent({ old, isNeeded }: Attempt, ms: number): Promise<void> {
+    const received = (): number => old.reduce((sum, connection) => sum + this.#monitor.received(connection), 0)
+    for (let before = -1; before !== received() && isNeeded(); await pause(ms)) before = received()
   }
 
   /** Resolves with undefined unless a new connection has answered a probe, or the peer's host has refused it. */
   async #connect(
     id: PeerId,
-    accepts: (connection: Connection) => boolean,
-    isNeeded: () => boolean
+    { old, isNeeded }: Attempt
   ): Promise<{ roundTrip: number; isConclusive: boolean } | undefined> {
-    if (!isNeeded()) return undefined
+    const accepts = (connection: Connection): boolean => !old.includes(connection)
     const dialledAt = performance.now()
     const outcome = await this.#redialer.reconnect(id, undefined, { accepts, isNeeded })
     // QUIC does not notice that the peer's process is gone.
@@ -107,6 +120,10 @@ export class ConnectionReplacer {
     const isOnlyConnection = 'connections' in answer && (answer.connections ?? 1) === 1
     return { roundTrip, isConclusive: hasWaited || isOnlyConnection }
   }
+}
+
+function isOpen({ status }: Connection): boolean {
+  return status === 'open'
 }
 
 function patience(roundTrip: number): number {

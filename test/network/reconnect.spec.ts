@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MeshError } from '../../protocols/errors.ts'
+import { RESUME } from '../../protocols/resumption/constants.ts'
 import { OPEN_GATE } from '../../src/network/core/options.ts'
 import type { Libp2pNetwork } from '../../src/network/network.ts'
 import { LOOPBACK, Loopback, record, until } from './loopback.ts'
@@ -129,15 +130,13 @@ describe('reconnecting to a peer', () => {
     it(`replaces a connection that stays silent after ${cause}`, async () => {
       using stack = new DisposableStack()
       const { a, b, router } = await routed(stack)
-      b.host.handle('/test/resumable', record)
-      const seen = record(await a.host.open(b.host.peer, '/test/resumable'))
+      b.host.handle(RESUME, record)
+      const seen = record(await a.host.open(b.host.peer, RESUME))
       router.forget({ silent: true })
       router.isDown = true
-      const report = () => (cause === 'an outage' ? a.host.stalled(b.host.peer) : a.host.networkChanged())
-      await until(() => {
-        report()
-        return router.accepted > (cause === 'an outage' ? 4 : 1)
-      })
+      if (cause === 'an outage') a.host.stalled(b.host.peer)
+      else a.host.networkChanged()
+      await until(() => router.accepted > 2)
       assert.deepEqual(seen.closes, [])
       router.isDown = false
       await until(() => seen.closes.length === 1)
