@@ -68,6 +68,8 @@ import type {
 export let targetForContinuing: (agent: Agent, name: string, peer: string) => Target
 /** Runs work that a drain of the agent's node must wait for. A drain does not wait for streams as such. */
 export let awaitedByDrain: <T>(agent: Agent, work: () => Promise<T>) => Promise<T>
+/** The nodes to which calls for a name are routed at present. */
+export let hostsOf: (agent: Agent, name: string) => string[]
 /** See `Discovery.findOnceHosted`. */
 export let findOnceHosted: <T>(agent: Agent, search: HostedSearch<T>) => Promise<T | undefined>
 
@@ -96,6 +98,7 @@ export class Agent {
 
   static {
     findOnceHosted = (agent, search) => agent.#node.discovery.findOnceHosted(search)
+    hostsOf = (agent, name) => agent.#node.resolver.members(name).map(({ peer }) => peer)
     awaitedByDrain = (agent, work) => agent.#node.counted(work)
     targetForContinuing = (agent, name, peer) => {
       agent.#node.resolver.routeToUnlisted(name, peer)
@@ -294,10 +297,11 @@ export class Agent {
     this.#assertOpen()
     checkGatherOptions(options)
     // Building the template reports a bad attribute once, instead of once per instance.
-    this.#requests.for(target, options)
+    const template = this.#requests.for(target, options)
     const copy = cloneData(data)
     const shared = { ...options, trace: parentOf(options.trace) }
-    return gather(this.#node.resolver, target, shared, (member, signal) =>
+    const { signal, timeout = this.#node.defaultTimeout(template) } = options
+    return gather(this.#node.resolver, target, { signal, timeout }, (member, signal) =>
       this.request(member, copy, { ...shared, signal })
     )
   }

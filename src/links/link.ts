@@ -129,7 +129,8 @@ export class StreamLink implements Link {
   /** Whether the link is suspended, or will be unless its peer is heard soon. */
   get isInterrupted(): boolean {
     const canResume = this.attached ? this.resumable !== undefined : this.handler.resumable === true
-    return canResume && !this.closed && (this.isSuspended || this.#owner.reconnections.isSilent(this.peer))
+    if (!canResume || this.closed) return false
+    return this.isSuspended || this.resumable?.isStalled === true || this.#owner.reconnections.isSilent(this.peer)
   }
 
   /** The last monotonic time at which the link was suspended. Timeouts start again from it. */
@@ -245,7 +246,7 @@ export class StreamLink implements Link {
   }
 
   attach(given: Channel): void {
-    const channel = this.security?.secure(given, () => this.suspendedUntil) ?? given
+    const channel = this.security?.secure(given, () => (this.isInterrupted ? this.now() : this.#resumedAt)) ?? given
     this.#channel = channel
     this.carrier = given.transport
     if (given instanceof ResumableChannel) {
@@ -437,6 +438,7 @@ export class StreamLink implements Link {
     this.#sender.finish()
     const channel = this.#channel
     this.#close(undefined)
+    // A secure channel would wait for the end of its handshake.
     if (this.isSuspended) channel?.abort(new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} closed`))
     await channel?.close()
   }

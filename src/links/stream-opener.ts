@@ -43,7 +43,6 @@ export class StreamOpener {
   /** Attaches a channel to the link, or aborts the link with the dial error. */
   async open(link: StreamLink): Promise<void> {
     const { peer, transport } = link
-    const { host, clock, limits } = this.#options
     // Each transport backs off independently.
     const target = transport === undefined ? peer : `${peer} over ${transport}`
     if (this.#backOff.holds(target)) await this.#backOff.wait(target)
@@ -52,23 +51,33 @@ export class StreamOpener {
     const former = this.#draining.before(link)
     if (former !== undefined) await former
     if (link.security !== undefined) await this.#secured.take(link)
-    let until = clock.monotonic() + limits.handshakeTimeout
-    for (let wanted = transport; ; ) {
-      if (link.isSuspended) {
+    await this.#dialUntilOpen(link, target)
+  }
+
+  /** A failure that an outage may have caused does not count. */
+  async #dialUntilOpen(link: StreamLink, target: string): Promise<void> {
+    const { host, clock, limits } = this.#options
+    const { peer, handler } = link
+    let { transport } = link
+    let since = clock.monotonic()
+    const hasConnection = (): boolean =>
+      host.connections(peer).some((open) => (transport ?? open.transport) === open.transport)
+    const wasAway = (): boolean =>
+      link.isSuspended || (handler.resumable === true && this.#reconnections.returnedAt(peer) > since)
+    for (;;) {
+      if (wasAway()) {
         await this.#reconnections.whenConnected(peer)
-        until = clock.monotonic() + limits.handshakeTimeout
-        // The peer may be back on another transport.
-        wanted = host.connections(peer).find((connection) => connection.transport === transport)?.transport
+        since = clock.monotonic()
+        if (!hasConnection()) transport = undefined
       }
-      const wasConnected = host.connections(peer).some(({ transport }) => (wanted ?? transport) === transport)
-      const error = await this.#dial(link, target, wanted)
-      if (error === undefined) return
-      const canResume = link.handler.resumable === true && this.#reconnections.canResume(peer)
+      const wasConnected = hasConnection()
+      const error = await this.#dial(link, target, transport)
+      if (error === undefined || link.closed) return
+      const canResume = handler.resumable === true && this.#reconnections.canResume(peer)
       if (canResume && !host.isConnected(peer)) this.#reconnections.lost(peer)
-      const { code } = error as MeshError
-      const retries = link.handler.retryOpen === true || (canResume && wasConnected)
-      const isInTime = code === 'ERR_PEER_UNREACHABLE' && clock.monotonic() < until
-      if (link.closed || !(link.isSuspended || (retries && isInTime))) return link.abort(error)
+      const retries =
+        (error as MeshError).code === 'ERR_PEER_UNREACHABLE' && (handler.retryOpen || (canResume && wasConnected))
+      if (!wasAway() && !(retries && clock.monotonic() < since + limits.handshakeTimeout)) return link.abort(error)
       await this.#backOff.wait(target)
     }
   }

@@ -34,6 +34,7 @@ export interface Received {
 export class LinkHost implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes: readonly Lane[] = ['control', 'normal', 'bulk']
+  readonly resumable: boolean
   readonly counted = new Set([WORD])
   readonly received: Received[] = []
   readonly closed_: { link: Link; error: Error | undefined }[] = []
@@ -47,6 +48,7 @@ export class LinkHost implements LinkHandler {
 
   constructor(place: HostLocation, limits: Partial<LinkTableOptions['limits']>) {
     this.place = place
+    this.resumable = limits.resumeTimeout !== undefined
     this.table = new LinkTable({
       host: place.network.host,
       clock: place.clock,

@@ -222,11 +222,11 @@ describe('a slow link', () => {
     assert.equal(self.runs, 2)
   })
 
-  it('repeats an idempotent download after a router restart', async () => {
+  it('continues an idempotent download after a router restart', async () => {
     await using self = await pair(256 * KBIT)
     void self.mesh.sleep(7_000).then(() => self.mesh.forgetConnections(0))
     await self.timed(self.ask('get', 500_000, { idempotent: true }))
-    assert.equal(self.runs, 2)
+    assert.equal(self.runs, 1)
   })
 
   it('lets a stopping node finish a reply', async () => {

@@ -7,6 +7,7 @@ import { asOutput } from '../../../protocols/envelope/values/plain-form.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import { UrgencyQueue } from '../../base/core/collections/urgency-queue.ts'
+import { afterTimeLeft } from '../../base/deadline.ts'
 import type { MailboxLimits } from '../../base/limits.ts'
 import type { Timer } from '../../base/ports.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
@@ -312,10 +313,13 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #limit(run: Run): Timer | undefined {
     const { call } = run
     const limit = this.maxDuration ?? (call.deadline === undefined ? DEFAULT_MAX_DURATION_MS : Infinity)
-    const isExempt = (): boolean =>
-      this.maxDuration === undefined && call.job === undefined && (run.phase === 'stream' || call.streamed === true)
-    if (limit === Infinity || isExempt()) return undefined
-    return this.#host.clock.after(limit, () => {
+    if (limit === Infinity) return undefined
+    const streams = (): boolean => call.job === undefined && (run.phase === 'stream' || call.streamed === true)
+    const isExempt = (): boolean => this.maxDuration === undefined && streams()
+    if (isExempt()) return undefined
+    // An outage stops a handler that streams in either direction.
+    const timeLeft = (): number => (streams() && call.timeLeftAfterOutage?.(limit)) || 0
+    return afterTimeLeft(this.#host.clock, limit, timeLeft, () => {
       if (call.finished || isExempt() || (run.phase === 'reply' && call.awaitsNetwork)) return
       this.#stats.failed++
       call.abort(exceededMaxDuration(this.#host.name, limit), this.retries)

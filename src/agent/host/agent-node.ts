@@ -87,6 +87,7 @@ export function agentNode(components: AgentNodeComponents): AgentNode {
     jobs: jobs.api(),
     nextSequence: (template, id, key, timeout) => delivery.totalOrder.forAll(template, id, key, timeout),
     resolver,
+    defaultTimeout: (template) => caller.defaultTimeout(template),
     counted: (work) => caller.counted(work),
     request: (template, data, options) => caller.request(template, data, options),
     stream: (template, data, options) => caller.stream(template, data, options),

@@ -44,6 +44,8 @@ export function gather(
   const { name } = partsOf(target)
   return cancellableIterable(callerSignal, async function* (signal) {
     if (signal.aborted) throw aborted(signal)
+    if (resolver.members(name).length === 0 && resolver.awaitsReturn(name))
+      await resolver.whenReturned(name, undefined, { signal, timeout })
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, { signal, timeout })
     const members = matchingMembers(resolver.members(name), { ...partsOf(target), name })
     // Every request listens to this signal.

@@ -84,7 +84,7 @@ export class Caller {
   }
 
   #createRequest(template: Template, data: unknown, options: CallOptions, stream: boolean): OutgoingRequest {
-    const timeout = options.timeout ?? (stream ? undefined : this.#defaultTimeout(template))
+    const timeout = options.timeout ?? (stream ? undefined : this.defaultTimeout(template))
     const { clock, pools, asked } = this.#components
     const since = clock.monotonic()
     const deadline = timeout === undefined ? undefined : since + timeout
@@ -94,13 +94,13 @@ export class Caller {
   }
 
   /** `limits.requestTimeout` covers the way to the handler, so that the handler gets the whole of its `maxDuration`. */
-  #defaultTimeout(template: Template): number {
+  defaultTimeout(template: Template): number {
     return this.#components.limits.requestTimeout + this.#components.router.maxDurationOf(template)
   }
 
   /** Applies the announcements that have arrived since a request with the default timeout was made. */
   #extend(request: OutgoingRequest): boolean {
-    const timeout = this.#defaultTimeout(request.template)
+    const timeout = this.defaultTimeout(request.template)
     if (timeout <= request.timeout!) return false
     request.deadline = request.deadline! + timeout - request.timeout!
     request.timeout = timeout

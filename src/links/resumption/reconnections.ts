@@ -108,6 +108,11 @@ export class Reconnections {
     return this.#absent.has(peer)
   }
 
+  /** When the peer's latest absence ended, in monotonic ms. */
+  returnedAt(peer: string): number {
+    return this.#contacts.get(peer)?.returnedAt ?? Number.NEGATIVE_INFINITY
+  }
+
   /** Whether this node would wait for the peer. */
   canResume(peer: string): boolean {
     return !this.#isStopped && this.#contacts.has(peer) && this.standingOf(peer)?.state !== 'left'
@@ -116,8 +121,9 @@ export class Reconnections {
   /** Whether an outage may have begun that has not closed a connection yet, or has only just ended. */
   isSilent(peer: string): boolean {
     const contact = this.#contacts.get(peer)
-    if (contact === undefined) return false
     const now = this.#options.clock.monotonic()
+    // Membership closes a silent connection, but only if the peer speaks its protocol.
+    if (contact === undefined || now - contact.heardAt > this.#options.limits.resumeTimeout + DIAL_MS) return false
     return isSilent(contact.heardAt, now, this.#options.limits) || now - contact.spokeAgainAt < 2 * REVIEW_MS
   }
 
@@ -133,7 +139,7 @@ export class Reconnections {
     if (peer === host.peer || (state === undefined && !this.#contacts.has(peer))) return true
     const now = clock.monotonic()
     if (this.#absent.has(peer) || state === 'suspect' || isSilent(this.#anyPeer.heardAt, now, limits)) return false
-    const returnedAt = Math.max(this.#anyPeer.spokeAgainAt, this.#contacts.get(peer)?.returnedAt ?? -Infinity)
+    const returnedAt = Math.max(this.#anyPeer.spokeAgainAt, this.returnedAt(peer))
     return now - returnedAt > limits.failureTimeout
   }
 

@@ -9,6 +9,9 @@ import { mute } from './carrier.ts'
 /** With this many unacknowledged bytes, a peer's busy channels wait. It is four stream windows of the largest size. */
 const MAX_PEER_BYTES = 64 * 2 ** 20
 
+/** Acknowledgements are late after the first number of sweeps. After the second, a failed connection would have closed. */
+const LATE_SWEEPS = { from: 3, to: 30 }
+
 const ignore = (): void => {}
 
 /** Shared by all resumable channels with one peer. */
@@ -72,6 +75,11 @@ export class ResumableChannel implements Channel {
 
   get isSuspended(): boolean {
     return this.#carrier === undefined && this.#state === 'open'
+  }
+
+  /** Whether the way to the peer has probably failed, which can happen while the peer is still heard. */
+  get isStalled(): boolean {
+    return this.unansweredSweeps >= LATE_SWEEPS.from && this.unansweredSweeps <= LATE_SWEEPS.to
   }
 
   /** The bytes that the peer has not acknowledged. */

@@ -15,6 +15,9 @@ import { reportOn, type TransferReport } from '../transmission.ts'
 import type { PartReader } from './part-reader.ts'
 import type { PartWindow } from './part-window.ts'
 
+/** Long enough for an outage to be noticed. */
+const MAX_EXPIRY_WAIT_MS = 5_000
+
 /** Receives one reply or one failure. Not used for streams. */
 export interface Requester {
   replied(message: WireMessage): void
@@ -109,7 +112,10 @@ export class ClientCall implements Due, HasId, Answered {
   timeLeft(timeout: number): number {
     const { link, transfer } = this
     if (transfer === undefined) return 0
-    let left = link.progress.timeLeft(transfer, this.sentAt, timeout)
+    // The server reports the expiry. Without that report, the answer may be held up by an outage that has just begun.
+    const expiryWait =
+      this.timeout === undefined || link.resumable === undefined ? 0 : Math.min(timeout, MAX_EXPIRY_WAIT_MS)
+    let left = link.progress.timeLeft(transfer, this.sentAt, timeout + expiryWait)
     if (!this.hasMoved && (this.timeout === undefined || !link.progress.isReported)) return left
     for (const { progress } of link.siblings()) {
       left = Math.max(left, progress.movedAt + timeout - link.now(), progress.isReceiving ? PROGRESS_INTERVAL_MS : 0)

@@ -37,6 +37,8 @@ export interface ServedCall {
   readonly arrivalTime?: number
   /** Whether the client is reading answers as fast as a slow network carries them. */
   readonly awaitsNetwork?: boolean
+  /** The ms that are left of a `limit` that stops during an outage of the call's link, and starts again after it. */
+  timeLeftAfterOutage?(limit: number): number
   /** Set by a gateway that carries the call over a connection of its own. */
   transfer?: GatewayTransfer | undefined
   /** Set for a replicated job. Its handler may both yield parts and return a value. */

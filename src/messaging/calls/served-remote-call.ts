@@ -116,11 +116,16 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   /** The ms that are left of an elastic timeout. The guard against slow readers bounds the wait of an answer. */
   timeLeft(timeout: number): number {
     const now = this.link.now()
-    const lacksBody = this.streamed && !this.#hasBody
-    if (lacksBody) this.renewedAt = Math.max(this.renewedAt, this.link.suspendedUntil)
-    const awaitsBody = lacksBody && (this.link.progress.isReceiving || this.link.isInterrupted)
+    const awaitsBody = this.streamed && !this.#hasBody && this.link.progress.isReceiving
     if (this.#hasAnswer || awaitsBody || (!this.#started && this.isHeldUp?.())) this.renewedAt = now
-    return this.renewedAt + timeout - now
+    // An outage may also hold up the handler's own I/O.
+    this.renewedAt = Math.max(this.renewedAt, this.link.suspendedUntil)
+    return Math.max(this.renewedAt + timeout - now, this.timeLeftAfterOutage(timeout))
+  }
+
+  timeLeftAfterOutage(limit: number): number {
+    const { link } = this
+    return link.isInterrupted ? PROGRESS_INTERVAL_MS : link.suspendedUntil + limit - link.now()
   }
 
   renewTimeout(now: number): void {

@@ -45,6 +45,7 @@ export class SecureChannel implements Channel {
   readonly #reader = new FrameReader(MAX_RECORD + 1, (kind, body) => this.#frame({ kind, body }))
   readonly #established = Promise.withResolvers<void>()
   readonly #timer: Timer
+  readonly #openedAt: number
   /** Writes queued until the handshake completes. */
   readonly #unsent: { bytes: Uint8Array; leaves: Uint8Array | undefined }[] = []
   /** Frames received while paused or processing the handshake. */
@@ -65,6 +66,7 @@ export class SecureChannel implements Channel {
   ) {
     this.#inner = inner
     this.#components = parts
+    this.#openedAt = parts.clock.now()
     this.#established.promise.catch(ignore)
     this.#timer = afterStall(parts.clock, parts.timeout, interruptedAt, () =>
       this.abort(new MeshError('ERR_LIMIT', `The secure channel handshake with ${inner.peer} timed out`))
@@ -189,7 +191,7 @@ export class SecureChannel implements Channel {
   // ---- handshake ----
 
   async #answer(body: Uint8Array): Promise<Session> {
-    const { answer, session } = await this.#components.handshake.answer(this.#inner, body)
+    const { answer, session } = await this.#components.handshake.answer(this.#inner, body, this.#openedAt)
     if (!this.#closed) this.#inner.write(framed(Kind.handshake, [answer]))
     return session
   }

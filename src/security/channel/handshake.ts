@@ -37,15 +37,16 @@ export class ChannelHandshake {
     const { self, clock, rng, keys, agreements } = this.#components
     const own = keys().own(from)
     const nonce = rng.bytes(NONCE_BYTES)
+    const openedAt = clock.now()
     const offer = encodeOffer({
       agent: to,
       protection,
       nonce,
-      time: clock.now(),
+      time: openedAt,
       certificate: own.certificate.blob
     })
     const meet = async (answer: Answer, body: Uint8Array): Promise<Session> => {
-      const peer = await this.#admit(channel.peer, answer, to)
+      const peer = await this.#admit(channel.peer, answer, openedAt, to)
       const secret = needsSecret(protection) ? await agreements.find(own, peer, answer.enc) : undefined
       const transcript = transcriptOf(channel.protocol, self, channel.peer, [offer, body])
       return { protection, own, peer, opened: true, transcript, secret }
@@ -59,14 +60,18 @@ export class ChannelHandshake {
     return { offer, complete }
   }
 
-  /** Throws `ERR_MALFORMED`, `ERR_NO_RESPONDERS`, `ERR_UNTRUSTED`. */
-  async answer(channel: Channel, body: Uint8Array): Promise<{ answer: Uint8Array; session: Session }> {
+  /** `openedAt` is the wall-clock time at which the channel opened. Throws `ERR_MALFORMED`, `ERR_NO_RESPONDERS`, `ERR_UNTRUSTED`. */
+  async answer(
+    channel: Channel,
+    body: Uint8Array,
+    openedAt: number
+  ): Promise<{ answer: Uint8Array; session: Session }> {
     const { self, clock, rng, keys, agreements, hosts } = this.#components
     const offer = decodeOffer(body)
     const { agent, protection } = offer
     // Otherwise a peer could make this node generate keys for arbitrary names.
     if (!hosts(agent)) throw new MeshError('ERR_NO_RESPONDERS', `no agent named ${agent} is here`)
-    const peer = await this.#admit(channel.peer, offer)
+    const peer = await this.#admit(channel.peer, offer, openedAt)
     const own = keys().own(agent)
     const { secret, enc = NONE } = needsSecret(protection) ? await agreements.make(own, peer) : {}
     const nonce = rng.bytes(NONCE_BYTES)
@@ -79,10 +84,12 @@ export class ChannelHandshake {
   async #admit(
     host: string,
     { certificate: blob, time }: { certificate: Uint8Array; time: number },
+    openedAt: number,
     agent?: string
   ): Promise<KeyCertificate> {
     const { clock, clockSkew, keys } = this.#components
-    const apart = Math.abs(clock.now() - time)
+    // An outage may have delayed the message, so any time since the channel opened is right.
+    const apart = Math.max(time - clock.now(), Math.min(openedAt, clock.now()) - time)
     if (apart > clockSkew)
       throw untrusted(`the clock of ${host} differs by ${apart} ms, more than security.clockSkew (${clockSkew} ms)`)
     const certificate = await keys().admit(blob)
