@@ -469,7 +469,7 @@ describe('calls whose link is lost', () => {
       const streamed = settlementOf(collect(agent.stream('worker', 1, { type: 'wait' })))
       await mesh.advance(100)
       mesh.partition([0], [1, 2])
-      await mesh.advance(8_000)
+      await mesh.advance(68_000)
       assert.deepEqual([asked.code, streamed.code], ['ERR_LINK_CLOSED', 'ERR_LINK_CLOSED'])
       assert.deepEqual(
         signals.map(({ aborted }) => aborted),

@@ -89,6 +89,7 @@ describe('malformed input on delivery streams', () => {
     'a refusal that is not an array': [pointToPoint.PROTOCOL, P.nak, pack({ sequence: 1 })],
     'a refusal without texts': [pointToPoint.PROTOCOL, P.nak, pack([1, 2, 3, 4, 5, 6, 7])],
     'a hold without a number': [pointToPoint.PROTOCOL, P.hold, bytes(0x80)],
+    'a withdrawal without a number': [pointToPoint.PROTOCOL, P.withdraw, bytes(0x80)],
     'a pause without an agent': [pointToPoint.PROTOCOL, P.pause, bytes()],
     'a pause of no type': [pointToPoint.PROTOCOL, P.pause, Buffer.from('echo\0')],
     'a resumption of a mere name': [pointToPoint.PROTOCOL, P.resume, Buffer.from('echo')],

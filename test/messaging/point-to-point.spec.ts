@@ -94,6 +94,7 @@ describe('messages between nodes', () => {
       const sends = numbers(30).map((i) => settlementOf(agent.send('worker', i, { delivery: 'at-most-once' })))
       await mesh.advance(3_000)
       assert.ok(sends.every(({ status }) => status === 'fulfilled'))
+      await mesh.advance(65_000)
       const lost = events.reduce((sum, event) => sum + (event.kind === 'dropped' ? event.count : 0), 0)
       assert.equal(lost, 30)
     })

@@ -6,7 +6,7 @@ const JOB = { type: 'job' }
 
 describe('a handler whose link to the sender closes', () => {
   it('keeps its signal and runs once if the sender returns within a lease', () =>
-    withMesh({ nodes: 2, timeout: 1_000 }, async (mesh) => {
+    withMesh({ nodes: [{ limits: { resumeTimeout: 0 } }, {}], timeout: 1_000 }, async (mesh) => {
       const worker = await addWorker(mesh, 0)
       const front = await mesh.nodes[1]!.agent('front')
       const job = settlementOf(front.send('worker', { n: 0, ms: 20_000 }, JOB))

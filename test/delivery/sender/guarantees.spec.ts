@@ -104,7 +104,7 @@ describe('dead letters of a node without a data folder', () => {
 describe('guarantees in memory', () => {
   it('discards duplicates with exactly-once (explicit or implied by type) and duplicateDetection', async () => {
     for (const options of [ONCE, { type: 'phoenix.cluster.node.join' }, { duplicateDetection: true }]) {
-      await using mesh = await createMesh({ nodes: 2, latency: [1, 1] })
+      await using mesh = await createMesh({ nodes: [{ limits: { resumeTimeout: 0 } }, {}], latency: [1, 1] })
       let handled = 0
       await mesh.nodes[1]!.agent('worker', {
         receive: () => {

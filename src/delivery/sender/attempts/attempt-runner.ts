@@ -248,7 +248,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   #stall(send: S, error: unknown): void {
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else {
-      this.#components.stalls.add(send, this, error)
+      this.#components.stalls.add(send, this, error, send.attempt?.strandedAt)
       this.#suspend(send, false, undefined)
     }
   }
@@ -328,9 +328,19 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   #lost(attempt: Attempt<S>, error: unknown): void {
     const { send, member, run } = attempt
     const { history, template } = send
+    const { clock, limits } = this.#components
+    const graceFrom = clock.monotonic() - limits.resumeTimeout
+    const link = attempt.transmission?.link
+    if (
+      limits.resumeTimeout > 0 &&
+      link?.closed &&
+      link.heardAt <= graceFrom &&
+      attempt.began <= graceFrom + limits.failureTimeout
+    )
+      attempt.strandedAt = graceFrom
     const running = run === 'running'
     if (running || (run !== 'unsent' && run !== 'stopped' && history.loss?.running !== true))
-      history.loss = new WorkerLoss(member, running, this.#components.clock.monotonic())
+      history.loss = new WorkerLoss(member, running, clock.monotonic())
     // A report of the start may have been lost in the silence.
     const doubtful = run === 'queued' && attempt.loss === 'silent' && !isRepeatable(template)
     this.judge(send, outcomeOfLoss(doubtful ? 'sent' : run), error, undefined, attempt)

@@ -108,8 +108,12 @@ export class StalledItems {
     yield* this.held.backlogs()
   }
 
-  add<T extends WaitingItem>(item: T, owner: StallOwner<T>, cause: unknown): void {
-    this.#enter(this.#note(item, cause), item, owner)
+  /** `since` is given if the item has already waited for a worker on its link. */
+  add<T extends WaitingItem>(item: T, owner: StallOwner<T>, cause: unknown, since = Number.POSITIVE_INFINITY): void {
+    const stall = this.#note(item, cause)
+    stall.since = Math.min(stall.since, since)
+    if (stall.reason === 'worker-lost') stall.reasonSince = Math.min(stall.reasonSince, since)
+    this.#enter(stall, item, owner)
   }
 
   /** Adds the item if earlier ones wait for the same workers. */

@@ -40,6 +40,8 @@ export class Attempt<S extends Attempted> implements Tracked {
   run: RunState = 'unsent'
   /** Set if it ended without an answer: by a closed connection, or after a period of silence. */
   loss: 'closed' | 'silent' | undefined
+  /** If it has waited for its worker until `limits.resumeTimeout`: when that wait began, in monotonic ms. */
+  strandedAt: number | undefined
   /** Its result has been reported to the router. */
   ended = false
   /** It counts towards the sender's concurrency limit. */
