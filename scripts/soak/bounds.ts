@@ -17,6 +17,7 @@ export const BOUNDS: Readonly<Record<string, Readonly<Record<string, number>>>> 
   'src/consensus/core/state/sessions.ts': { MAX_SESSIONS: 16 },
   'src/delivery/receiver/idempotent-receiver.ts': { MAX_PRODUCERS: 16 },
   'src/links/dial-backoff.ts': { MAX_TARGETS: 16 },
+  'src/links/resumption/reconnections.ts': { MAX_PEERS: 16 },
   'src/membership/departures.ts': { MAX_DEPARTURES: 16 },
   'src/membership/join-diagnostics.ts': { MAX_OUTCOMES: 16 },
   'src/network/dialing/dialer.ts': { MAX_CACHED_IDS: 16 },

@@ -10,6 +10,7 @@ import { monitoring } from './monitoring.ts'
 import { providers } from './providers.ts'
 import { replicas } from './replicas.ts'
 import { replicatedTopics } from './replicated-topics.ts'
+import { resumption } from './resumption.ts'
 import { roles } from './roles.ts'
 import { schemas } from './schemas.ts'
 import { security } from './security.ts'
@@ -33,6 +34,7 @@ export const targets: readonly Target[] = [
   ...gateways,
   ...schemas,
   ...connections,
+  ...resumption,
   ...monitoring,
   ...waits,
   ...jobs,
