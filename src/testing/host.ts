@@ -42,6 +42,7 @@ type HostState = 'stopped' | 'online' | 'crashed' | 'silent'
 export class SimulatedHost implements Host, Endpoint {
   onConnect: (peer: string) => void = () => {}
   onDisconnect: (peer: string) => void = () => {}
+  onNetworkChange: () => void = () => {}
   roundTrip?: (peer: string) => number | undefined
   /** Hook for the simulated broadcast. Called before `onConnect`. */
   onAttached: (peer: string) => void = () => {}

@@ -143,7 +143,9 @@ export class World {
     const { medium } = this.#environment
     medium.move(label, transports)
     this.forgetConnections(label)
-    return addressOf(this.#hostsByLabel.get(label)!.identity, medium.moves(label))
+    const { host, identity } = this.#hostsByLabel.get(label)!
+    if (host?.online) host.whenRunning(() => host.onNetworkChange())
+    return addressOf(identity, medium.moves(label))
   }
 
   sleep(ms: number): Promise<void> {

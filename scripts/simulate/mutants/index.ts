@@ -26,6 +26,7 @@ import { raft } from './raft.ts'
 import { recovery } from './recovery.ts'
 import { replicatedJobs } from './replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics.ts'
+import { resumption } from './resumption.ts'
 import { rollingUpdate } from './rolling-update.ts'
 import { slowLinks } from './slow-links.ts'
 import { topicViews } from './topic-views.ts'
@@ -64,5 +65,6 @@ export const mutants: readonly Mutant[] = [
   ...keys,
   ...protection,
   ...overlay,
-  ...slowLinks
+  ...slowLinks,
+  ...resumption
 ]

@@ -1,13 +1,22 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { MeshError } from '../../../../src/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Call } from './call.ts'
 import { KINDS } from './kinds.ts'
-import type { Episode } from './plan.ts'
+import type { Episode, Plan } from './plan.ts'
 
 /** The errors of a call whose peer has exited. */
 const LOST_PEER = ['ERR_LINK_CLOSED', 'ERR_NO_RESPONDERS', 'ERR_PEER_UNREACHABLE', 'ERR_PIPELINE']
-/** The time in which a restart is noticed once the network works: one `failureTimeout`, and a dial. */
-const NOTICE_MS = 7_000
+/** The time in which a call continues or fails once the network works, and the one-way delays of its handshakes. */
+const PROMPT = { ms: 2_000, delays: 20 }
+/** The default of `limits.requestTimeout`. */
+const REQUEST_TIMEOUT_MS = 5_000
+
+/** When an episode's first fault began, and when the last was repaired and each new process had joined. */
+export interface Trouble {
+  readonly from: number
+  readonly until: number
+}
 
 const touchesRestart = ({ ends }: Call): boolean => ends.some(({ isAlive }) => !isAlive)
 
@@ -16,36 +25,56 @@ export class Checker {
   readonly #sim: SimulationRun
   readonly #reference: readonly Call[]
   readonly #episode: Episode
+  readonly #promptMs: number
 
-  constructor(sim: SimulationRun, reference: readonly Call[], episode: Episode) {
+  constructor(sim: SimulationRun, reference: readonly Call[], episode: Episode, { network }: Plan) {
     this.#sim = sim
     this.#reference = reference
     this.#episode = episode
+    this.#promptMs = PROMPT.ms + PROMPT.delays * network.latency[1]
   }
 
   /** Whether nothing more is expected of the call. */
   isOver(call: Call): boolean {
     if (call.caller?.isAlive === false) return true
     if (call.outcome?.ended === undefined) return false
-    if (!call.outcome.resolved || touchesRestart(call) || KINDS[call.plan.kind]!.isLossy) return true
+    if (!call.outcome.resolved || touchesRestart(call)) return true
     return call.handled.length >= this.#reference[call.plan.id]!.handled.length
   }
 
-  /** `repairedAt` is the end of the episode's last fault. */
-  check(call: Call, repairedAt: number): void {
+  check(call: Call, trouble: Trouble): void {
     this.#must(call, call.caller?.isAlive === false || call.outcome?.ended !== undefined, 'every call settles')
-    if (touchesRestart(call)) this.#checkInterrupted(call, repairedAt)
+    if (expiredUnsent(call)) return
+    if (touchesRestart(call)) this.#checkInterrupted(call)
     else this.#checkUnchanged(call)
+    if (call.caller!.isAlive) this.#checkDuration(call, trouble)
+  }
+
+  #checkDuration(call: Call, { from, until }: Trouble): void {
+    const { isRequest, isRepeatable, isPooled } = KINDS[call.plan.kind]!
+    const { began, ended, resolved } = call.outcome!
+    if (resolved && !isRequest) return
+    const allowed = this.#promptMs + this.#reference[call.plan.id]!.outcome!.took
+    const invariant = resolved
+      ? 'a call continues soon after an outage'
+      : 'a call to a restarted process fails promptly'
+    this.#must(call, ended! <= Math.max(until, began) + allowed, invariant, { until, allowed })
+    const { kind, node, ms } = this.#episode.faults[0]!
+    if (kind !== 'kill' || node !== call.plan.to || ms < allowed || isRepeatable || isPooled) return
+    this.#must(call, began > from || ended! <= from + allowed, 'a killed process is noticed at once')
   }
 
   #checkUnchanged(call: Call): void {
-    const { isPooled, isRepeatable, isLossy } = KINDS[call.plan.kind]!
+    const { isPooled, isRepeatable } = KINDS[call.plan.kind]!
     const alone = this.#reference[call.plan.id]!
     this.#must(call, call.outcome!.resolved, 'a call between live processes succeeds')
     this.#checkResults(call)
     const handled = isPooled && isRepeatable ? [...new Set(call.handled)] : call.handled
-    const expected = isLossy ? alone.handled.filter((entry) => handled.includes(entry)) : alone.handled
-    this.#must(call, isSame(call, handled, expected), 'each handler runs once, and gets each part once and in order')
+    this.#must(
+      call,
+      isSame(call, handled, alone.handled),
+      'each handler runs once, and gets each part once and in order'
+    )
   }
 
   #checkResults(call: Call): void {
@@ -53,24 +82,19 @@ export class Checker {
     this.#must(call, isSame(call, call.received, received), 'a call has the results that it has when left alone')
   }
 
-  #checkInterrupted(call: Call, repairedAt: number): void {
+  #checkInterrupted(call: Call): void {
     const { plan, handled, outcome } = call
     const { isRepeatable } = KINDS[plan.kind]!
     const alone = this.#reference[plan.id]!
     this.#must(call, new Set(handled).isSubsetOf(new Set(alone.handled)), 'a part arrives whole')
     this.#must(call, isRepeatable || new Set(handled).size === handled.length, 'nothing unrepeatable runs twice')
     if (!call.caller!.isAlive) return
-    const { error, began, ended } = outcome!
-    if (error === undefined) {
-      this.#checkResults(call)
-      return
-    }
-    this.#must(call, LOST_PEER.includes(error.code!), 'a call to a restarted process fails as one to a lost peer')
-    const deadline = Math.max(repairedAt, began) + NOTICE_MS + plan.produceMs + plan.consumeMs
-    this.#must(call, ended! <= deadline, 'a call to a restarted process fails promptly')
+    const { error } = outcome!
+    if (error === undefined) this.#checkResults(call)
+    else this.#must(call, LOST_PEER.includes(error.code!), 'a call to a restarted process fails as one to a lost peer')
   }
 
-  #must({ plan, outcome, handled, received }: Call, holds: boolean, invariant: string): void {
+  #must({ plan, outcome, handled, received }: Call, holds: boolean, invariant: string, details: object = {}): void {
     if (holds) return
     const { what, began, ended, error } = outcome ?? {}
     this.#sim.must(false, invariant, {
@@ -80,12 +104,22 @@ export class Checker {
       at: plan.at,
       began,
       ended,
+      ...details,
       parts: plan.sizes.length,
       protection: plan.protection,
       handled,
       received
     })
   }
+}
+
+/** A request whose link had yet to open when its host went away waits only within its timeout. */
+function expiredUnsent({ plan, outcome, handled }: Call): boolean {
+  const error = outcome?.error as MeshError | undefined
+  if (error === undefined || plan.at >= 0 || !KINDS[plan.kind]!.isRequest || handled.length > 0) return false
+  const isUnsent =
+    error.code === 'ERR_NO_RESPONDERS' || (error.code === 'ERR_TIMEOUT' && error.details?.['started'] === false)
+  return isUnsent && outcome!.took >= REQUEST_TIMEOUT_MS
 }
 
 function isSame({ plan }: Call, actual: readonly string[], expected: readonly string[]): boolean {

@@ -12,8 +12,8 @@ export interface Kind {
   readonly isPooled?: boolean
   /** Its parts may be handled in any order. */
   readonly isUnordered?: boolean
-  /** Its parts may be dropped. */
-  readonly isLossy?: boolean
+  /** A request or a stream, which no backoff delays. */
+  readonly isRequest?: boolean
   /** Runs on the receiving node before the episode. */
   prepare?(call: Call, to: Process): Promise<unknown>
   run(call: Call, from: Process, to: Process): Promise<void>
@@ -88,6 +88,7 @@ const PART: Input = (call) => call.part(0)
 const PARTS: Input = (call, from) => call.produce(from)
 
 const request = (type: string, input: Input, { idempotent = false, isPooled = false } = {}): Kind => ({
+  isRequest: true,
   isRepeatable: idempotent,
   isPooled,
   async run(call, from) {
@@ -98,6 +99,7 @@ const request = (type: string, input: Input, { idempotent = false, isPooled = fa
 })
 
 const cancelledRequest: Kind = {
+  isRequest: true,
   async run(call, from) {
     const controller = new AbortController()
     const { signal } = controller
@@ -112,6 +114,7 @@ const cancelledRequest: Kind = {
 }
 
 const stream = (type: string, input: Input, { leavesEarly = false } = {}): Kind => ({
+  isRequest: true,
   async run(call, from) {
     const { protection, sizes } = call.plan
     for await (const { data } of from.agent.stream(workerOf(call), input(call, from), { type, ...protection })) {

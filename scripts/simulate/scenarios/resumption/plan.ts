@@ -11,6 +11,8 @@ export const LAPTOP = 0
 const MAX_OUTAGE_MS = 60_000
 /** The time before an episode's first fault in which calls begin. */
 export const LEAD_MS = 2_000
+/** Leaves room in the default timeout for a stall that is too short to be noticed. */
+export const MAX_WORK_MS = 2_000
 
 export interface CallPlan {
   readonly id: number
@@ -63,7 +65,7 @@ export function drawPlan(chance: SeededRandom, kinds: readonly string[]): Plan {
       timeout: chance.pick([5_000, 10_000]),
       transports: chance.pick([['tcp'], ['tcp', 'quic']] as const)
     },
-    episodes: Array.from({ length: 2 }, () => {
+    episodes: Array.from({ length: chance.happens(0.15) ? 2 : 1 }, () => {
       const faults = drawFaults(chance, latency)
       const draw = (): CallPlan => drawCall(chance, calls++, chance.pick(kinds), faults, latency)
       return { faults, calls: Array.from({ length: 3 + chance.below(6) }, draw) }
@@ -104,8 +106,8 @@ function drawCall(chance: SeededRandom, id: number, kind: string, faults: readon
     to,
     at: chance.between(earliest, latest),
     sizes: drawSizes(chance),
-    produceMs: chance.pick([0, chance.between(0, 3_000), 3_000]),
-    consumeMs: chance.pick([0, chance.between(0, 3_000)]),
+    produceMs: chance.pick([0, chance.between(0, MAX_WORK_MS), MAX_WORK_MS]),
+    consumeMs: chance.pick([0, chance.between(0, MAX_WORK_MS)]),
     protection: { sign, authenticate, encrypt }
   }
 }
@@ -114,6 +116,6 @@ function drawCall(chance: SeededRandom, id: number, kind: string, faults: readon
 function drawSizes(chance: SeededRandom): number[] {
   const draw = (length: number, least: number, most: number): number[] =>
     Array.from({ length }, () => Math.floor(chance.magnitude(least, most)))
-  if (chance.happens(0.15)) return draw(1 + chance.below(4), 60_000, 1_200_000)
-  return chance.happens(0.1) ? draw(80, 1, 100) : draw(1 + chance.below(10), 1, 20_000)
+  if (chance.happens(0.1)) return draw(1 + chance.below(4), 60_000, 1_200_000)
+  return chance.happens(0.05) ? draw(80, 1, 100) : draw(1 + chance.below(10), 1, 20_000)
 }

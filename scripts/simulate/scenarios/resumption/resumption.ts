@@ -14,13 +14,23 @@ import { Checker } from './checker.ts'
 import { Cluster } from './cluster.ts'
 import { KINDS } from './kinds.ts'
 import { Nemesis } from './nemesis.ts'
-import { drawPlan, LEAD_MS, NODES, type Plan } from './plan.ts'
+import { drawPlan, LEAD_MS, MAX_WORK_MS, NODES, type Plan } from './plan.ts'
+import type { Process } from './process.ts'
 
 /** The time after the last fault in which all calls end. It is too short for a wait of `limits.resumeTimeout`. */
 const SETTLE_MS = 45_000
 /** Long enough for a needless retry to show. */
 const QUIET_MS = 6_000
+/** Exceeds the time that all calls of a run spend on a working network. */
+const SLACK_MS = 1_500
 const POLL_MS = 250
+/** These are zero on an idle node. */
+const GAUGES = [
+  'phoenix_reconnecting_peers',
+  'phoenix_reconnecting_bytes',
+  'phoenix_outbox_messages',
+  'phoenix_agent_pending'
+]
 
 export const resumption: Scenario = {
   name: 'resumption',
@@ -31,14 +41,16 @@ export const resumption: Scenario = {
     const nemesis = new Nemesis(sim, cluster, plan)
     const { mesh } = cluster
     for (const episode of plan.episodes) {
-      const checker = new Checker(sim, reference, episode)
+      const checker = new Checker(sim, reference, episode, plan)
       const calls = await cluster.schedule(episode.calls, ({ at }) => LEAD_MS + at)
       await mesh.advance(LEAD_MS)
+      const [from, before] = [mesh.now, [...cluster.processes]]
       for (const fault of episode.faults) await nemesis.apply(fault)
-      const repairedAt = mesh.now
-      await settle(cluster, () => calls.every((call) => checker.isOver(call)))
+      await settle(cluster, () => cluster.processes.every((one) => before.includes(one) || missingPeers(one) === 0))
+      const until = mesh.now
+      await settle(cluster, () => calls.every((call) => checker.isOver(call)) && leftovers(cluster).length === 0)
       await mesh.advance(QUIET_MS)
-      for (const call of calls) checker.check(call, repairedAt)
+      for (const call of calls) checker.check(call, { from, until })
       const left = leftovers(cluster)
       sim.must(left.length === 0, 'nothing stays kept after the calls', { left, faults: episode.faults })
     }
@@ -53,7 +65,7 @@ async function runAlone(sim: SimulationRun, plan: Plan): Promise<readonly Call[]
   )
   await settle(cluster, () => calls.every(({ outcome }) => outcome?.ended !== undefined))
   // A publication may still be on its way when its call has ended.
-  await cluster.mesh.advance(QUIET_MS)
+  await cluster.mesh.advance(MAX_WORK_MS + SLACK_MS)
   for (const { outcome, handled } of calls) {
     const { resolved, what, error } = outcome!
     sim.must(resolved && handled.length > 0, 'a call that is left alone succeeds', { what, error })
@@ -61,17 +73,24 @@ async function runAlone(sim: SimulationRun, plan: Plan): Promise<readonly Call[]
   return calls
 }
 
-async function settle(cluster: Cluster, isOver: () => boolean): Promise<void> {
-  const { mesh } = cluster
+async function settle({ mesh }: Cluster, isOver: () => boolean): Promise<void> {
   const end = mesh.now + SETTLE_MS
-  while (mesh.now < end && !(isOver() && leftovers(cluster).length === 0)) await mesh.advance(POLL_MS)
+  while (mesh.now < end && !isOver()) await mesh.advance(POLL_MS)
+}
+
+function missingPeers({ node }: Process): number {
+  return NODES.length - 1 - node.peers().length
 }
 
 function leftovers({ processes }: Cluster): string[] {
-  return processes.flatMap(({ node, running }, i) => {
-    const counts = {
-      'running handlers': running,
-      'missing peers': NODES.length - 1 - node.peers().length
+  return processes.flatMap((process, i) => {
+    const counts: Record<string, number> = {
+      'running handlers': process.running,
+      'missing peers': missingPeers(process)
+    }
+    const metrics = process.node.metrics()
+    for (const gauge of GAUGES) {
+      counts[gauge] = metrics.find(({ name }) => name === gauge)!.values.reduce((sum, { value }) => sum + value, 0)
     }
     return Object.entries(counts).flatMap(([name, count]) => (count === 0 ? [] : `node ${i} has ${count} ${name}`))
   })

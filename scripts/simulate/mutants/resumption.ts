@@ -1,0 +1,76 @@
+/** Mutants of resumable links, and of the wait for an absent peer. */
+
+import type { Mutant } from './types.ts'
+
+const guarantee = 'a call outlives its connection'
+const scenario = 'resumption'
+const CHANNEL = 'src/links/resumption/resumable-channel.ts'
+const RESUMER = 'src/links/resumption/channel-resumer.ts'
+
+export const resumption: readonly Mutant[] = [
+  {
+    name: 'bytes that were in flight are not sent again',
+    guarantee,
+    scenario,
+    soon: true,
+    file: CHANNEL,
+    find: 'this.#sent = received',
+    replace: ''
+  },
+  {
+    name: 'a link resumes from its last acknowledgement',
+    guarantee,
+    scenario,
+    file: CHANNEL,
+    find: 'this.#sent = received',
+    replace: 'this.#sent = this.#buffer.acknowledged; received = this.#sent'
+  },
+  {
+    name: 'a writer is not woken when its link resumes',
+    guarantee,
+    scenario,
+    file: CHANNEL,
+    find: 'this.#owesDrain = !this.#hasRoom\n    return !this.#owesDrain',
+    replace: 'this.#owesDrain = !this.#hasRoom && !this.isSuspended\n    return this.#hasRoom'
+  },
+  {
+    name: 'both of two crossing attempts to resume win',
+    guarantee,
+    scenario,
+    file: RESUMER,
+    find: 'attempt <= channel.attempt',
+    replace: 'false'
+  },
+  {
+    name: 'a refused dial does not end the wait',
+    guarantee,
+    scenario,
+    file: 'src/links/resumption/reconnections.ts',
+    find: "outcome === 'refused'",
+    replace: 'false'
+  },
+  {
+    name: 'the longest outage leaves no time to dial',
+    guarantee,
+    scenario,
+    file: 'src/links/core/absence.ts',
+    find: 'Math.max(lostAt, heardAt + Math.min(REDIAL_MS, resumeTimeout))',
+    replace: 'heardAt'
+  },
+  {
+    name: 'a default timeout runs during an outage',
+    guarantee,
+    scenario,
+    file: 'src/links/progress.ts',
+    find: 'if (this.#link.isInterrupted) return PROGRESS_INTERVAL_MS',
+    replace: ''
+  },
+  {
+    name: 'the links of messages do not resume',
+    guarantee,
+    scenario,
+    file: 'src/messaging/point-to-point/point-to-point.ts',
+    find: 'readonly resumable = true',
+    replace: ''
+  }
+]
