@@ -40,8 +40,12 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
   const coalescer = new Coalescer(clock)
   const incidents = new IncidentReporter(components, stats, coalescer)
   const steady = new SteadyClock(clock)
-  const view = new InterestView(membership, steady, limits.patternsPerPeer, admission)
-  const transit: Transit = new Transit({ ...components, outboundLink: (peer) => outbound.linkTo(peer) })
+  const view = new InterestView(membership, steady, limits.patternsPerPeer, admission, links.reconnections)
+  const transit: Transit = new Transit({
+    ...components,
+    isAbsent: view.isAbsent,
+    outboundLink: (peer) => outbound.linkTo(peer)
+  })
   const routes = new TopicRoutes({ ...ports, transit, view, clock, limits, order })
   const rendezvous = new Rendezvous({
     ...components,
@@ -51,6 +55,7 @@ export function createContext(components: PubSubComponents, ports: ContextPorts)
     refused: (peer) => incidents.refused(peer, 'too-many-patterns')
   })
   const outbound = new PublisherLinks(links, clock, limits.stall, {
+    isAbsent: view.isAbsent,
     writable: ports.linkWritable,
     dropped: (peer, reason) => incidents.undelivered(peer, reason)
   })

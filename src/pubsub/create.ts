@@ -96,6 +96,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
       knows: (agent) => router.has(agent)
     }),
     limits: {
+      failureTimeout: limits.failureTimeout,
       directFanout: limits.directFanout,
       messageBytes: limits.messageBytes,
       subscriptions: limits.subscriptions,

@@ -46,7 +46,7 @@ export class PublishAckTracker {
 
   /** `target` is a number of subscriptions, or all that are known when the message is dispatched. */
   async publish(message: Message, target: number | 'known', options: PublishOptions): Promise<PublishResult> {
-    const { clock, publisher, limits } = this.#c
+    const { clock, publisher, routes, limits } = this.#c
     const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const publication = publisher.encode(message)
     const { topic } = publication
@@ -59,7 +59,10 @@ export class PublishAckTracker {
       const missed = reach.wanted > 0 ? `did not reach ${reach.wanted} subscriptions` : 'was not dispatched'
       reach.fail(reach.late, `The publication to "${topic}" ${missed} within ${timeout} ms.${cause}`)
     }
-    const timeLeft = (): number => (options.timeout === undefined ? (reach.transfer?.timeLeft() ?? 0) : 0)
+    const timeLeft = (): number =>
+      options.timeout === undefined
+        ? Math.max(reach.transfer?.timeLeft() ?? 0, publisher.outages.timeLeft(routes.of(topic)))
+        : 0
     const timer = afterTimeLeft(clock, timeout, timeLeft, expire)
     this.#open.add(reach)
     const abort = () => reach.fail('ERR_ABORTED', 'The publication was aborted.', signal?.reason)
@@ -88,7 +91,11 @@ export class PublishAckTracker {
   #known(topic: string): number {
     // Subscribers outside the view become known once they are asked for.
     this.#c.rendezvous.holds(topic)
-    return this.#c.publisher.known(topic) + this.#c.logServer.wanting(topic).length
+    return this.#c.publisher.known(topic) + this.#present(this.#c.logServer.wanting(topic)).length
+  }
+
+  #present<T extends { peer: string }>(readers: readonly T[]): T[] {
+    return readers.filter(({ peer }) => !this.#c.view.isAbsent(peer))
   }
 
   /** Resolves once `wanted` subscriptions are known. Stops watching when `settled` settles. */
@@ -115,7 +122,7 @@ export class PublishAckTracker {
   ): Promise<void> {
     const { acknowledgements, view, self, ordered, links, host, clock } = this.#c
     const { topic } = publication
-    const interested = [...view.table.match(topic), ...view.reliableOf(topic)].map(({ peer }) => peer)
+    const interested = [...this.#present(view.table.match(topic)), ...view.reliableOf(topic)].map(({ peer }) => peer)
     const peers = new Set([self, ...interested])
     let left = peers.size
     const token = acknowledgements.ask(peers, (peer, many) => reach.onAcknowledged(peer, many, --left))
@@ -154,7 +161,7 @@ export class PublishAckTracker {
     let left = 0
     const onAcknowledged = (peer: string, subscribers: number) => reach.onAcknowledged(peer, subscribers, --left)
     const assign = (): void => {
-      const once = view.table.match(topic).map(({ peer }) => peer)
+      const once = this.#present(view.table.match(topic)).map(({ peer }) => peer)
       const reliable = view.reliableOf(topic).map(({ peer }) => peer)
       left = once.length + reliable.length
       if (wantsKnown) reach.wanted = publisher.known(topic)
@@ -170,7 +177,7 @@ export class PublishAckTracker {
     try {
       const dispatched = await Promise.race([publisher.submit(publication, tokens, options, ms), reach.settled.promise])
       if (!('local' in dispatched)) return
-      const readers = logServer.wanting(topic)
+      const readers = this.#present(logServer.wanting(topic))
       left += readers.length
       const timeLeft = transit.wait(ms)
       const asked = (): string[] => [tokens.once, tokens.reliable].flatMap((token) => acknowledgements.pending(token))

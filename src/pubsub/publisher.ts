@@ -18,6 +18,7 @@ import { weightOf } from './core/waits.ts'
 import type { Deadlocks } from './deadlocks.ts'
 import type { InterestView } from './interest/interest-view.ts'
 import type { Rendezvous } from './interest/rendezvous.ts'
+import { OutageGate } from './outage-gate.ts'
 import { type BufferedPublish, PublishBuffer } from './publish-buffer.ts'
 import type { BlockedPublication } from './publish-waiter.ts'
 import type { TopicRoute, TopicRoutes, WaySender } from './topic-routes.ts'
@@ -29,7 +30,7 @@ export interface PublisherComponents {
   readonly order: CausalDriver | undefined
   readonly limits: PubSubLimits
   readonly stats: PubSubStats
-  readonly view: Pick<InterestView, 'partial'>
+  readonly view: Pick<InterestView, 'partial' | 'hasAbsent'>
   readonly routes: TopicRoutes
   readonly transit: Transit
   readonly deadlocks: Deadlocks
@@ -43,6 +44,7 @@ const WAITING_OVERHEAD = 128
 export class Publisher {
   /** The number of publications dispatched so far. */
   dispatched = 0
+  readonly outages: OutageGate
   readonly #c: PublisherComponents
   /** Created when the first publication has to wait. */
   #buffer: PublishBuffer | undefined
@@ -56,6 +58,7 @@ export class Publisher {
 
   constructor(components: PublisherComponents) {
     this.#c = components
+    this.outages = new OutageGate(components.clock, components.limits, () => this.pump())
   }
 
   /** The number of publications held back by slow receivers. */
@@ -153,7 +156,10 @@ export class Publisher {
 
   /** Returns how long a blocked publication may go on waiting under a default `timeout`. */
   timeLeftFor(publication: Publication, timeout: number): number {
-    return this.#c.transit.timeLeftToSend(this.awaited(publication), timeout)
+    return (
+      this.#c.transit.timeLeftToSend(this.awaited(publication), timeout) ||
+      this.outages.timeLeft(this.#routeOf(publication))
+    )
   }
 
   #tryDispatch(route: TopicRoute, publication: Publication): boolean {
@@ -174,7 +180,7 @@ export class Publisher {
   #canSend(route: TopicRoute, publication: Publication): boolean {
     if (route.held || this.#c.order?.full === true || this.#c.rendezvous.holds(route.topic)) return false
     for (const { sender, targets } of route.steps) if (!sender.canTake(targets, publication)) return false
-    return true
+    return !(this.#c.view.hasAbsent && this.outages.holds(route))
   }
 
   #dispatch(route: TopicRoute, publication: Publication): Publication {
@@ -283,6 +289,7 @@ export class Publisher {
     this.flush()
     this.#buffer?.stop(error)
     this.#c.deadlocks.stop()
+    this.outages.stop()
   }
 }
 

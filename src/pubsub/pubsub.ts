@@ -133,8 +133,8 @@ export class PubSub {
     const { view, order, links, publisher, outbound, acknowledgements, incidents, local, reliableLocal } = this.context
     view.start([
       {
-        down: (peer) => {
-          outbound.discard(peer)
+        gone: (peer, failed) => {
+          outbound.discard(peer, failed)
           acknowledgements.gone(peer)
         },
         newIncarnation: (peer) => outbound.discard(peer),
@@ -142,7 +142,7 @@ export class PubSub {
       },
       this.context.peerClocks,
       ...this.#ways.flatMap((way) => way.peers ?? []),
-      { changed: () => this.#ackTracker.changed() }
+      { changed: () => this.#ackTracker.changed(), absence: () => this.#linkWritable() }
     ])
     order?.attach({
       wants: (kind, topic) => (kind === DestinationKind.reliable ? reliableLocal : local).matching(topic).length > 0,

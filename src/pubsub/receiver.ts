@@ -13,6 +13,7 @@ export interface PubSubReceiverComponents
   readonly deadlocks: WayContext['deadlocks']
   readonly peerClocks: WayContext['peerClocks']
   readonly transit: WayContext['transit']
+  readonly view: WayContext['view']
   readonly ways: readonly Way[]
   prefetchKeys(publisher: string): Promise<unknown> | undefined
   /** Answers the sync once the publisher's packets on the broadcast channel are delivered up to `number`. */
@@ -27,6 +28,7 @@ export class PubSubReceiver implements LinkHandler {
   readonly lanes = ['normal'] as const
   readonly batched = true
   readonly retryOpen = true
+  readonly resumable = true
   readonly counted = new Set<number>()
   readonly #c: PubSubReceiverComponents
   readonly #handlers = new Map<number, FrameHandler>()
@@ -68,11 +70,19 @@ export class PubSubReceiver implements LinkHandler {
     this.#c.transit.opened(link)
   }
 
-  closed(link: Link): void {
+  overdue({ peer }: Link): void {
+    this.#c.view.overdue(peer)
+  }
+
+  resumed(link: Link): void {
+    for (const way of this.#c.ways) way.linkResumed?.(link)
+  }
+
+  closed(link: Link, error?: Error): void {
     this.#c.transit.closed(link)
     if (link.direction === 'outbound') {
       this.#c.order?.severed(link.peer)
-      this.#c.outbound.forget(link.peer)
+      this.#c.outbound.forget(link.peer, error !== undefined)
     }
     for (const way of this.#c.ways) way.linkClosed?.(link)
   }

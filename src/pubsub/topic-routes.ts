@@ -10,7 +10,7 @@ import type { Publication, WayName } from './common/publication.ts'
 import type { Transit } from './common/transit.ts'
 import { TopicCache } from './core/cache.ts'
 import type { ReaderLists } from './core/explain.ts'
-import { chooseRoute, type Route, type Targets } from './core/route.ts'
+import { type AbsentBacklog, chooseRoute, type Route, type Targets } from './core/route.ts'
 import type { Obstacle } from './core/waits.ts'
 import type { InterestView } from './interest/interest-view.ts'
 
@@ -38,8 +38,11 @@ export interface WaySender<Targets = unknown> {
   add(targets: Targets, publication: Publication): void
   /** Sends the batches that `add` has built. Called at the end of the event-loop iteration. */
   flush?(): void
-  /** The number of announced subscriptions. */
+  /** The number of announced subscriptions, except those of absent peers. */
   subscribers?(targets: Targets): number
+  /** Whether it has a subscriber that is not absent. By default, `subscribers` tells. */
+  serves?(targets: Targets): boolean
+  absentBacklog?(targets: Targets): AbsentBacklog
   explain?(targets: Targets, readers: ReaderLists): void
   /** The default timeout of a publication that this way blocks, in ms. Without it, the way must unblock by itself. */
   readonly blockTimeout?: number
@@ -178,7 +181,9 @@ export class TopicRoutes {
     const { view, limits } = this.#c
     const wasBroadcast = this.#cache.stale(topic)?.atMostOnce.broadcast ?? false
     const intern = (peers: string[]) => this.#intern(peers)
-    return chooseRoute(view.table.match(topic), channelOf(topic), wasBroadcast, view.partial, limits, intern)
+    const interested = view.table.match(topic)
+    for (const interest of interested) if (view.isAbsent(interest.peer)) interest.subscribers = 0
+    return chooseRoute(interested, channelOf(topic), wasBroadcast, view.partial, limits, intern)
   }
 
   #legs(topic: string, atMostOnce: Route): Leg[] {

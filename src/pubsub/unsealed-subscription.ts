@@ -41,7 +41,8 @@ type InnerIterator = AsyncIterator<Message> & Partial<ReliableIterator & QueueIt
  * sealed in all queues, so the filter runs here on the plaintext.
  *
  * If a publisher does not supply its keys, other publishers are delayed only for seconds. An at-most-once subscription
- * then drops the message. An at-least-once subscription postpones all messages of that publisher until it answers.
+ * then drops the message, unless the publisher is reconnecting and no other is delayed.
+ * An at-least-once subscription postpones all messages of that publisher until it answers.
  * Total order allows neither, so the loop fails with `ERR_PEER_UNREACHABLE` and the next loop retries.
  *
  * An at-least-once loop fails with `ERR_GAP` for messages whose keys are revoked or lost, or whose publisher is gone. A
@@ -179,6 +180,8 @@ export class UnsealedSubscription implements Subscription {
     // A queue group's messages come from their publisher's backlog or from a dead letter.
     const options = { mayDeliver, backlogSince: inner.backlogSince?.() ?? STORED }
     let refusal = await unsealing.openWithinBudget(message, reader, author, acknowledges, options)
+    if (refusal?.code === 'ERR_PEER_UNREACHABLE' && !acknowledges)
+      refusal = await unsealing.openDuringOutage(message, reader, author, options, () => this.#holdsOnly(author.peer))
     if (refusal?.code === 'ERR_PEER_UNREACHABLE' && acknowledges) {
       const isGone = unsealing.isGone(author.peer)
       // A log entry is reported once its publisher is gone, but is kept for as long as the log would keep it.
@@ -205,6 +208,13 @@ export class UnsealedSubscription implements Subscription {
     }
     this.#counts.refused++
     return false
+  }
+
+  /** Whether waiting for the publisher delays no other publisher's messages. */
+  #holdsOnly(peer: string): boolean {
+    return (
+      !this.#inner.signal.aborted && Iterator.from(this.#inner.buffered()).every(({ publisher }) => publisher === peer)
+    )
   }
 
   /** Retries until the publisher grants or refuses the keys, or until the loop must decide again whether to wait. */

@@ -53,6 +53,8 @@ export interface Way {
   linkWritable?(): void
   /** A link has closed, so frames on it may have been lost. */
   linkClosed?(link: Link): void
+  /** A link continues on a new connection, so its next frames may be old. */
+  linkResumed?(link: Link): void
   /** Loads stored state. */
   open?(memory: Memory): Promise<void> | void
   /** Advances a graceful stop and returns how much is left to send. Called repeatedly until all ways return 0. */

@@ -24,11 +24,8 @@ describe('a publisher whose connections share a slow link', () => {
     assert.deepEqual([received.flat().length, alarms()], [29, []])
   })
 
-  for (const [delay, expected] of [
-    [2_000, [0, ['undelivered']]],
-    [20_000, [1, []]]
-  ] as const) {
-    it(`reports only an unfinished publication if its router restarts after ${delay} ms`, async () => {
+  for (const delay of [2_000, 20_000]) {
+    it(`delivers a publication once if its router restarts after ${delay} ms`, async () => {
       await using mesh = await slowMesh()
       const { publisher, received, alarms } = await audienceOf(mesh)
       await mesh.run(publisher.publish('frames', payload(300_000), { ordering: 'none' }))
@@ -36,7 +33,7 @@ describe('a publisher whose connections share a slow link', () => {
       mesh.setLink(1, { bandwidth: SLOW.bandwidth })
       mesh.forgetConnections(1)
       await mesh.advance(20_000)
-      assert.deepEqual([received.flat().length, alarms().map(({ kind }) => kind)], expected)
+      assert.deepEqual([received.flat().length, alarms().map(({ kind }) => kind)], [1, []])
     })
   }
 })

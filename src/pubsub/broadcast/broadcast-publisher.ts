@@ -26,8 +26,9 @@ import type { Transfer } from '../../links/progress.ts'
 import type { Link } from '../../links/types.ts'
 import type { Publication } from '../common/publication.ts'
 import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
-import type { Route } from '../core/route.ts'
+import type { AbsentBacklog, Route } from '../core/route.ts'
 import type { WayContext, WaySender } from '../way.ts'
+import { BroadcastCatchUp } from './broadcast-catch-up.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
 import { CompactSupport } from './compact-support.ts'
 import { PacketClock } from './core/packet-clock.ts'
@@ -86,6 +87,7 @@ function concerns(routes: ReadonlySet<Route>, peer: string): boolean {
 export class BroadcastPublisher implements WaySender<Route> {
   readonly name = 'broadcast'
   readonly stampPath = DeliveryPath.broadcast
+  readonly catchUp: BroadcastCatchUp
   readonly #c: WayContext
   /** This node's incarnation, in which its packets are numbered. */
   readonly #epoch: number
@@ -108,6 +110,11 @@ export class BroadcastPublisher implements WaySender<Route> {
     this.#window = new BroadcastWindow(context)
     this.#compact = new CompactSupport(context.membership)
     this.#history = new PacketHistory(context.limits.history)
+    this.catchUp = new BroadcastCatchUp(context, this.#history, {
+      isGossiped: (packet, peer) =>
+        this.#isIntended(packet, peer) && union(packet.intended, (route) => route.gossiped).includes(peer),
+      send: (peer, packet) => this.#resend(peer, [packet])
+    })
     context.membership.set(REPAIR_SINCE_KEY, REPAIR_JOINED_VERSION)
   }
 
@@ -117,6 +124,10 @@ export class BroadcastPublisher implements WaySender<Route> {
 
   subscribers(route: Route): number {
     return route.subscribers
+  }
+
+  absentBacklog(route: Route): AbsentBacklog {
+    return this.catchUp.isFullFor(route.gossiped) ? 'full' : this.#c.outbound.absentBacklog(interestedIn(route))
   }
 
   confirming(route: Route): readonly string[] {
@@ -129,7 +140,9 @@ export class BroadcastPublisher implements WaySender<Route> {
 
   canTake(route: Route, { size }: Publication): boolean {
     return (
-      this.#window.open && this.#c.outbound.ready(size > MAX_GOSSIP_BYTES ? interestedIn(route) : route.linked.peers)
+      this.#window.open &&
+      this.catchUp.ready &&
+      this.#c.outbound.ready(size > MAX_GOSSIP_BYTES ? interestedIn(route) : route.linked.peers)
     )
   }
 
@@ -141,7 +154,7 @@ export class BroadcastPublisher implements WaySender<Route> {
   travellingSince(): number {
     for (const entry of this.#travelling) {
       const { link, transfer, sentAt } = entry
-      const isUndelivered = !link.closed && link.progress.undelivered(transfer) > 0
+      const isUndelivered = !link.closed && !this.#c.view.isAbsent(link.peer) && link.progress.undelivered(transfer) > 0
       if (isUndelivered && link.progress.timeLeftToSend(transfer, sentAt, this.#c.limits.stall) > 0) return sentAt
       this.#travelling.delete(entry)
     }
@@ -197,7 +210,9 @@ export class BroadcastPublisher implements WaySender<Route> {
    */
   fence(topic: string, before: Route, after: Route): void {
     const wanted = new Set(after.interested.map(({ peer }) => peer))
-    const peers = before.interested.map(({ peer }) => peer).filter((peer) => wanted.has(peer))
+    const peers = before.interested
+      .map(({ peer }) => peer)
+      .filter((peer) => wanted.has(peer) && !this.#c.view.isAbsent(peer))
     if (peers.length === 0) return
     const { stats, routes, publisher, acknowledgements, outbound, limits } = this.#c
     stats.fences++
@@ -275,9 +290,11 @@ export class BroadcastPublisher implements WaySender<Route> {
       sentAt
     }
     this.#history.retain(packet)
-    const linked = fitsBroadcast ? (route: Route) => route.linked.peers : interestedIn
+    const linked = ({ linked, gossiped }: Route): readonly string[] =>
+      fitsBroadcast ? linked.peers : [...linked.peers, ...gossiped.filter((peer) => !this.catchUp.serves(peer))]
     const peers = draft.batch.count > 0 ? union(draft.routes, linked) : NO_PEERS
     for (const peer of peers) if (this.#sendOnce(peer, packet)) stats.bytes.direct += sealed.length
+    this.catchUp.pump()
     if (!fitsBroadcast) return
     stats.batches.gossip++
     stats.bytes.gossip += sealed.length

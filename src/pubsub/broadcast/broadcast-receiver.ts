@@ -232,7 +232,11 @@ export class BroadcastReceiver {
         emit({ kind: 'lost', publisher, channel, packets: effect.packets })
       } else {
         slot.timer?.cancel()
-        const expire = (): void => this.#handle(slot, { kind: 'timer' })
+        const expire = (): void => {
+          // An absent publisher still has the missing packets.
+          if (this.#c.view.isAbsent(publisher)) slot.timer = clock.after(this.#c.limits.tail, expire)
+          else this.#handle(slot, { kind: 'timer' })
+        }
         // The missing packets may be on the publisher's link, as an answer or because they are too large to broadcast.
         slot.timer = slot.stream.hasAsked
           ? transit.after(effect.ms + Math.floor(links.roundTripTo(publisher) ?? 0), [publisher], expire)

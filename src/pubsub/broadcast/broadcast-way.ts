@@ -19,7 +19,12 @@ export function createBroadcastWay(context: WayContext, fallback: () => Fallback
       [FRAME.skip]: ({ peer }, body) => receiver.skip(peer, decodeSkip(body))
     },
     controlFrames: { [FRAME.repair]: ({ peer }, body) => publisher.repair(peer, decodeRepair(body)) },
-    peers: { changed: () => channels.review(), newIncarnation: (peer) => publisher.newIncarnation(peer) },
+    peers: {
+      changed: () => channels.review(),
+      newIncarnation: (peer) => publisher.newIncarnation(peer),
+      absence: (peer) => publisher.catchUp.absence(peer)
+    },
+    linkWritable: () => publisher.catchUp.pump(),
     open: ({ store }) => receiver.replayGuard.open(store),
     stop() {
       channels.stop()

@@ -32,7 +32,7 @@ export class BroadcastWindow {
     this.#outstanding += bytes
     this.#unasked += bytes
     if (this.#unasked < this.#limit / 4) return undefined
-    const { limits, acknowledgements, publisher, rng } = this.#c
+    const { limits, acknowledgements, publisher, rng, view } = this.#c
     const freed = this.#unasked
     this.#unasked = 0
     let done = false
@@ -42,7 +42,9 @@ export class BroadcastWindow {
       this.#outstanding -= freed
       publisher.pump()
     }
-    const asked = pick(peers, SAMPLED, () => rng.random())
+    const asked = pick(view.hasAbsent ? peers.filter((peer) => !view.isAbsent(peer)) : peers, SAMPLED, () =>
+      rng.random()
+    )
     return { token: acknowledgements.askFor(limits.acknowledgement, asked, free, free), peers: asked }
   }
 }

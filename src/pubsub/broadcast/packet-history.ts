@@ -25,7 +25,12 @@ export class PacketHistory {
   readonly #limits: { packets: number; bytes: number }
   /** Oldest first. */
   readonly #packets = new Map<string, RetainedPacket>()
-  #bytes = 0
+  /** By `order`, which is contiguous. `offset` is the size of all earlier packets. */
+  readonly #ordered = new Map<number, { packet: RetainedPacket; offset: number }>()
+  #totalBytes = 0
+  #first = 1
+  /** The `order` of the newest packet. */
+  last = 0
 
   constructor(limits: { packets: number; bytes: number }) {
     this.#limits = limits
@@ -33,12 +38,36 @@ export class PacketHistory {
 
   retain(retained: RetainedPacket): void {
     this.#packets.set(`${retained.channel}/${retained.number}`, retained)
-    this.#bytes += retained.sealed.length
-    for (const [key, oldest] of this.#packets) {
-      if (this.#packets.size <= this.#limits.packets && this.#bytes <= this.#limits.bytes) break
-      this.#packets.delete(key)
-      this.#bytes -= oldest.sealed.length
+    this.last = retained.order
+    this.#ordered.set(this.last, { packet: retained, offset: this.#totalBytes })
+    this.#totalBytes += retained.sealed.length
+    while (this.#shareFrom(this.#first) > 1) {
+      const { channel, number } = this.at(this.#first)!
+      this.#packets.delete(`${channel}/${number}`)
+      this.#ordered.delete(this.#first++)
     }
+  }
+
+  /** The share of the limits that the packets from `order` on take. */
+  #shareFrom(order: number): number {
+    const bytes = this.#totalBytes - (this.#ordered.get(order)?.offset ?? this.#totalBytes)
+    return Math.max((this.last + 1 - order) / this.#limits.packets, bytes / this.#limits.bytes)
+  }
+
+  /** Whether the packets that are still being signed could evict this one. */
+  isExpiring(order: number): boolean {
+    return this.#shareFrom(order) > 0.75
+  }
+
+  at(order: number): RetainedPacket | undefined {
+    return this.#ordered.get(order)?.packet
+  }
+
+  /** The `order` of the first retained or future packet from that monotonic time on. */
+  firstSince(time: number): number {
+    let order = this.last + 1
+    while (order > this.#first && this.at(order - 1)!.sentAt >= time) order--
+    return order
   }
 
   /** Oldest first. */

@@ -23,6 +23,8 @@ export interface PubSubLimits {
   grace: number
   /** How long a slow receiver, slow subscription or path change may block a publisher without progress, in ms. Default 5,000. */
   stall: number
+  /** The silence after which membership declares a peer dead, in ms. Default 5,000. */
+  failureTimeout: number
   /** Delay between joining and announcing a channel, in ms. Default 3,000: three gossipsub heartbeats. */
   settle: number
   /** Idle time before an empty packet is sent to reveal the loss of the last one, in ms. Default 250. */
@@ -85,9 +87,10 @@ export const DEFAULT_LIMITS: PubSubLimits = {
   acknowledgement: 1_000,
   grace: 100,
   stall: 5_000,
+  failureTimeout: 5_000,
   settle: 3_000,
   tail: 250,
-  history: { packets: 1_024, bytes: 8 * 2 ** 20 },
+  history: { packets: 16_384, bytes: 8 * 2 ** 20 },
   retention: 60_000,
   topics: 4_096,
   subscriptions: 10_000,

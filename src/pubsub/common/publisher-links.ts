@@ -13,8 +13,10 @@ import {
 import type { LinkHeads } from '../../../protocols/publish-subscribe/head-slots.ts'
 import { afterTimeLeft } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import type { StreamLink } from '../../links/link.ts'
 import type { Transfer } from '../../links/progress.ts'
 import type { Link, Links } from '../../links/types.ts'
+import type { AbsentBacklog } from '../core/route.ts'
 
 interface Peer {
   link: Link
@@ -27,6 +29,8 @@ interface Peer {
   heads: LinkHeads | undefined
   /** Ends with the latest frame that no retry would replace. */
   unrepeated?: Transfer
+  /** The exact position of that frame's end, because small frames share a `Transfer`. */
+  unrepeatedEnd?: number
   /** Frames that were accepted before a large one filled the link's queue. They follow it in order. */
   readonly deferred: { kind: number; body: Uint8Array }[]
 }
@@ -36,15 +40,21 @@ const MIN_WRAPPED_BYTES = 192
 const MAX_WRAPPED_BYTES = 2 * MAX_BATCH_BYTES
 /** Senders wait while a frame is deferred, so only frames that were already being built count towards these limits. */
 const MAX_DEFERRED_FRAMES = 256
+/** Only the link's queue is charged to an absent peer, so little is kept beyond it. */
+const MAX_DEFERRED_WHILE_ABSENT = 8
 const MAX_DEFERRED_BYTES = 16 * 2 ** 20
 
 export interface PublisherLinksListener {
+  isAbsent(peer: string): boolean
   /** A link has capacity again, or has stalled and no longer blocks. */
   writable(): void
   dropped(peer: string, reason: string): void
 }
 
-/** A receiver that grants no credit blocks the publisher for at most `stall` ms after the link's last progress. */
+/**
+ * A receiver that grants no credit blocks the publisher for at most `stall` ms after the link's last progress. An absent
+ * one does not block it. Its frames wait in its link's queue, and it counts as stalled once that is full.
+ */
 export class PublisherLinks {
   readonly #links: Links
   readonly #clock: Clock
@@ -53,12 +63,14 @@ export class PublisherLinks {
   /** Builds the batches of wrapped frames. */
   readonly #pieces = new BatchWriter({ compact: true })
   readonly #onWritable: () => void
+  readonly #isAbsent: (peer: string) => boolean
   /** Reports a frame that the peer will not get. */
   readonly onDropped: (peer: string, reason: string) => void
 
   constructor(links: Links, clock: Clock, stall: number, listener: PublisherLinksListener) {
     this.#onWritable = listener.writable
     this.onDropped = listener.dropped
+    this.#isAbsent = listener.isAbsent
     this.#links = links
     this.#clock = clock
     this.#stall = stall
@@ -99,11 +111,26 @@ export class PublisherLinks {
     let ready = true
     for (const name of peers) {
       const peer = this.#peer(name)
-      if (peer === undefined || isWritable(peer) || peer.stalled) continue
+      if (peer === undefined || isWritable(peer) || peer.stalled || this.#isAbsent(name)) continue
       this.#wait(peer)
       ready = false
     }
     return ready
+  }
+
+  absentBacklog(peers: readonly string[]): AbsentBacklog {
+    const absent = peers.filter(this.#isAbsent)
+    if (absent.length === 0) return undefined
+    return absent.some((name) => this.#peers.get(name)?.deferred.length) ? 'full' : 'open'
+  }
+
+  /** Whether the link is writable. Otherwise retry after `writable` is called. */
+  hasRoom(name: string): boolean {
+    const peer = this.#peer(name)
+    if (peer === undefined) return false
+    if (isWritable(peer)) return true
+    this.#wait(peer)
+    return false
   }
 
   /** Whether all of the peers have announced the hello feature. */
@@ -193,21 +220,20 @@ export class PublisherLinks {
   /** Returns undefined, and reports a dropped frame, if the peer takes none now. */
   #accepting(name: string): Peer | undefined {
     const peer = this.#peer(name)
-    if (peer !== undefined && !(peer.stalled && !peer.link.writable)) return peer
+    if (peer !== undefined && !this.#isStalled(name, peer)) return peer
     this.onDropped(name, peer === undefined ? 'ERR_STOPPED' : 'stalled')
     return undefined
   }
 
+  #isStalled(name: string, { stalled, link, deferred }: Peer): boolean {
+    return (stalled && !link.writable) || (deferred.length >= MAX_DEFERRED_WHILE_ABSENT && this.#isAbsent(name))
+  }
+
   /** Sends a flow-controlled frame only if the link is writable. Otherwise retry after `writable` is called. */
   offer(name: string, kind: number, body: Uint8Array): boolean {
-    const peer = this.#peer(name)
-    if (peer === undefined) return false
-    if (!isWritable(peer)) {
-      this.#wait(peer)
-      return false
-    }
+    if (!this.hasRoom(name)) return false
     try {
-      this.#sendCounted(peer, kind, body)
+      this.#sendCounted(this.#peers.get(name)!, kind, body)
       return true
     } catch {
       // The link is closed or full. The caller retries.
@@ -274,19 +300,19 @@ export class PublisherLinks {
   }
 
   /** Discards frames that still await a connection to an incarnation that has ended. */
-  discard(peer: string): void {
+  discard(peer: string, failed = false): void {
     const link = this.#peers.get(peer)?.link
-    this.forget(peer)
+    this.forget(peer, failed)
     if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has left or restarted.`))
   }
 
-  /** Reports the at-most-once publications that the link was still carrying. */
-  forget(peer: string): void {
+  /** Reports the at-most-once publications that the link was still carrying. If it has `failed`, all unacknowledged ones count. */
+  forget(peer: string, failed: boolean): void {
     const known = this.#peers.get(peer)
     if (known === undefined) return
     const { link, unrepeated, timer, resume } = known
-    if (unrepeated !== undefined && (!link.attached || link.progress.undelivered(unrepeated) > 0))
-      this.onDropped(peer, 'ERR_LINK_CLOSED')
+    const isTravelling = unrepeated !== undefined && (!link.attached || link.progress.undelivered(unrepeated) > 0)
+    if (isTravelling || (failed && isUnacknowledged(known))) this.onDropped(peer, 'ERR_LINK_CLOSED')
     timer?.cancel()
     this.#peers.delete(peer)
     if (link.retired && resume !== undefined) queueMicrotask(resume)
@@ -299,8 +325,15 @@ export class PublisherLinks {
 }
 
 function noteSent(peer: Peer, kind: number): void {
-  if (kind === FRAME.messages || kind === FRAME.asked || kind === FRAME.packet)
-    peer.unrepeated = peer.link.progress.mark()
+  if (kind !== FRAME.messages && kind !== FRAME.asked && kind !== FRAME.packet) return
+  const { progress, written, queued } = peer.link as StreamLink
+  peer.unrepeated = progress.mark()
+  peer.unrepeatedEnd = written + queued
+}
+
+function isUnacknowledged({ link, unrepeatedEnd }: Peer): boolean {
+  const { resumable, written } = link as StreamLink
+  return resumable !== undefined && unrepeatedEnd !== undefined && written - resumable.kept < unrepeatedEnd
 }
 
 /** Publications wait for a retired link to close. A steady publisher would otherwise never leave it. */

@@ -8,6 +8,8 @@ import type { Link } from '../../links/types.ts'
 export interface TransitComponents {
   readonly clock: Clock
   readonly broadcast: Pick<Broadcast, 'backlog'>
+  /** A suspended link never times out, but an absent peer must not prolong a wait that concerns others too. */
+  isAbsent(peer: string): boolean
   outboundLink(peer: string): Link | undefined
 }
 
@@ -54,6 +56,7 @@ export class Transit {
   timeLeftToSend(peers: Iterable<string>, timeout: number): number {
     return maxOf(peers, (peer) => {
       const progress = this.#c.outboundLink(peer)?.progress
+      if (this.#c.isAbsent(peer)) return 0
       return progress?.timeLeftToSend(progress.mark(), Number.NEGATIVE_INFINITY, timeout) ?? 0
     })
   }
@@ -66,6 +69,7 @@ export class Transit {
     let followed: Map<string, TimeLeft> | undefined
     return (peers) =>
       maxOf(peers, (peer) => {
+        if (this.#c.isAbsent(peer)) return 0
         followed ??= new Map()
         if (!followed.has(peer)) followed.set(peer, this.#follow(peer, timeout))
         return followed.get(peer)!()

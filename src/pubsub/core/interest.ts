@@ -136,6 +136,12 @@ export class InterestTable {
     this.#peer(peer).channels = channels
   }
 
+  /** Withdraws the peer's patterns that fail the test. */
+  restrict(peer: string, isAllowed: (pattern: string) => boolean): void {
+    for (const [key, { pattern }] of this.#peers.get(peer)?.entries ?? [])
+      if (!isAllowed(pattern)) this.set(peer, key, undefined)
+  }
+
   removePeer(peer: string): void {
     const state = this.#peers.get(peer)
     if (state === undefined) return

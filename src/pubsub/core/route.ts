@@ -15,6 +15,9 @@ export interface Route {
   subscribers: number
 }
 
+/** The state of what a way keeps for a topic's absent subscribers. Undefined if it has none. */
+export type AbsentBacklog = 'open' | 'full' | undefined
+
 /** An interned set of peers, so that batches can compare targets by identity. */
 export interface Targets {
   readonly peers: readonly string[]

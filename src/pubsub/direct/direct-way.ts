@@ -15,7 +15,7 @@ import type { Link } from '../../links/types.ts'
 import type { Publication } from '../common/publication.ts'
 import type { PublisherLinks } from '../common/publisher-links.ts'
 import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
-import type { Route, Targets } from '../core/route.ts'
+import type { AbsentBacklog, Route, Targets } from '../core/route.ts'
 import type { Consumer, RemoteObstacle } from '../core/waits.ts'
 import type { FrameHandlers, Way, WayContext, WaySender } from '../way.ts'
 
@@ -75,6 +75,10 @@ export class DirectWay implements Way, WaySender<Route> {
 
   subscribers(route: Route): number {
     return route.subscribers
+  }
+
+  absentBacklog({ linked }: Route): AbsentBacklog {
+    return this.#outbound.absentBacklog(linked.peers)
   }
 
   confirming(route: Route): readonly string[] {

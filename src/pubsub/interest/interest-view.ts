@@ -1,5 +1,6 @@
 /** Tracks remote subscriptions by following the membership view. */
 
+import type { Reconnections } from '../../links/resumption/reconnections.ts'
 import type { Departure, Member } from '../../membership/core/types.ts'
 import type { Membership, Pinning } from '../../membership/types.ts'
 import type { SteadyClock } from '../common/steady-clock.ts'
@@ -38,6 +39,10 @@ export interface PeerListener {
   leaving?(peer: string, incarnation: number, failed: boolean): void
   /** `mayReturn` is true if the peer may only be cut off. */
   down?(peer: string, mayReturn: boolean, reason: Departure, witnessed: boolean): void
+  /** `isAbsent` has changed for the peer. */
+  absence?(peer: string): void
+  /** A peer that has left the view is no longer awaited. `failed` is false after a graceful stop. */
+  gone?(peer: string, failed: boolean): void
   /** A peer with at-least-once subscriptions was declared dead. */
   away?(peer: string): void
   /** A peer returned with the same incarnation. */
@@ -55,6 +60,10 @@ export interface PeerListener {
   tooMany?(peer: string): void
 }
 
+/**
+ * A reconnecting peer is *absent* once it has been declared dead or its link is overdue. It keeps its subscriptions until
+ * it is gone, but does not count as a subscriber.
+ */
 export class InterestView {
   /** At-most-once subscriptions. */
   readonly table: InterestTable
@@ -67,18 +76,29 @@ export class InterestView {
   readonly #clock: SteadyClock
   /** The incarnation of each peer in `reliable`. */
   readonly #incarnations = new Map<string, number>()
+  /** The incarnation of each absent peer. */
+  readonly #absent = new Map<string, number>()
+  readonly #reconnections: Reconnections | undefined
   #partial: boolean
   /** Set once some node's view has been full. */
   isMeshCrowded = false
   #listeners: readonly PeerListener[] = []
   readonly #unsubscribe: () => void
+  readonly #unwatch: (() => void) | undefined
 
   constructor(
     membership: Membership & Pinning,
     clock: SteadyClock,
     patternsPerPeer: number,
-    admission: Pick<TopicAuthorizer, 'reads' | 'mayRead' | 'onChange'>
+    admission: Pick<TopicAuthorizer, 'reads' | 'mayRead' | 'onChange'>,
+    reconnections?: Reconnections
   ) {
+    this.#reconnections = reconnections
+    this.#unwatch = reconnections?.subscribe(({ kind, peer }) => {
+      if (kind === 'peer-reconnecting' || !this.isAbsent(peer)) return
+      this.#endAbsence(peer)
+      this.#notify((listener) => listener.changed?.())
+    })
     this.#clock = clock
     this.#admission = admission
     this.table = new InterestTable(patternsPerPeer)
@@ -109,6 +129,11 @@ export class InterestView {
 
   /** Rechecks all announcements after the access rules change. */
   #review(): void {
+    for (const peer of this.#absent.keys()) {
+      for (const table of [this.table, this.reliable])
+        table.restrict(peer, (pattern) => this.#admission.reads(peer, pattern))
+      if (!this.reliable.has(peer)) this.#notify((listener) => listener.unwanted?.(peer))
+    }
     for (const { record, entries } of this.#membership.members()) {
       for (const { key, value } of entries.values()) this.#entry(record.peer, key, value)
     }
@@ -128,6 +153,35 @@ export class InterestView {
   /** Whether the peer is in the view. */
   knows(peer: string): boolean {
     return this.#peers.has(peer)
+  }
+
+  get hasAbsent(): boolean {
+    return this.#absent.size > 0
+  }
+
+  readonly isAbsent = (peer: string): boolean => this.#absent.has(peer)
+
+  /** The peer's link has waited for the failure timeout. Other nodes may still vouch for the peer. */
+  overdue(peer: string): void {
+    if (!this.knows(peer) || this.isAbsent(peer)) return
+    this.#absent.set(peer, this.incarnationOf(peer)!)
+    this.#absenceChanged(peer)
+  }
+
+  #endAbsence(peer: string): void {
+    this.#absent.delete(peer)
+    if (!this.knows(peer)) this.#gone(peer, true)
+    this.#absenceChanged(peer)
+  }
+
+  #absenceChanged(peer: string): void {
+    this.table.generation++
+    this.#notify((listener) => listener.absence?.(peer))
+  }
+
+  #gone(peer: string, failed: boolean): void {
+    this.table.removePeer(peer)
+    this.#notify((listener) => listener.gone?.(peer, failed))
   }
 
   /** Whether the peer has this node in its view. Undefined unless the two are connected. */
@@ -172,9 +226,11 @@ export class InterestView {
   #up(member: Member): void {
     const { peer, incarnation } = member.record
     if (peer === this.#membership.self.peer) return
-    // Discard the announcements of any previous incarnation.
-    this.table.removePeer(peer)
-    if (this.#incarnations.get(peer) === incarnation) this.#notify((listener) => listener.back?.(peer))
+    const isResuming = this.#absent.get(peer) === incarnation
+    if (!isResuming && this.isAbsent(peer)) this.#endAbsence(peer)
+    // A resuming peer's announcements stay while they arrive again, with tombstones for those that it has withdrawn.
+    if (!isResuming) this.table.removePeer(peer)
+    if (isResuming || this.#incarnations.get(peer) === incarnation) this.#notify((listener) => listener.back?.(peer))
     else {
       this.forgetReliable(peer)
       this.#notify((listener) => listener.newIncarnation?.(peer))
@@ -190,18 +246,21 @@ export class InterestView {
   #down(member: Member, reason: Departure): void {
     const { peer, incarnation } = member.record
     const mayReturn = reason === 'dead' || reason === 'evicted'
+    const wasAbsent = this.#absent.delete(peer)
+    if (reason === 'dead' && this.#reconnections?.isReconnecting(peer)) this.#absent.set(peer, incarnation)
     this.#peers.delete(peer)
     this.#notify((listener) => listener.leaving?.(peer, incarnation, reason !== 'left'))
-    this.table.removePeer(peer)
     this.reliable.generation++
+    if (!this.isAbsent(peer)) this.#gone(peer, reason !== 'left')
     this.#notify((listener) => listener.down?.(peer, mayReturn, reason, isWitnessed(member, reason)))
     if (mayReturn && this.reliable.has(peer)) this.#notify((listener) => listener.away?.(peer))
     else this.forgetReliable(peer)
+    if (wasAbsent !== this.isAbsent(peer)) this.#absenceChanged(peer)
   }
 
   /** The live peers with an at-least-once subscription to the topic. */
   reliableOf(topic: string): PeerInterest[] {
-    return this.reliable.match(topic).filter(({ peer }) => this.#peers.has(peer))
+    return this.reliable.match(topic).filter(({ peer }) => this.#peers.has(peer) && !this.isAbsent(peer))
   }
 
   /** Drops the peer's at-least-once subscriptions after it restarts or its retention expires. */
@@ -242,6 +301,7 @@ export class InterestView {
 
   stop(): void {
     this.#unsubscribe()
+    this.#unwatch?.()
   }
 }
 

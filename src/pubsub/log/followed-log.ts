@@ -19,6 +19,8 @@ export interface LogAccess {
   ask(peer: string, fetch: Fetch): void
   /** Calls `expired` when the peers have had `timeout` ms to answer, beyond the time that the network takes. */
   afterAnswers(timeout: number, peers: readonly string[], expired: () => void): Timer
+  /** Whether the publisher is reconnecting, so that its entries are only late. */
+  isAbsent?(publisher: string): boolean
   /** Whether the publisher's role is being fetched from the peer whose replica is about to be read. */
   awaitsRole?(publisher: string, source: string): boolean
 }
@@ -200,7 +202,9 @@ export class FollowedLog {
   /** Reports entries that no peer holds. Returns whether the reader has moved past them. */
   #passGap(from: number, to: number, hasLater: boolean): boolean {
     const { clock, isFeed, unavailable, fetched } = this.#c
-    const grace = this.#absentSince + RESTART_GRACE_MS - clock.monotonic()
+    const grace = this.#c.isAbsent?.(this.publisher)
+      ? RESTART_GRACE_MS
+      : this.#absentSince + RESTART_GRACE_MS - clock.monotonic()
     if (isFeed && grace > 0) {
       this.#timer = clock.after(grace, () => this.#seek())
       return false

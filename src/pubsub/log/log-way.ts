@@ -35,7 +35,7 @@ export interface LogWayComponents extends WayContext {
 const ANSWER_ROUND_TRIPS = 3
 
 /** Connects this node's log, the server that serves it and the client that reads other logs to the network. */
-export class LogWay implements Way, WaySender<PublicationLog> {
+export class LogWay implements Way, WaySender<string> {
   readonly name = 'log'
   readonly senders = [this]
   readonly frames: FrameHandlers = {
@@ -78,6 +78,7 @@ export class LogWay implements Way, WaySender<PublicationLog> {
         const roundTrip = Math.max(0, ...peers.map((peer) => components.links.roundTripTo(peer) ?? 0))
         return components.transit.after(timeout + Math.floor(ANSWER_ROUND_TRIPS * roundTrip), peers, expired)
       },
+      isAbsent: components.view.isAbsent,
       awaitsRole: (publisher, source) => components.admission.awaitsRole(publisher, source)
     })
     this.server = new LogServer({
@@ -110,16 +111,25 @@ export class LogWay implements Way, WaySender<PublicationLog> {
   }
 
   /** Readers are not announced, and a later one may ask for any topic, so the log is on every route. */
-  targets(): PublicationLog {
-    return this.log
+  targets(topic: string): string {
+    return topic
   }
 
-  canTake(log: PublicationLog): boolean {
-    return !log.full
+  serves(topic: string): boolean {
+    return this.server.wanting(topic).some(({ peer }) => !this.#c.view.isAbsent(peer))
   }
 
-  add(log: PublicationLog, publication: Publication): void {
-    publication.sequence = log.append(publication.topic, publication.rest, publication.head)
+  /** It is never full, because the log's retention does not wait for readers. */
+  absentBacklog(topic: string): 'open' | undefined {
+    return this.server.wanting(topic).some(({ peer }) => this.#c.view.isAbsent(peer)) ? 'open' : undefined
+  }
+
+  canTake(): boolean {
+    return !this.log.full
+  }
+
+  add(_topic: string, publication: Publication): void {
+    publication.sequence = this.log.append(publication.topic, publication.rest, publication.head)
   }
 
   /** The subscription fetches only what it has room for, so it never applies backpressure. */

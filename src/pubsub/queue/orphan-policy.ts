@@ -30,7 +30,11 @@ export class OrphanPolicy {
     const { self, view, clock, limits, admission } = this.#c
     if ((this.#endedAt.get(publisher) ?? 0) > Math.max(since, clock.now() - limits.queue.retention)) return true
     return (
-      publisher !== self && !view.knows(publisher) && !view.isMeshCrowded && admission.allows('publish', sender, topic)
+      publisher !== self &&
+      !view.knows(publisher) &&
+      !view.isAbsent(publisher) &&
+      !view.isMeshCrowded &&
+      admission.allows('publish', sender, topic)
     )
   }
 

@@ -18,6 +18,7 @@ import type { ReaderLists } from '../core/explain.ts'
 import type { QueueInterest } from '../core/interest.ts'
 import type { QueueDropReason, QueueGroupStatus, Settled } from '../core/queue-types.ts'
 import type { AnnouncedVacancy } from '../core/queue-vacancies.ts'
+import type { AbsentBacklog } from '../core/route.ts'
 import { VACANCIES_KEY } from '../interest/interest-view.ts'
 import type { WayContext, WaySender } from '../way.ts'
 import { announce, BacklogWitness } from './backlog-witness.ts'
@@ -115,7 +116,12 @@ export class QueueDispatcher implements WaySender<string> {
     if (before !== undefined) {
       entries.delete(key)
       this.#catchUp.left(before.queue)
-      this.#touch(this.#group(before.queue)).leave(memberKey(peer, before.member), failed, now)
+      this.#touch(this.#group(before.queue)).leave(
+        memberKey(peer, before.member),
+        failed,
+        now,
+        failed && this.#c.view.isAbsent(peer)
+      )
     }
     if (interest !== undefined && entries.size < this.#c.limits.patternsPerPeer) {
       const group = this.#touch(this.#group(interest.queue))
@@ -164,6 +170,13 @@ export class QueueDispatcher implements WaySender<string> {
     for (const key of this.#entries.get(peer)?.keys() ?? []) this.set(peer, key, undefined, failed)
   }
 
+  absence(peer: string): void {
+    const { view, clock } = this.#c
+    if (view.isAbsent(peer)) return
+    this.#reroute()
+    for (const group of this.#groups.values()) this.#touch(group).endAbsence(peer, view.knows(peer), clock.monotonic())
+  }
+
   unlinked(peer: string): void {
     for (const { queue } of this.#entries.get(peer)?.values() ?? []) this.#touch(this.#group(queue)).unlinked(peer)
   }
@@ -202,6 +215,15 @@ export class QueueDispatcher implements WaySender<string> {
   /** The number of groups that count as a subscription to the topic. */
   subscribers(topic: string): number {
     return this.#route(topic).filter((group) => group.counts(topic)).length
+  }
+
+  serves(topic: string): boolean {
+    return this.#route(topic).some((group) => group.serves(topic))
+  }
+
+  absentBacklog(topic: string): AbsentBacklog {
+    const backlogs = this.#route(topic).map((group) => group.absentBacklog(topic))
+    return backlogs.includes('full') ? 'full' : backlogs.find(Boolean)
   }
 
   canTake(topic: string, { skippedQueues, forced }: Publication): boolean {
@@ -340,6 +362,7 @@ export class QueueDispatcher implements WaySender<string> {
       isTransferring: (peer) => this.#isTransferring(peer),
       batchBytes: (peer) => this.#batchBytes(peer),
       isolated: () => !Iterator.from(membership.members()).some(({ state }) => state === 'alive'),
+      isSteady: (peer) => this.#c.links.reconnections!.isSteady(peer),
       takesOrphans: (...orphan) => this.orphans.isTakenBy(...orphan),
       dropped: (item, reason) => this.#dropped(queue, item, reason),
       gaveUp: (item, code) => addLetter(this.#c, queue, item, item.charges!, code),

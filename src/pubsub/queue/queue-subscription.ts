@@ -151,6 +151,11 @@ export class QueueSubscription extends OpenSubscription<Loop> {
     queueMicrotask(this.#serve)
   }
 
+  /** See `QueueWorker.doubt`. At-most-once work never moves. */
+  doubt(peer: string): void {
+    if (this.acknowledges) this.#worker.doubt(peer)
+  }
+
   unlinked(peer: string): void {
     this.#worker.unlinked(peer)
     this.#schedule()

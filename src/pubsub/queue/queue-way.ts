@@ -43,6 +43,10 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
       if (!mayReturn) this.dispatcher.orphans.ended(peer)
       for (const member of this.#members.values()) member.down(peer, mayReturn)
     },
+    absence: (peer) => {
+      this.dispatcher.absence(peer)
+      if (this.#c.view.isAbsent(peer)) this.#doubt(peer)
+    },
     queueMember: (peer, key, member) => this.dispatcher.set(peer, key, member),
     queueVacancy: (peer, vacancy) => this.dispatcher.vacate(peer, vacancy)
   }
@@ -157,6 +161,14 @@ export class QueueWay implements Way, MemberHost, LocalMembers {
 
   linkWritable(): void {
     this.dispatcher.pump()
+  }
+
+  linkResumed({ peer, direction }: Link): void {
+    if (direction === 'inbound') this.#doubt(peer)
+  }
+
+  #doubt(publisher: string): void {
+    for (const member of this.#members.values()) member.doubt(publisher)
   }
 
   linkClosed(link: Link): void {

@@ -7,6 +7,7 @@ import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-
 import type { StreamAck } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Publication } from '../common/publication.ts'
 import { type ReaderLists, reliableReaders } from '../core/explain.ts'
+import type { AbsentBacklog } from '../core/route.ts'
 import type { RemoteObstacle } from '../core/waits.ts'
 import type { PeerListener } from '../interest/interest-view.ts'
 import type { WaySender } from '../way.ts'
@@ -76,6 +77,12 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
 
   subscribers(route: ReliableRoute): number {
     return route.subscribers
+  }
+
+  absentBacklog({ peers }: ReliableRoute): AbsentBacklog {
+    const absent = peers.filter(this.#c.view.isAbsent)
+    if (absent.length === 0) return undefined
+    return absent.some((peer) => this.#streams.get(peer)?.isNearlyDropping) ? 'full' : 'open'
   }
 
   confirming(route: ReliableRoute): readonly string[] {
@@ -186,6 +193,10 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
   away(peer: string): void {
     this.#stream(peer).away(() => this.#c.view.forgetReliable(peer))
     this.#c.publisher.pump()
+  }
+
+  absence(peer: string): void {
+    this.#streams.get(peer)?.review()
   }
 
   /** Handles a subscription announcement. */

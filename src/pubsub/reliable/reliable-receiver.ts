@@ -60,6 +60,7 @@ export class ReliableReceiver {
     this.fallback = new BroadcastFallback({ ...components, hasStream })
     this.repair = new ReliableRepair({
       ...components,
+      isAbsent: view.isAbsent,
       learnsLate: (publisher, created) => view.learnsLate(publisher, created),
       inbound: (publisher) => this.#inbound.get(publisher),
       repaired: (publisher) => this.#resume(publisher)

@@ -21,6 +21,7 @@ export interface ReliableRepairComponents {
   inbound(publisher: string): ReliableInbound | undefined
   /** Whether the publisher may have heard of a subscription, created at that steady time, only after `ready`. */
   learnsLate(publisher: string, created: number): boolean
+  isAbsent?(publisher: string): boolean
   lost(publisher: string, batches: number | undefined): void
   /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
   repair(subscription: ReliableSubscription, gap: LogGap): Promise<number>
@@ -206,6 +207,7 @@ export class ReliableRepair implements PeerListener {
 
   /** Reports the messages of a departed publisher that are known to exist and that no peer has supplied. */
   #reportOwed(publisher: string, inbound: ReliableInbound): void {
+    if (this.#c.isAbsent?.(publisher)) return
     const { owed } = inbound.state
     for (const one of this.#c.local.all()) {
       const sequence = owed.get(one) ?? 0

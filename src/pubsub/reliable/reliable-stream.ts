@@ -68,6 +68,7 @@ export class ReliableStream {
     this.#end = end
     const { windowBytes: window, history } = components.limits
     this.#stream = new RetainedStream({ window, history })
+    this.#stream.away = components.view.isAbsent(peer)
     this.#window = new AdaptiveWindow(
       { min: window, max: MAX_WINDOW_GROWTH * window, cost: 1 },
       components.links.budget
@@ -80,6 +81,10 @@ export class ReliableStream {
 
   isFullWith(bytes: number): boolean {
     return this.#stream.isFullWith(bytes)
+  }
+
+  get isNearlyDropping(): boolean {
+    return this.#stream.isNearlyDropping
   }
 
   get congested(): boolean {
@@ -224,7 +229,13 @@ export class ReliableStream {
   back(): void {
     this.#expiry?.cancel()
     this.#expiry = undefined
-    this.#stream.away = false
+    this.review()
+  }
+
+  /** Pauses the stream while the peer is absent, and otherwise continues it. */
+  review(): void {
+    this.#stream.away = this.#expiry !== undefined || this.#components.view.isAbsent(this.#peer)
+    if (this.#stream.away) return
     this.#endCheck()
     this.#probePending = true
     this.#tries = 0

@@ -55,6 +55,7 @@ export function refusalCodeOf(error: unknown): unknown {
 export class SealedExchange implements LinkHandler {
   readonly protocol = SEALED
   readonly lanes = ['control'] as const
+  readonly resumable = true
   readonly #components: ExchangeComponents
   /** Decides when requests are repeated and given up, with one timer for all. */
   readonly #retries = new RetryingCalls()

@@ -19,6 +19,8 @@ export interface UnsealerComponents {
   readonly refused: (peer: string, reason: RefusalReason) => void
   /** How long a publisher has left key requests unanswered, in ms. */
   readonly silentFor: (peer: string) => number
+  /** Whether the connection with a publisher is interrupted, or has only just returned. */
+  readonly isInterrupted?: (peer: string) => boolean
   /** The maximum age of publication log entries, in ms. */
   readonly retention: number
 }
@@ -32,6 +34,7 @@ export interface OpenOptions {
 
 /** After this long without an answer, a publisher counts as gone. Queue groups wait as long for a member. */
 const GONE_AFTER_MS = 600_000
+const OUTAGE_POLL_MS = 250
 
 /** Verifies and decrypts publications and rumours, and rejects those that lack the required protection. */
 export class Unsealer {
@@ -129,10 +132,40 @@ export class Unsealer {
     options?: OpenOptions
   ): Promise<MeshError | undefined> {
     const { peer } = author
-    const late = (): MeshError =>
-      new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not supply its keys in time`, { details: { peer } })
-    return this.#waiter.with(peer, () => this.open(message, reader, author, options), late, isKept)
+    return this.#waiter.with(
+      peer,
+      () => this.open(message, reader, author, options),
+      () => lateError(peer),
+      isKept
+    )
   }
+
+  /** Like `open`, but waits only during an outage of the publisher, and while `mayWait` is true. */
+  async openDuringOutage(
+    message: WireMessage,
+    reader: string,
+    author: Author,
+    options: OpenOptions,
+    mayWait: () => boolean
+  ): Promise<MeshError | undefined> {
+    const { clock, isInterrupted } = this.#components
+    let opening: Promise<MeshError | undefined> | undefined
+    while (isInterrupted?.(author.peer) && mayWait()) {
+      opening ??= this.open(message, reader, author, options)
+      const pause = Promise.withResolvers<'pending'>()
+      const timer = clock.after(OUTAGE_POLL_MS, () => pause.resolve('pending'))
+      const refusal = await Promise.race([opening, pause.promise])
+      timer.cancel()
+      if (refusal === 'pending') continue
+      if (refusal?.code !== 'ERR_PEER_UNREACHABLE') return refusal
+      opening = undefined
+    }
+    return lateError(author.peer)
+  }
+}
+
+function lateError(peer: string): MeshError {
+  return new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not supply its keys in time`, { details: { peer } })
 }
 
 function reasonOf(refusal: MeshError): RefusalReason {

@@ -35,6 +35,7 @@ describe('runs of publications', () => {
       }
     })
     const links = new PublisherLinks({ to } as unknown as Links, systemClock, 1_000, {
+      isAbsent: () => false,
       writable: () => {},
       dropped: assert.fail
     })

@@ -52,7 +52,7 @@ describe('the work that a stopped publisher gave to a queue member', () => {
         self: 'self',
         limits: DEFAULT_LIMITS,
         clock: { now: () => now },
-        view: { knows: (peer: string) => peer === 'running' },
+        view: { knows: (peer: string) => peer === 'running', isAbsent: () => false },
         admission: {
           reads: (peer: string) => peer !== 'outsider',
           allows: (_: string, peer: string) => peer === 'writer',

@@ -16,6 +16,7 @@ async function streamTo({ roundTrip = 100, isCurrent = true, budget = new Window
     outbound: { ready: () => true, offer: () => true, support: () => isCurrent },
     limits: { ...DEFAULT_LIMITS, windowBytes: 16 * BATCH.length },
     stats: { batches: { direct: 0 }, bytes: { direct: 0 } },
+    view: { isAbsent: () => false },
     epoch: 1,
     log: () => ({ epoch: 1, began: 0, newest: 0 })
   } as unknown as ReliableStreamComponents

@@ -46,6 +46,8 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   #announced = 0
   /** True until the initial gap closes. That gap is not counted as loss, since it may predate the subscription. */
   #opening = false
+  /** Where the stream has guessed that it begins, until it moves on. */
+  #guessed = 0
   #repairAttempts = 0
   #timing = false
 
@@ -73,6 +75,8 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
 
   #packet(input: StreamInput<P> & { kind: 'packet' }, sink: Sink<StreamEffect<P>>): void {
     const { number, packet, bytes } = input
+    // After an outage, a broadcast can overtake the older packets that the publisher has kept for this node.
+    if (this.#next === this.#guessed && number > 0 && number < this.#next) this.#next = this.#guessed = number
     if (this.seen(number)) {
       sink.push({ kind: 'duplicate', packet, number })
       return
@@ -91,6 +95,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   #begin(number: number, joined: boolean): void {
     this.#opening = joined
     this.#next = joined ? Math.max(1, number - this.#limits.repair) : number
+    this.#guessed = this.#next
   }
 
   #observe(number: number, sink: Sink<StreamEffect<P>>): void {

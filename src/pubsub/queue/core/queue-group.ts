@@ -17,6 +17,7 @@ import {
   type QueueGroupStatus,
   type QueueWaitReason
 } from '../../core/queue-types.ts'
+import type { AbsentBacklog } from '../../core/route.ts'
 import { type Consumer, MAX_GROWTH, type RemoteObstacle, weightOf } from '../../core/waits.ts'
 import { QueueBacklog, type WorkItem } from './queue-backlog.ts'
 import { WorkerIdentities } from './worker-identities.ts'
@@ -33,6 +34,8 @@ export interface QueueGroupPorts {
   batchBytes?(peer: string): number
   /** Whether this node has contact with no other node, so that its own network may be down. */
   isolated(): boolean
+  /** Whether an absent member's work may move to the peer. */
+  isSteady?(peer: string): boolean
   /** Whether the peer's members take the orphans of that publisher. */
   takesOrphans?(peer: string, publisher: string, topic: string): boolean
   dropped(item: WorkItem, reason: QueueDropReason): void
@@ -74,6 +77,8 @@ interface MemberState extends QueueMember {
   removeAt: number | undefined
   /** When its node was declared dead. Undefined if it left by itself, or if its node has returned. */
   lostAt: number | undefined
+  /** Its node is reconnecting. The group collects for it, and it keeps the assignments that cannot move. */
+  isAbsent?: boolean
 }
 
 /** A pattern that has lost its last member. */
@@ -200,12 +205,25 @@ export class QueueGroup implements Consumer {
 
   /** Whether publications of the topic belong in the backlog. */
   wants(topic: string): boolean {
-    return this.serves(topic) || this.#collecting().some(([pattern]) => matches(pattern, topic))
+    return this.wanted.some((pattern) => matches(pattern, topic))
+  }
+
+  absentBacklog(topic: string): AbsentBacklog {
+    if (!this.#absent().some(({ pattern }) => matches(pattern, topic))) return undefined
+    return this.#full ? 'full' : 'open'
+  }
+
+  #absent(): IteratorObject<MemberState> {
+    return this.#members.values().filter(({ isAbsent }) => isAbsent)
   }
 
   /** The patterns whose publications belong in the backlog. */
   get wanted(): string[] {
-    return [...this.#patterns, ...this.#collecting().map(([vacant]) => vacant)]
+    return [
+      ...this.#patterns,
+      ...this.#collecting().map(([vacant]) => vacant),
+      ...this.#absent().map(({ pattern }) => pattern)
+    ]
   }
 
   /** Whether the group counts as a subscription. A publisher that has never seen a member does not rely on one. */
@@ -336,13 +354,14 @@ export class QueueGroup implements Consumer {
   }
 
   /** `failed`: the member was declared dead and did not leave by itself. */
-  leave(key: string, failed: boolean, now: number): void {
+  leave(key: string, failed: boolean, now: number, isAbsent = false): void {
     const member = this.#members.get(key)
     if (member === undefined || member.removeAt !== undefined) return
     const { pattern, delivery, worker } = member
     const collects = delivery === 'at-least-once'
     this.awaitedUntil = now + this.#limits.retention
-    member.removeAt = failed ? now : now + LAST_REPORT_MS
+    member.isAbsent = isAbsent
+    member.removeAt = isAbsent ? NEVER : failed ? now : now + LAST_REPORT_MS
     member.lostAt = failed && collects ? now : undefined
     this.#identities.leave(worker, now, (gone) => {
       for (const judge of this.#judges.values()) judge.forget(gone)
@@ -352,7 +371,27 @@ export class QueueGroup implements Consumer {
       this.#ports.vacanciesChanged()
     }
     this.#reindex(now)
-    if (failed || member.inFlight.size === 0) this.#remove(member, now)
+    if (isAbsent) this.#failOver(member, now)
+    else if (failed || member.inFlight.size === 0) this.#remove(member, now)
+  }
+
+  /** Reclaims an absent member's assignments if they may be repeated and another member can take them. */
+  #failOver(member: MemberState, now: number): void {
+    if (member.lostAt === undefined) return
+    const canTake = ({ peer, pattern, state }: MemberState): boolean =>
+      state === 'active' &&
+      this.#ports.isSteady!(peer) &&
+      member.inFlight.values().some(({ topic }) => matches(pattern, topic))
+    if (this.#present().some(canTake)) this.#remove(member, now)
+  }
+
+  /** The peer is no longer absent. If it `hasReturned`, its announcements may still be on their way. */
+  endAbsence(peer: string, hasReturned: boolean, now: number): void {
+    for (const member of this.#absent()) {
+      if (member.peer !== peer) continue
+      member.removeAt = hasReturned ? now + REJOIN_MS : now
+      if (!hasReturned) this.#remove(member, now)
+    }
   }
 
   /** Takes back, without a charge, the assignments that a departed member is known not to have received. */
@@ -398,7 +437,7 @@ export class QueueGroup implements Consumer {
     }
     for (const member of this.#members.values()) {
       if (member.lostAt === undefined) continue
-      member.removeAt = now + REJOIN_MS
+      if (!member.isAbsent) member.removeAt = now + REJOIN_MS
       if (member.peer === peer) member.lostAt = undefined
     }
   }
@@ -575,6 +614,7 @@ export class QueueGroup implements Consumer {
   tick(now: number): void {
     for (const member of this.#members.values()) {
       if (member.removeAt !== undefined && now >= member.removeAt) this.#remove(member, now)
+      else if (member.isAbsent) this.#failOver(member, now)
     }
     for (const [key, { until }] of this.#lost) if (now >= until) this.#lost.delete(key)
     for (const [pattern, { until, collects }] of this.#vacant) {
@@ -715,6 +755,7 @@ export class QueueGroup implements Consumer {
       for (const other of this.#members.values()) other.credit = other.probeAt = 0
     }
     this.#members.delete(key)
+    member.isAbsent = false
     this.#reclaim(member, lostAt === undefined ? 'interrupted' : 'crashed', now, () => true)
   }
 

@@ -9,7 +9,7 @@ import type {
   TaggedOutcome
 } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Cursor } from '../../../../protocols/replicated-topics/messages.ts'
-import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { BoundedMap, BoundedSet } from '../../../base/core/collections/bounded-map.ts'
 import { backoff, NO_JITTER, RETRY_BASE, RETRY_MAX } from '../../../base/core/retry.ts'
 import { Charges, type Failure, STALL_LIMIT_MS } from '../../../delivery/core/failure-policy.ts'
 import { publicationPolicy, type QueueGroupLimits, type Settled } from '../../core/queue-types.ts'
@@ -19,6 +19,7 @@ const HOLD_MS = 50
 /** ms after which a member stops waiting for one publisher's answer and asks the next. */
 const PULL_TIMEOUT_MS = 250
 const MAX_PREFETCH = 256
+const MAX_DOUBTED = 1_024
 /** ms without a loop after which a member tells publishers not to keep retries for it. */
 const UNREAD_MS = 5_000
 /** Bounds the failure counts of messages whose publisher does not keep them. */
@@ -113,6 +114,7 @@ export class QueueWorker {
   /** Publishers that have used their credit and may have more work. */
   readonly #rotation = new Set<Source>()
   readonly #unreported = new Set<Source>()
+  readonly #doubted = new BoundedSet<string>(MAX_DOUBTED)
   #tasks: Task[] = []
   #pull: { source: Source; until: number } | undefined
   #prefetch = 1
@@ -170,10 +172,13 @@ export class QueueWorker {
     if (travelTime > HOLD_MS) source.slowTransfer = { duration: travelTime, until: now + travelTime }
     this.#rotation.add(source)
     this.#unreported.add(source)
+    // A slow transfer to the only member would be repeated after every reset, and might never end.
+    const isKept = travelTime > HOLD_MS && !messages.some(({ topic }) => this.#ports.hasPeers(topic))
+    const mayBeStale = mode === 'work' && this.#doubted.delete(peer) && !isKept
     for (const message of messages) {
       const task = { publisher: peer, ...message, source }
       source.held.add(task.tag)
-      if (this.#stateFor(source) === 'active') this.add(task)
+      if (!mayBeStale && this.#stateFor(source) === 'active') this.add(task)
       else this.settle(task, 'returned')
     }
     this.#returnAt = Math.min(this.#returnAt, now + HOLD_MS)
@@ -329,6 +334,14 @@ export class QueueWorker {
     source.connected = false
     this.#rotation.delete(source)
     if (this.#pull?.source === source) this.#pull = undefined
+  }
+
+  /**
+   * The publisher's next assignment may have waited out an outage, and have gone to another member meanwhile. It is
+   * therefore returned unstarted. Credit allows only one assignment on its way.
+   */
+  doubt(peer: string): void {
+    this.#doubted.add(peer)
   }
 
   /** The publisher was declared dead. If it was only cut off, it will ask what became of its messages. */

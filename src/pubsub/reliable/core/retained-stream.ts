@@ -80,6 +80,12 @@ export class RetainedStream {
     return !this.away && (this.#bytes + bytes >= this.window || this.#lowest <= this.#overdraft)
   }
 
+  /** Whether a few more batches would displace older ones while the receiver is away. */
+  get isNearlyDropping(): boolean {
+    const { packets, bytes } = this.#limits.history
+    return this.#batches.length >= 0.75 * packets || this.#bytes >= 0.75 * bytes
+  }
+
   /** Whether even forced batches must wait, because the receiver has not confirmed a window of earlier ones. */
   get congested(): boolean {
     if (this.away || this.#bytes < 2 * this.window) return false

@@ -68,6 +68,12 @@ class Bench {
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => from + i)
 
 describe('channel stream', () => {
+  it('begins at the packets of an outage that a newer broadcast has overtaken', () => {
+    const bench = new Bench()
+    for (const number of [200, ...range(3, 199), 2]) bench.packet(number)
+    assert.deepEqual(bench.delivered, range(3, 200))
+  })
+
   it('delivers each packet once and in order despite reordering, duplication and loss, given repairs', () => {
     const run = fc.record({
       start: fc.integer({ min: 1, max: 1_000 }),
