@@ -102,7 +102,9 @@ describe('requests during an outage', () => {
     async function* handler() {
       for (let i = 0; i < 500; i++) yield await mesh.sleep(20).then(() => i)
     }
-    await mesh.nodes[1]!.agent('model', { handle: { work: { handler, maxDuration: 15_000 } } })
+    const model = await mesh.nodes[1]!.agent('model')
+    model.handle('work', handler, { maxDuration: 15_000 })
+    await mesh.advance(1_000)
     const reading = Array.fromAsync(client.stream('model', null, WORK))
     await mesh.advance(1_000)
     await outage(0, 30_000)
