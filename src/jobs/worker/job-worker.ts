@@ -105,6 +105,11 @@ export class JobWorker implements RunHost {
       clock,
       client,
       interval: Math.min(MAX_REPORT_INTERVAL_MS, limits.deliveryTimeout / REPORTS_PER_LEASE),
+      lease: limits.deliveryTimeout,
+      lapsed: (run) => {
+        // A claim already fences the start.
+        if (run instanceof JobRun && run.phase === 'queued' && !run.needsClaim) this.#recall(run)
+      },
       describe: (runs) => this.#describe(runs),
       runs: () => this.#runs.values(),
       reporting: (run) => this.#reporting(run),
@@ -308,10 +313,8 @@ export class JobWorker implements RunHost {
 
   #onVerdict(run: ReportedRun, { phase, firstPart, parts, steps, portable }: RunReport, verdict: number): void {
     if (this.#runs.get(run.key) !== run) return
-    if (verdict === Verdict.recall) {
-      // A job with a commit record is about to report that, and returning it would deny the commit.
-      if (!this.records.has(run.key)) this.#withdraw(run)
-    } else if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
+    if (verdict === Verdict.recall) this.#recall(run)
+    else if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
       const store = run.steps?.store
       if (verdict === Verdict.full) store?.refuse(NO_ROOM)
       else if (steps !== undefined) store?.saved(steps.first + steps.unsaved.length)
@@ -363,6 +366,11 @@ export class JobWorker implements RunHost {
     for (const run of this.#runs.values()) this.#withdraw(run)
     this.#components.handling.end(reason, ({ job }) => job !== undefined)
     for (const run of this.#runs.values()) if (run instanceof JobRun) run.steps?.abort(reason)
+  }
+
+  /** A job with a commit record is about to report that, and returning it would deny the commit. */
+  #recall(run: ReportedRun): void {
+    if (!this.records.has(run.key)) this.#withdraw(run)
   }
 
   /** Returns the job to the leader, unless it has started. */

@@ -28,6 +28,10 @@ export interface ReporterComponents<R extends ReportedRun> {
   readonly client: LeaderClient<Call>
   /** How often all runs are reported, in ms. It renews their leases. */
   readonly interval: number
+  /** The length of a lease, in ms. */
+  readonly lease: number
+  /** Reports have failed for a whole lease, so the run's job may have moved. Called at each interval. */
+  lapsed(run: R): void
   /** What the leader must know about this worker, given the runs of a report. */
   describe(runs: readonly R[]): WorkerFacts
   runs(): Iterable<R>
@@ -81,6 +85,8 @@ export class Reporter<R extends ReportedRun> {
   #renews = false
   #progress = new CallProgress()
   #failures = 0
+  /** The length of the intervals that have ended since the last answer. */
+  #unansweredMs = 0
   #scheduled = false
   #startTimer: Timer | undefined
   #leaseTimer: Timer | undefined
@@ -126,11 +132,13 @@ export class Reporter<R extends ReportedRun> {
 
   /** Call when the worker has taken a run. */
   keepLeases(): void {
-    const { clock, interval, runs } = this.#components
+    const { clock, interval, lease, lapsed, runs } = this.#components
     if (this.#leaseTimer !== undefined || this.#stopped) return
     this.#leaseTimer = clock.after(interval, () => {
       this.#leaseTimer = undefined
+      this.#unansweredMs += interval
       for (const run of runs()) {
+        if (this.#failures > 0 && this.#unansweredMs >= lease) lapsed(run)
         if (run.phase !== 'ended' || this.#due.has(run) || this.#large?.runs.has(run)) this.report(run)
         this.#renews = true
         this.keepLeases()
@@ -171,7 +179,7 @@ export class Reporter<R extends ReportedRun> {
       if (last !== undefined && !renewals.has(last[0])) tooLarge(...last, error as MeshError)
       await client.pause(client.isTransient(error) ? ++this.#failures : REFUSED_FAILURES)
     }
-    if (isAnswered) this.#failures = 0
+    if (isAnswered) this.#failures = this.#unansweredMs = 0
     else {
       this.#takesLarge &&= undefined
       this.#due = new Set([...runs.keys(), ...this.#due])
