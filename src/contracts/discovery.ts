@@ -17,6 +17,7 @@ import type { Links } from '../links/types.ts'
 import { checkWait, checkWaitKeys } from '../messaging/options/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
 import type { WaitOptions } from '../messaging/types.ts'
+import type { AbsentHosts } from '../routing/absent-hosts.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { Member } from '../routing/core/target-group.ts'
 import { HOST_WAIT_MS, type PlacedHosts } from '../routing/placed-hosts.ts'
@@ -34,6 +35,7 @@ export interface DiscoveryComponents extends CatalogComponents {
   links: Links
   router: Pick<Router, 'group'>
   placedHosts: PlacedHosts
+  absentHosts: AbsentHosts
   emit(event: ContractEvent): void
 }
 
@@ -60,6 +62,7 @@ interface CachedAnswer {
   readonly agents: Promise<AgentDescription[]>
   /** Monotonic ms. */
   expires: number
+  hasFailed?: true
 }
 
 /** Finds agents by asking the nodes that host them. Answers are cached until the node's digest changes. */
@@ -88,6 +91,7 @@ export class Discovery {
     this.#links = new DiscoveryLinks(components.links, components.clock, this.catalog)
     components.membership.subscribe((event) => {
       this.#revision++
+      if (event.kind === 'member-up') this.#unanswered.delete(event.member.record.peer)
       if (event.kind !== 'entry' || event.entry.key === DIGEST_KEY) this.#notify(COALESCE_MS)
     })
   }
@@ -106,10 +110,11 @@ export class Discovery {
 
   /**
    * Only its active host describes a placed agent. So `find` is repeated while it has no result and one of the placed
-   * agents that it `concerns` is between two hosts. Rejects like `PlacedHosts.wait`.
+   * agents that it `concerns` is between two hosts. The same holds for any agent whose hosts are reconnecting. Rejects
+   * like `PlacedHosts.wait`.
    */
   async findOnceHosted<T>({ find, concerns, signal }: HostedSearch<T>): Promise<T | undefined> {
-    const { placedHosts, router, clock } = this.#components
+    const { placedHosts, absentHosts, router, clock } = this.#components
     const deadline = clock.monotonic() + HOST_WAIT_MS
     const isUndescribed = (name: string): boolean =>
       placedHosts.lacksHost(name) ||
@@ -117,6 +122,11 @@ export class Discovery {
     for (let isConfirming = false; ; ) {
       const found = await find()
       if (found !== undefined) return found
+      const absent = absentHosts.find((name) => concerns(name) && !placedHosts.has(name))
+      if (absent !== undefined) {
+        await absentHosts.wait(absent, undefined, { timeout: deadline - clock.monotonic(), signal })
+        continue
+      }
       const names = placedHosts.names().filter(concerns)
       const awaited = names.find(isUndescribed)
       if (names.length === 0 || (awaited === undefined && isConfirming)) return undefined
@@ -287,7 +297,9 @@ export class Discovery {
     const key = peer + JSON.stringify(query)
     const digest = this.#digestOf(peer)
     const known = this.#cache.get(key)
-    if (known !== undefined && known.digest === digest && known.expires > clock.monotonic()) return known.agents
+    const hasRecovered = known?.hasFailed === true && !this.#unanswered.has(peer)
+    if (known !== undefined && known.digest === digest && known.expires > clock.monotonic() && !hasRecovered)
+      return known.agents
     const agents = this.#links
       .ask(peer, query)
       .then((bytes) => {
@@ -298,6 +310,7 @@ export class Discovery {
       })
       .catch((error: unknown) => {
         this.#unanswered.add(peer)
+        entry.hasFailed = true
         entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
         // Provider records outlive their nodes, so a failure outside the view is routine.
         if (this.#stopped || this.#digestOf(peer) === undefined) return []

@@ -86,6 +86,8 @@ export interface GatewayComponents {
   agents(name?: string): Iterable<AgentLocation>
   /** Whether the agent has a placement. It then exists even while `agents()` lists no host. */
   isPlaced(name: string): boolean
+  /** Whether all hosts of the agent are reconnecting. Calls to it wait, although `agents()` may list no host. */
+  awaitsReturn(name: string): boolean
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
   emit(

@@ -4,6 +4,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { LocalAgent } from '../agent/host/registry.ts'
 import { isExposed, RELAY_TAG } from '../gateways/expose.ts'
 import type { JoinGate, MeshNeed } from '../gateways/gateway.ts'
+import { HOST_WAIT_MS } from '../routing/placed-hosts.ts'
 import type { ReadinessTracker } from './readiness.ts'
 import type { Services } from './services.ts'
 
@@ -96,8 +97,20 @@ export class NodeJoinGate implements JoinGate {
   }
 
   async #wait(need: MeshNeed): Promise<void> {
-    await this.#poll(HOLD_MS, () => this.#admits(need) || this.#readiness.state === 'draining')
+    const { clock } = this.#services
+    const deadline = clock.monotonic() + HOLD_MS
+    const mayWait = (): boolean => this.#hastenHosts(need) || clock.monotonic() < deadline
+    await this.#poll(HOST_WAIT_MS, () => this.#admits(need) || this.#readiness.state === 'draining' || !mayWait())
     if (!this.#admits(need)) throw this.#refusal()
+  }
+
+  /** Keeps the reconnecting hosts of a needed agent being dialled. Returns false if there are none. */
+  #hastenHosts(need: MeshNeed): boolean {
+    const { absentHosts, links } = this.#services
+    const name = typeof need === 'string' ? undefined : absentHosts.find((agent) => isExposed(need, agent))
+    if (name === undefined) return false
+    for (const peer of absentHosts.awaited(name, undefined)) links.reconnections.hasten(peer)
+    return true
   }
 
   /** Resolves once `isOver`, or after `ms`. */

@@ -95,6 +95,7 @@ export class Lifecycle {
       actions: services.delivery.actions,
       agents: (name) => routeSync.locations(name, registry),
       isPlaced: (name) => services.placedHosts.has(name),
+      awaitsReturn: (name) => services.absentHosts.awaited(name, undefined).length > 0,
       changes: (signal) => services.events.read(signal, isAgentChange),
       refused: () => void services.counters.outsidersRefused++,
       readiness: () => this.#readiness.current(),

@@ -83,6 +83,12 @@ export class AbsentHosts {
     return peers
   }
 
+  /** A matching agent that has left the router, and whose hosts are `awaited`. */
+  find(matches: (name: string) => boolean): string | undefined {
+    const names = this.#hosts.values().flatMap(({ agents }) => agents.keys())
+    return names.find((name) => matches(name) && this.awaited(name, undefined).length > 0)
+  }
+
   /** Resolves once no host is `awaited`. Rejects with `ERR_NO_RESPONDERS` at the timeout. */
   wait(name: string, constraints: RouteConstraints | undefined, bounds: WaitBounds): Promise<void> {
     const mustWait = (): boolean => {

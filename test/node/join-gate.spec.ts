@@ -80,6 +80,20 @@ describe('the join gate', () => {
     assert.deepEqual(admitted(node, ['*']), [['*']])
   })
 
+  it('holds a call for longer while the host of its agent is reconnecting', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    await mesh.nodes[0]!.agent('greeter', GREETER)
+    await mesh.advance(1_000)
+    mesh.partition([0], [1])
+    await mesh.advance(10_000)
+    const gate = gateOf(mesh.nodes[1]!)
+    const held = gate.hold(['*'])!
+    await assert.rejects(mesh.run(gate.hold(['other'])!, { limit: 6_000 }), REFUSED)
+    await mesh.advance(15_000)
+    mesh.heal()
+    await mesh.run(held, { limit: 6_000 })
+  })
+
   it('holds lists while the agents module is loading', async () => {
     let isLoading = true
     await using node = await createLoadingNode({ logger: false }, () => isLoading)

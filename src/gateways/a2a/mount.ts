@@ -125,7 +125,7 @@ export class A2aMount implements HttpMount {
     if (method === 'POST' && !isAboutTask) caller.assertAccepting()
     const isSend = path === '' ? SEND_METHODS.has(propertyOf(body, 'method')) : SEND_PATH.test(path)
     // A2A has no error for an agent that is unavailable, so the wait comes first and ends with an HTTP status.
-    if (isSend && components.isPlaced(agent)) await describe(session)
+    if (isSend) await describe(session)
     if (path === '' && method === 'POST') {
       serveJsonRpc(handler, { body, version, session }, writer).catch((error: unknown) => writer.fail(error))
       return writer.response
@@ -178,7 +178,7 @@ function bodyOf(type: string, bytes: Uint8Array, limit: DecodeLimit): unknown {
   }
 }
 
-/** Waits while the session's agent is placed and has no host. */
+/** Waits while the session's agent is placed and has no host, or its hosts are reconnecting. */
 function describe({ proxy, agent, signal }: Session): Promise<AgentDescription | undefined> {
   return findOnceHosted(proxy, {
     find: async () => (await proxy.discover({ name: agent })).find(({ name }) => name === agent),

@@ -95,10 +95,12 @@ function locationOf({ location }: Submission): ResponseHeaders {
   return { ...JSON_BODY, location }
 }
 
-function needOf(route: Route, isReplicated: boolean): MeshNeed {
+function needOf(route: Route, isReplicated: boolean, components: GatewayComponents): MeshNeed {
   const { kind } = route
   if (isReplicated && (kind === 'messages' || kind === 'requests')) return 'voters'
-  if (kind === 'messages' || kind === 'requests' || kind === 'streams') return [route.agent]
+  // A call waits for a reconnecting host within its own timeout.
+  if (kind === 'messages' || kind === 'requests' || kind === 'streams')
+    return components.awaitsReturn(route.agent) ? 'peers' : [route.agent]
   if (kind === 'agents' || kind === 'openapi') return ['*']
   return kind === 'topic' || kind === 'jobs' || kind === 'job' ? 'peers' : 'voters'
 }
@@ -180,7 +182,7 @@ export class HttpHandler {
       return this.#components.joinGate.check().then(() => exchange.answer(200, JSON_BODY, '{"status":"ok"}'))
     }
     return this.#admit(exchange, (caller) =>
-      this.#whenJoined(exchange, needOf(route, this.#reader.mayReplicate(exchange)), () =>
+      this.#whenJoined(exchange, needOf(route, this.#reader.mayReplicate(exchange), this.#components), () =>
         this.#dispatch(exchange, caller, route)
       )
     )

@@ -35,7 +35,8 @@ export async function requestAsJob(
   const began = clock.monotonic()
   const options = { ...rest, id: jobIdOf(proxy.name, call), maxRetries: 0, signal }
   // A new job would wait for days for a misspelt agent.
-  const isUnknown = !components.discovery.crowded && !isPlaced && Iterator.from(components.agents(agent)).next().done
+  const mayBeUnlisted = components.discovery.crowded || isPlaced || components.awaitsReturn(agent)
+  const isUnknown = !mayBeUnlisted && Iterator.from(components.agents(agent)).next().done
   if (isUnknown && !(options.id && (await jobs.get(agent, options.id, { timeout, signal })))) throw noAgentError(agent)
   const { id } = await inTrace(call, () => proxy.send(targetOf(agent, call), call.data, options))
   // The default timeout leaves out the way to the voters, which takes long for a large request on a slow link.

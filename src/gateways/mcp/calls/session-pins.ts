@@ -2,6 +2,8 @@
 
 import type { DecodeLimit } from '../../../../protocols/envelope/decoded-size/check.ts'
 import { wasThrown } from '../../../../protocols/errors.ts'
+import { type Agent, hostsOf } from '../../../agent/agent.ts'
+import type { GatherOptions, GatherResult } from '../../../agent/sending/gather.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { affinity, hashText } from '../../../base/core/hash.ts'
 import type { Clock } from '../../../base/ports.ts'
@@ -84,8 +86,7 @@ export class SessionPins {
     const hosts: { peer: string; score: number }[] = []
     let busy: unknown
     const options = { type, timeout: LOCATE_TIMEOUT_MS, extensions: clientExtension(client) }
-    const answers = caller.gather(agent, encodeFrame({ op: 'locate' }), options)
-    for await (const { peer, reply, error } of answers) {
+    for await (const { peer, reply, error } of askHosts(caller, agent, options)) {
       if (reply === undefined) {
         if (wasThrown(error) || !BUSY.includes(error.code)) continue
         if (peer === last) return peer
@@ -101,5 +102,30 @@ export class SessionPins {
     // A second session would hide the state in the first.
     if (busy !== undefined && last === undefined) throw busy
     return hosts.sort((a, b) => b.score - a.score)[0]?.peer
+  }
+}
+
+/** A request waits for a reconnecting host. This ends once only hosts that were declared dead have yet to answer. */
+async function* askHosts(caller: Agent, agent: string, options: GatherOptions): AsyncGenerator<GatherResult> {
+  const answered: string[] = []
+  const complete = new AbortController()
+  const check = (): void => {
+    const hosts = hostsOf(caller, agent)
+    if (answered.filter((peer) => hosts.includes(peer)).length >= Math.max(1, hosts.length)) complete.abort()
+  }
+  const unsubscribe = caller.onDiscoveryChange(check)
+  try {
+    for await (const answer of caller.gather(agent, encodeFrame({ op: 'locate' }), {
+      ...options,
+      signal: complete.signal
+    })) {
+      yield answer
+      answered.push(answer.peer)
+      check()
+    }
+  } catch (error) {
+    if (!complete.signal.aborted) throw error
+  } finally {
+    unsubscribe()
   }
 }
