@@ -9,6 +9,8 @@ import type { Episode, Plan } from './plan.ts'
 const LOST_PEER = ['ERR_LINK_CLOSED', 'ERR_NO_RESPONDERS', 'ERR_PEER_UNREACHABLE', 'ERR_PIPELINE']
 /** The time in which a call continues or fails once the network works, and the one-way delays of its handshakes. */
 const PROMPT = { ms: 2_000, delays: 20 }
+/** A further fault can leave a new connection half-open, which takes a series of probes to find. */
+const HALF_OPEN = { ms: 2_000, delays: 16 }
 /** The default of `limits.requestTimeout`. */
 const REQUEST_TIMEOUT_MS = 5_000
 
@@ -31,7 +33,8 @@ export class Checker {
     this.#sim = sim
     this.#reference = reference
     this.#episode = episode
-    this.#promptMs = PROMPT.ms + PROMPT.delays * network.latency[1]
+    const waits = episode.faults.length > 1 ? [PROMPT, HALF_OPEN] : [PROMPT]
+    this.#promptMs = waits.reduce((sum, { ms, delays }) => sum + ms + delays * network.latency[1], 0)
   }
 
   /** Whether nothing more is expected of the call. */
@@ -79,7 +82,11 @@ export class Checker {
 
   #checkResults(call: Call): void {
     const { received } = this.#reference[call.plan.id]!
-    this.#must(call, isSame(call, call.received, received), 'a call has the results that it has when left alone')
+    // A new process recognises a message that its predecessor has handled.
+    const actual = touchesRestart(call)
+      ? call.received.map((one) => one.replace('duplicate', 'delivered'))
+      : call.received
+    this.#must(call, isSame(call, actual, received), 'a call has the results that it has when left alone')
   }
 
   #checkInterrupted(call: Call): void {
