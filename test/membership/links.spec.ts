@@ -109,6 +109,17 @@ describe('membership over links', () => {
     }
   })
 
+  it('tells the host once of a silence during a transfer', async () => {
+    const { world, nodes } = await mesh(2, { seed: 1, latency: [1, 5] })
+    const stalled: string[] = []
+    for (const { host } of nodes) host.stalled = (peer) => void stalled.push(peer)
+    nodes[0]!.links.isTransferring = () => true
+    await world.time.advance(10_000)
+    world.cut('m0', 'm1')
+    await world.time.advance(3_000)
+    assert.deepEqual(stalled, [nodes[1]!.peer])
+  })
+
   it('replicates 10,000 entries to every member [slow]', async () => {
     const { world, nodes } = await mesh(3, { seed: 2, latency: [1, 5] })
     await world.time.advance(3_000)

@@ -42,7 +42,7 @@ describe('OverlayRelay', () => {
     return seen
   }
 
-  it('reaches an undiallable peer through two relays, secured end to end', async () => {
+  it('reaches an undiallable peer through two relays, secured end to end, and again after a loss', async () => {
     const [first, , , last] = (await row(4)) as [Libp2pNetwork, Libp2pNetwork, Libp2pNetwork, Libp2pNetwork]
     last.host.handle('/echo', (channel) => {
       channel.onBytes = (bytes) => void channel.write(bytes)
@@ -60,6 +60,8 @@ describe('OverlayRelay', () => {
     for (let i = 0; i < 32; i++) seen.channel.write(new Uint8Array(64 * 1024).fill(i))
     await until(() => seen.bytes === 2 ** 21)
     await seen.channel.close()
+    await first.host.hangUp(last.host.peer, { isSilent: true })
+    assert.equal(await first.host.reconnect(last.host.peer, AbortSignal.timeout(20_000)), 'connected')
   })
 
   it('limits concurrent searches, and fails dials without waiting for them', async () => {
