@@ -268,6 +268,7 @@ export type {
   DeliveryEvent,
   JobsWaitingEvent,
   SchedulerEvent,
+  SendersForgottenEvent,
   SequenceResetEvent,
   WaitReason
 } from './delivery/events.ts'
@@ -313,6 +314,7 @@ export type {
   WatchJobOptions
 } from './jobs/types.ts'
 export type { LinkEvent } from './links/link-table.ts'
+export type { GoneReason, ReconnectionEvent } from './links/resumption/reconnections.ts'
 export type { DuplicateIdentityEvent } from './membership/types.ts'
 export type { LinkFormat } from './messaging/outgoing/data-formats.ts'
 export type {
