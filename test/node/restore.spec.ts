@@ -122,7 +122,9 @@ describe('a node restored from a snapshot', () => {
 
   for (const crash of [false, true]) {
     it(`loses nothing silently if the first answer is lost in a ${crash ? 'crash' : 'partition'}`, async () => {
-      await using mesh = await createMesh({ nodes: 2, disks: true })
+      // A link that resumes would still deliver the answer.
+      const limits = crash ? {} : { resumeTimeout: 0 }
+      await using mesh = await createMesh({ nodes: [{ limits }, { limits }], disks: true })
       const heard = await behindTheFloor(mesh)
       const shop = await mesh.nodes[0]!.agent('shop')
       // Opens the link, because a message that has certainly not left needs no dead letter.
