@@ -306,7 +306,7 @@ export class PublisherLinks {
     if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has left or restarted.`))
   }
 
-  /** Reports the at-most-once publications that the link was still carrying. If it has `failed`, all unacknowledged ones count. */
+  /** Reports the at-most-once publications that the link was carrying: if it has `failed`, all unacknowledged ones. */
   forget(peer: string, failed: boolean): void {
     const known = this.#peers.get(peer)
     if (known === undefined) return
