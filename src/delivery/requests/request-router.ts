@@ -90,17 +90,20 @@ export class RequestRouter {
       call,
       options.stage?.lastOn
     )
-    const present = links.reconnections.size === 0 ? route : this.#withoutAbsent(route)
+    const present = links.reconnections.size === 0 ? route : this.#withoutAbsent(template, route)
     const open = avoid === undefined ? present : { ...present, avoid }
     return refusals === undefined ? open : refusals.narrow(open)
   }
 
   /** A request that is queued for a reconnecting host could no longer go to another one. */
-  #withoutAbsent(route: RouteConstraints | undefined): RouteConstraints {
-    const { reconnections } = this.#components.links
+  #withoutAbsent({ name }: Template, route: RouteConstraints | undefined): RouteConstraints | undefined {
+    const { router, resolver, links } = this.#components
+    const { reconnections, iteration } = links
     const eligible = (member: Member): boolean =>
       !reconnections.isReconnecting(member.target.locality.peer) && route?.eligible?.(member) !== false
-    return { ...route, eligible }
+    const present = { ...route, eligible }
+    // The other hosts may be unfit, as when they lack the handler during a deployment.
+    return router.reachable(name, iteration.monotonic, present) || resolver.awaitsReturn(name, route) ? present : route
   }
 
   /** A default timeout starts again afterwards. It does not limit the wait of a request that a pipeline or a backlog has accepted. */

@@ -180,6 +180,17 @@ describe('requests during an outage', () => {
     for (let i = 0; i < 10; i++) assert.equal((await mesh.run(client.request('worker', 0, WORK))).data, 2)
   })
 
+  it('waits for a reconnecting host if the others lack the handler', async () => {
+    const client = await start()
+    await mesh.nodes[2]!.agent('worker', { handle: { other: () => 2 } })
+    isolate(1)
+    mesh.forgetConnections(0)
+    await mesh.advance(1_000)
+    const call = client.request('worker', 0, WORK)
+    await outage(1, 10_000)
+    assert.equal((await mesh.run(call)).data, 1)
+  })
+
   it('waits for an only host within the timeout of the request', async () => {
     const client = await start()
     isolate(1)
