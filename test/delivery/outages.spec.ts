@@ -111,11 +111,15 @@ describe('messages during an outage', () => {
   for (const ordering of ['none', 'causal'] as const) {
     it(`stay with their workers in the sender's own outage, with a backlog and ordering ${ordering}`, async () => {
       const client = await start()
-      const started = [await worker(1, () => 500), await worker(2, () => 500)]
+      const started = [await worker(1, () => 500), await worker(2)]
       const sent = range(40).map((n) => client.send('worker', n, { ...WORK, ordering }))
-      await mesh.advance(2_000)
+      await mesh.advance(1_000)
       isolate(0)
       await mesh.advance(20_000)
+      // The workers return one after the other, and the one with the later messages is first.
+      mesh.heal()
+      isolate(1)
+      await mesh.advance(2_500)
       mesh.heal()
       await mesh.run(Promise.all(sent))
       const sorted = (list: number[]): number[] => list.toSorted((a, b) => a - b)

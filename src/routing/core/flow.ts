@@ -1,6 +1,6 @@
 /** Concurrency limits and wait queues for each message type of an agent. */
 
-import { OrderMark } from './order-mark.ts'
+import type { OrderMark } from './order-mark.ts'
 import { OutlierDetector } from './outlier-detector.ts'
 import { Throttle, type ThrottleSettings } from './throttle.ts'
 import { type Waiter, WaitQueue } from './wait-queue.ts'
@@ -35,7 +35,7 @@ export type Defer = (callback: () => void) => void
 /** A flow's state at one target. */
 export class TargetFlow {
   readonly throttle: Throttle
-  readonly order = new OrderMark()
+  order: OrderMark | undefined
   /** Callers that need this target. */
   readonly line = new WaitQueue()
   /** A wake-up is already scheduled. */

@@ -9,9 +9,11 @@ import {
   type Reservation
 } from '../../../../protocols/jobs/reservation.ts'
 import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
+import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
+import type { LinkTable } from '../../../links/link-table.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
-import type { OrderMark } from '../../../routing/core/order-mark.ts'
+import { OrderMark } from '../../../routing/core/order-mark.ts'
 import { allows, isPinned, type RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Router } from '../../../routing/core/router.ts'
 import { admits, flowAt, type Member, type Target } from '../../../routing/core/target-group.ts'
@@ -19,7 +21,7 @@ import type { Throttle } from '../../../routing/core/throttle.ts'
 import type { Resolver } from '../../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
-import { flowKeyOf, hasFailed, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
+import { flowKeyOf, hasFailed, isReplicated, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
@@ -28,6 +30,7 @@ const SPARE_RESERVATIONS = 16
 /** The senders of one flow that get a backlog of their own. Further senders share one, which bounds the reservations. */
 const MAX_SENDERS = 16
 const OTHER_SENDERS = '*'
+const MAX_MARKS = 4_096
 /** A backlog is reported when its oldest item has waited this long. */
 const REPORT_AFTER_MS = 60_000
 
@@ -48,7 +51,8 @@ export interface ReservationCall {
 export interface PoolBacklogsComponents {
   readonly clock: Clock
   readonly router: Router
-  readonly resolver: Pick<Resolver, 'failed' | 'widen'>
+  readonly resolver: Pick<Resolver, 'failed' | 'widen' | 'awaitsReturn' | 'whenReturned'>
+  readonly links: Pick<LinkTable, 'reconnections'>
   readonly emit: (event: JobsWaitingEvent) => void
   reserve(peer: string, template: Template, reservation: Reservation): ReservationCall
 }
@@ -62,6 +66,8 @@ export class PoolBacklogs {
   readonly #components: PoolBacklogsComponents
   /** By flow and sender. */
   readonly #pools = new Map<string, Map<string, PoolBacklog>>()
+  /** Outlives the router's targets, so that a worker that reconnects keeps its mark. */
+  readonly #marks = new BoundedMap<string, OrderMark>(MAX_MARKS)
   #tickets = 0
 
   constructor(components: PoolBacklogsComponents) {
@@ -97,12 +103,27 @@ export class PoolBacklogs {
     const flow = flowKeyOf(template)
     const pools = this.#pools.get(flow) ?? new Map<string, PoolBacklog>()
     const key = backlogKeyOf(template, pools)
-    const pool = new PoolBacklog(template, this.#components, () => {
-      pools.delete(key)
-      if (pools.size === 0) this.#pools.delete(flow)
-    })
+    const pool = new PoolBacklog(
+      template,
+      this.#components,
+      (target) => this.#markOf(target, template),
+      () => {
+        pools.delete(key)
+        if (pools.size === 0) this.#pools.delete(flow)
+      }
+    )
     this.#pools.set(flow, pools.set(key, pool))
     return pool
+  }
+
+  #markOf(target: Target, { attributes: { type } }: Template): OrderMark {
+    const flow = flowAt(target, target.group.flows.of(type), this.#components.router.settings)
+    if (flow.order === undefined) {
+      const key = [target.agent, target.locality.peer, type].join('\0')
+      flow.order = (target.members[0]?.rejoined && this.#marks.get(key)) || new OrderMark()
+      this.#marks.touch(key, flow.order)
+    }
+    return flow.order
   }
 
   #all(): Iterable<PoolBacklog> {
@@ -111,12 +132,12 @@ export class PoolBacklogs {
 
   /** Records that an item goes to a member. Returns the argument for `returned`. */
   sent({ template, ticket }: WaitingItem, member: Member): number {
-    return template.ordering === 'causal' ? markOf(this.#components.router, member.target, template).sent(ticket) : 0
+    return template.ordering === 'causal' ? this.#markOf(member.target, template).sent(ticket) : 0
   }
 
   /** Records that an attempt has ended in any way. */
   ended(template: Template, ticket: number, member: Member): void {
-    if (template.ordering === 'causal') markOf(this.#components.router, member.target, template).ended(ticket)
+    if (template.ordering === 'causal') this.#markOf(member.target, template).ended(ticket)
     if (this.#pools.size === 0) return
     for (const pool of this.#pools.get(flowKeyOf(template))?.values() ?? []) pool.schedule()
   }
@@ -124,7 +145,7 @@ export class PoolBacklogs {
   /** Records that a member has returned an item unstarted. */
   returned({ template }: WaitingItem, { target }: Member, previous: number): void {
     if (template.ordering !== 'causal') return
-    markOf(this.#components.router, target, template).returned(previous)
+    this.#markOf(target, template).returned(previous)
     this.#poolOf(template)?.cancelReservation(target)
   }
 
@@ -171,6 +192,7 @@ class PoolBacklog {
   readonly agent: string
   readonly #template: Template
   readonly #components: PoolBacklogsComponents
+  readonly #mark: (target: Target) => OrderMark
   readonly #onClose: () => void
   readonly #backlog = new Backlog<Entry>()
   readonly #reservations = new Map<Target, ReservationCall>()
@@ -189,10 +211,16 @@ class PoolBacklog {
   /** No worker takes an item that may be held, so the next review hands it back. */
   #isFailing = false
 
-  constructor(template: Template, components: PoolBacklogsComponents, onClose: () => void) {
+  constructor(
+    template: Template,
+    components: PoolBacklogsComponents,
+    mark: (target: Target) => OrderMark,
+    onClose: () => void
+  ) {
     this.agent = template.name
     this.#template = template
     this.#components = components
+    this.#mark = mark
     this.#onClose = onClose
     this.#openedAt = components.clock.monotonic()
     void components.resolver.widen(template.name)
@@ -301,8 +329,9 @@ class PoolBacklog {
   /** Hands the items that none of `targets` can take back to ordinary routing, which retries or reports them. */
   #releaseStranded(targets: readonly Target[], error: MeshError | undefined): void {
     const hasWorker = (entry: Entry): boolean => targets.some((target) => this.#mayTake(target, entry))
+    const keepsOrder = this.#template.ordering === 'causal' && !isReplicated(this.#template) && this.#isCutOff()
     const stranded = this.#backlog.take(Infinity, (entry) => {
-      if (hasWorker(entry)) return false
+      if ((keepsOrder && entry.ordered) || hasWorker(entry)) return false
       // The worker that returned it is gone. As after a crash, it runs out of order.
       entry.ordered = false
       return !hasWorker(entry)
@@ -319,8 +348,20 @@ class PoolBacklog {
     return this.#memberFor(target, entry.item) !== undefined
   }
 
-  #mark(target: Target): OrderMark {
-    return markOf(this.#components.router, target, this.#template)
+  /** Whether all workers are away or only just back, as in this node's own outage. */
+  #isCutOff(): boolean {
+    const {
+      router,
+      resolver,
+      links: { reconnections }
+    } = this.#components
+    if (resolver.awaitsReturn(this.agent)) {
+      // A waiter keeps the hosts being dialled.
+      resolver.whenReturned(this.agent, undefined, { timeout: REVIEW_MS }).catch(() => {})
+      return true
+    }
+    const peers = router.group(this.agent)?.targets.keys()
+    return peers?.every((peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer)) === true
   }
 
   #throttle(target: Target): Throttle {
@@ -401,10 +442,6 @@ class PoolBacklog {
     }
     return movable
   }
-}
-
-function markOf(router: Router, target: Target, { attributes }: Template): OrderMark {
-  return flowAt(target, target.group.flows.of(attributes.type), router.settings).order
 }
 
 function memberFor(target: Target, constraints: RouteConstraints | undefined): Member | undefined {
