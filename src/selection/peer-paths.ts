@@ -31,7 +31,7 @@ export interface PathChange {
 }
 
 export interface PeerPathsComponents {
-  host: Pick<Host, 'offers' | 'transportTo'>
+  host: Pick<Host, 'offers' | 'transportTo' | 'connections'>
   links: LinkTable
   clock: Clock
   distance: (peer: string) => Distance
@@ -110,8 +110,9 @@ export class PeerPaths {
 
   #examine(links: readonly StreamLink[], offered: readonly StreamTransport[], now: number): void {
     const selector = this.#selector
+    const connected = this.#components.host.connections(this.#peer).map(({ transport }) => transport)
     for (const transport of STREAM_TRANSPORTS) {
-      if (offered.includes(transport)) selector.offer(transport)
+      if (offered.includes(transport)) selector.offer(transport, connected.includes(transport))
       else selector.withdraw(transport)
     }
     this.#recordThroughput(links, now)

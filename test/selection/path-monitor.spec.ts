@@ -93,6 +93,17 @@ describe('PathMonitor', () => {
     )
   })
 
+  it('leaves a transport as soon as it has no connection', async () => {
+    const { world, time, a, b, paths, talk } = await fixture([20, 25])
+    world.detour('quic', 0.3)
+    await talk(20_000)
+    assert.equal(paths.transport(b.peer, 'normal'), 'quic')
+    // Resumable links outlive their connection, so no probe fails.
+    a.place.network.host.connections = () => [{ transport: 'tcp', roundTrip: undefined }]
+    await time.advance(300)
+    assert.equal(paths.transport(b.peer, 'normal'), undefined)
+  })
+
   it('keeps probing a non-default transport while it is in use', async () => {
     const { world, b, paths, talk } = await fixture([1.2, 1.3])
     world.detour('quic', 0.4)
@@ -194,7 +205,11 @@ describe('PathMonitor', () => {
     }
     const changes: PathChange[] = []
     const paths = new PathMonitor({
-      host: { offers: () => [...TRANSPORTS], transportTo: () => 'tcp' },
+      host: {
+        offers: () => [...TRANSPORTS],
+        connections: () => TRANSPORTS.map((transport) => ({ transport, roundTrip: undefined })),
+        transportTo: () => 'tcp'
+      },
       links: links as unknown as LinkTable,
       clock: { ...clock, now: () => clockwork.now },
       own: new Set(TRANSPORTS),

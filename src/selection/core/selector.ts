@@ -38,6 +38,7 @@ interface Offer {
   answers: number
   /** The transport is avoided until this monotonic time. */
   barredUntil: number
+  isConnected: boolean
 }
 
 interface Incumbent {
@@ -63,11 +64,13 @@ export class TransportSelector {
   /** Bytes carried under load since the last bandwidth probe. */
   #carried = 0
 
-  /** Makes a transport available for this peer. */
-  offer(transport: Transport): void {
-    if (!this.#offers.has(transport)) {
-      const pathStats = new PathStats()
-      this.#offers.set(transport, { pathStats, failures: 0, answers: 0, barredUntil: Number.NEGATIVE_INFINITY })
+  /** Makes a transport available. Without a connection it is not chosen, since a new network may block it. */
+  offer(transport: Transport, isConnected = true): void {
+    const known = this.#offers.get(transport)
+    if (known !== undefined) known.isConnected = isConnected
+    else {
+      const barredUntil = Number.NEGATIVE_INFINITY
+      this.#offers.set(transport, { pathStats: new PathStats(), failures: 0, answers: 0, barredUntil, isConnected })
     }
   }
 
@@ -215,7 +218,7 @@ export class TransportSelector {
 
   #isOpen(transport: Transport, now: number): boolean {
     const offer = this.#offers.get(transport)
-    if (offer === undefined || now < offer.barredUntil) return false
+    if (!offer?.isConnected || now < offer.barredUntil) return false
     return offer.pathStats.proven && (offer.failures === 0 || offer.answers > 0)
   }
 
@@ -229,6 +232,7 @@ export class TransportSelector {
     if (offer.failures > 0 && offer.answers === 0)
       return { transport, cost, reason: 'failed, and has not answered since' }
     if (!offer.pathStats.proven || cost === undefined) return { transport, cost, reason: 'not measured yet' }
+    if (!offer.isConnected) return { transport, cost, reason: 'not connected' }
     return { transport, cost, reason: `${formatCost(cost, scenario)}: not enough gain to switch` }
   }
 }
