@@ -75,13 +75,15 @@ export class WorkerLoss {
 
   /**
    * Returns the worker if the item should go back to it, and otherwise whether it waits or moves on. If the loss is the
-   * `deciding` crash, the item waits until that is certain.
+   * `deciding` crash, the item waits until that is certain. Other nodes can bring a worker back into the view while
+   * it still `isReconnecting` here.
    */
   review(
     group: TargetGroup | undefined,
     now: number,
     deciding: boolean,
-    failureTimeout: number
+    failureTimeout: number,
+    isReconnecting?: (peer: string) => boolean
   ): Member | 'wait' | 'move' {
     const current = group?.member(this.#member.target.locality.peer, this.#member.instance)
     if (current?.rejoined && current !== this.#member) {
@@ -91,7 +93,11 @@ export class WorkerLoss {
     }
     const listed = current === this.#member
     if (listed && this.process !== undefined && now - this.#at > detectionMs(failureTimeout)) this.excused = true
-    if (!listed && group?.members().some((member) => member.rejoined && !this.#known.has(member))) {
+    const isAway = !listed || isReconnecting?.(this.#member.target.locality.peer) === true
+    if (
+      isAway &&
+      group?.members().some((member) => member !== current && member.rejoined && !this.#known.has(member))
+    ) {
       this.excused = true
       this.#graceUntil ??= now + REJOIN_GRACE_MS
       if (this.running && now < this.#graceUntil) return 'wait'

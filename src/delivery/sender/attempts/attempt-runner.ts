@@ -115,7 +115,13 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const { router, clock, limits, links } = this.#components
     const { charges, loss } = send.history
     const group = router.group(send.template.name)
-    const next = loss?.review(group, clock.monotonic(), charges.isPoison(limits.maxCrashes), limits.failureTimeout)
+    const next = loss?.review(
+      group,
+      clock.monotonic(),
+      charges.isPoison(limits.maxCrashes),
+      limits.failureTimeout,
+      (peer) => links.reconnections.isReconnecting(peer)
+    )
     if (loss?.excused) charges.acquit((process) => process === loss.process)
     if (next === 'wait') this.#suspend(send, false, LOSS_REVIEW_MS)
     else if (charges.isPoison(limits.maxCrashes)) this.#poison(send)
