@@ -21,6 +21,9 @@ import type { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import { AbortableCall, type ServedCall } from './served-call.ts'
 
+/** How often outages may restart a call's time limits. Otherwise a flapping connection would keep a hung handler forever. */
+const MAX_RESTARTS = 8
+
 /** The server's state for a request received over a link, until it is answered. */
 export class ServedRemoteCall extends AbortableCall implements ServedCall, MovingCall, HasId {
   /** Both change if the call moves to another link. */
@@ -52,6 +55,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   #holdsCredit = true
   #started = false
   #reported = false
+  #restarts = 0
 
   constructor(
     link: StreamLink,
@@ -116,16 +120,19 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   /** The ms that are left of an elastic timeout. The guard against slow readers bounds the wait of an answer. */
   timeLeft(timeout: number): number {
     const now = this.link.now()
-    const awaitsBody = this.streamed && !this.#hasBody && this.link.progress.isReceiving
+    const lacksBody = this.streamed && !this.#hasBody
+    const awaitsBody = lacksBody && this.link.progress.isReceiving
     if (this.#hasAnswer || awaitsBody || (!this.#started && this.isHeldUp?.())) this.renewedAt = now
+    if (lacksBody) this.renewedAt = Math.max(this.renewedAt, this.link.suspendedUntil)
+    const left = this.renewedAt + timeout - now
     // An outage may also hold up the handler's own I/O.
-    this.renewedAt = Math.max(this.renewedAt, this.link.suspendedUntil)
-    return Math.max(this.renewedAt + timeout - now, this.timeLeftAfterOutage(timeout))
+    return left >= 1 ? left : this.timeLeftAfterOutage(timeout)
   }
 
   timeLeftAfterOutage(limit: number): number {
     const { link } = this
-    return link.isInterrupted ? PROGRESS_INTERVAL_MS : link.suspendedUntil + limit - link.now()
+    if (link.isInterrupted) return PROGRESS_INTERVAL_MS
+    return this.#restarts++ < MAX_RESTARTS ? link.suspendedUntil + limit - link.now() : 0
   }
 
   renewTimeout(now: number): void {

@@ -111,6 +111,16 @@ describe('requests during an outage', () => {
     assert.equal((await mesh.run(reading)).length, 500)
   })
 
+  it('ends a hung handler although its connection keeps being reset', async () => {
+    const client = await start()
+    const call = watch(client.request('worker', 900_000, WORK))
+    for (let i = 0; i < 20; i++) {
+      await mesh.advance(3_000)
+      mesh.forgetConnections(0)
+    }
+    assert.deepEqual([call.value, aborted], ['ERR_TIMEOUT', ['1:900000']])
+  })
+
   it('fails after the grace period, and aborts the handler', async () => {
     const client = await start()
     const call = watch(client.request('worker', 200_000, PATIENT))
