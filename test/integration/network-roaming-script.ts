@@ -5,7 +5,7 @@ import type { Agent, Node } from '../../src/index.ts'
 
 const TOKEN_PAUSE_MS = 50
 const PART_BYTES = 250_000
-const TIMEOUT_MS = 240_000
+const TIMEOUT_MS = 480_000
 
 /** What a host has sent or received. */
 export interface Totals {

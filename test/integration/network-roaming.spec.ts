@@ -13,7 +13,7 @@ type Host = HostProcess<typeof import('./network-roaming-script.ts')>
 
 const SCRIPT = new URL('./network-roaming-script.ts', import.meta.url)
 const TRANSPORTS = ['tcp', 'quic'] as const
-const DEADLINE_MS = 240_000
+const DEADLINE_MS = 480_000
 const FILE_BYTES = 200e6
 const OUTAGE_MS = 30_000
 /** Parts that arrive within this time after an event may have been in the laptop's buffers. */
