@@ -31,10 +31,10 @@ function peerOf(secret: Uint8Array): string {
 
 /** Labels are unique within a simulation, so they serve as network addresses. `moves` counts address changes. */
 export function addressOf({ label, peer }: Identity, moves: number): string {
-  return `/memory/${label}${moves > 0 ? `.${moves}` : ''}/p2p/${peer}`
+  return `/memory/${label}${moves > 0 ? `~${moves}` : ''}/p2p/${peer}`
 }
 
 export function parseAddress(address = ''): { label: string; moves: number; peer: string | undefined } {
-  const [, label = '', moves = 0, peer] = /^\/memory\/([^/]+?)(?:\.(\d+))?(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
+  const [, label = '', moves = 0, peer] = /^\/memory\/([^/~]+)(?:~(\d+))?(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
   return { label, moves: Number(moves), peer }
 }
