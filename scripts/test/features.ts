@@ -8,7 +8,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   telemetry: ['tracing'],
   storage: ['disk', 'data-faults', 'folder', 'restore', 'spill', 'upgrade/data', 'cli/data', 'rollback'],
   network: ['connection', 'nat', 'quic\\b', 'integration/relay', 'transports', 'network', 'garbage', 'attacks/streams'],
-  links: ['framing', 'flow', 'lanes', 'long-links'],
+  links: ['framing', 'flow', 'lanes', 'long-links', 'resumption'],
   membership: [
     'slow-handshake',
     'membership',

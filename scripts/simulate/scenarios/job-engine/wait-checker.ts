@@ -22,19 +22,29 @@ const RETRY_BACKOFF_MS = 1_000
 const LAST_RETRY_MS = 3_000
 /** How late a time limit may end a job. The sender first has to notice that its workers are gone. */
 const LATENESS_MS = 15_000
+/** The default of `limits.resumeTimeout`. */
+const RESUME_TIMEOUT_MS = 60_000
 
 export function checkWaits(history: History): void {
   const open = history.jobs.filter(({ outcome }) => outcome === undefined)
   for (const job of open) {
     history.must(history.now <= latestEnd(history, job), 'a job ends when its time limit has passed', job)
     const cutoff = history.now - IDLE_GRACE_MS
-    if (Math.max(readyAt(job), history.unsettledUntil) > cutoff) continue
+    if (Math.max(readyAt(job), history.unsettledUntil) > cutoff || awaitsLostWorker(history, job)) continue
     const idle = idleHandlerFor(history, job, cutoff)
     if (idle === undefined || open.some((other) => other.type === job.type && runsAlone(other))) continue
     history.must(false, 'no worker is idle beside a job that it could take', job, {
       idle: `node-${idle.worker.node}, free since ${Math.round(idle.freeSince)}`
     })
   }
+}
+
+/** A job that may not run twice stays with a silent worker, which may come back. */
+function awaitsLostWorker(history: History, job: Job): boolean {
+  if (job.path !== 'no-retries' && job.path !== 'request') return false
+  return history
+    .lostSince(job.submittedAt)
+    .some(({ endedAt }) => history.now < endedAt + RESUME_TIMEOUT_MS + LATENESS_MS)
 }
 
 function latestEnd(history: History, job: Job): number {
