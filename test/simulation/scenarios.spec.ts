@@ -34,6 +34,11 @@ describe('the simulation', () => {
     })
   }
 
+  it('resumption holds with seeds 3 to 30 [slow]', async function () {
+    this.timeout(240_000)
+    for (let seed = 3; seed <= 30; seed++) await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
+  })
+
   it('starts a voter that has no room left for its marks [slow]', async () => {
     await holds(scenarios.find(({ name }) => name === 'full-disks')!, 483)
   })

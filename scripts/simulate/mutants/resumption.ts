@@ -12,7 +12,6 @@ export const resumption: readonly Mutant[] = [
     name: 'bytes that were in flight are not sent again',
     guarantee,
     scenario,
-    soon: true,
     file: CHANNEL,
     find: 'this.#sent = received',
     replace: ''
@@ -21,6 +20,7 @@ export const resumption: readonly Mutant[] = [
     name: 'a link resumes from its last acknowledgement',
     guarantee,
     scenario,
+    soon: true,
     file: CHANNEL,
     find: 'this.#sent = received',
     replace: 'this.#sent = this.#buffer.acknowledged; received = this.#sent'

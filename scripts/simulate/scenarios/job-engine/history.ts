@@ -151,6 +151,11 @@ export class History {
     if (anyReachable) this.#poolBackAt = now
   }
 
+  /** Whether the sender waits for a worker to reconnect. */
+  awaitsWorker(): boolean {
+    return this.#mesh.nodes[0]!.peers({ all: true }).some(({ reconnecting }) => reconnecting)
+  }
+
   /** Whether an outage, or the reconnection after it, overlaps the time from `since` until now. */
   metOutage(since: number): boolean {
     return this.#healedAt + ADOPTION_MS > since

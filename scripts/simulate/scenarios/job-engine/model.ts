@@ -53,6 +53,8 @@ export interface Job {
   readonly submittedAt: number
   /** Whether the sender listed an instance of the agent when the job was submitted. */
   readonly hadHost: boolean
+  /** Whether a worker was reconnecting then, for which the job may wait. */
+  readonly hadAbsentHost: boolean
   /** How many calls the workers had shed when it was submitted. */
   readonly shedBefore: number
   readonly runs: Run[]

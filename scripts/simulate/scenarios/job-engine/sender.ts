@@ -91,6 +91,7 @@ export class Sender {
       lifetime: family === 'call' ? chance.pick([5_000, 120_000, 120_000]) : ttl,
       submittedAt: this.#history.now,
       hadHost: this.#history.listed().length > 0,
+      hadAbsentHost: this.#history.awaitsWorker(),
       shedBefore: this.#history.shed,
       runs: [],
       commits: 0,

@@ -50,7 +50,7 @@ function awaitsLostWorker(history: History, job: Job): boolean {
 function latestEnd(history: History, job: Job): number {
   if (isRequest(job)) return job.submittedAt + job.lifetime! + IDLE_GRACE_MS
   if (isDurable(job) || job.path === 'queue' || job.key !== undefined) return Infinity
-  if (!job.hadHost && job.path !== 'pipeline') return job.submittedAt + IDLE_GRACE_MS
+  if (!job.hadHost && !job.hadAbsentHost && job.path !== 'pipeline') return job.submittedAt + IDLE_GRACE_MS
   const lastRunAt = job.runs.at(-1)?.endedAt ?? 0
   return Math.max(job.submittedAt, lastRunAt, history.lastHostAt) + STALL_LIMIT_MS + LATENESS_MS
 }
