@@ -56,6 +56,9 @@ function mayHaveBeenCutShort(history: History, job: Job): boolean {
 function isRejectedAtOnce(history: History, job: Job, code: string): boolean {
   if (isDurable(job) || job.path === 'queue' || job.runs.length > 0) return false
   if (code === 'ERR_NO_HANDLER' && isLateRefusal(history, job)) return true
+  // The refusal waits until the reconnecting workers are gone.
+  if (code === 'ERR_NO_RESPONDERS' && job.hadAbsentHost && !job.hadHost && !history.awaitsWorker())
+    return history.listed().length === 0
   if (history.now > job.submittedAt + TOLERANCE_MS) return false
   if (code === 'ERR_NO_HANDLER') return !wasUsable(history, job, job.submittedAt)
   if (code !== 'ERR_NO_RESPONDERS' || job.hadHost) return false

@@ -153,7 +153,7 @@ export class History {
 
   /** Whether the sender waits for a worker to reconnect. */
   awaitsWorker(): boolean {
-    return this.#mesh.nodes[0]!.peers({ all: true }).some(({ reconnecting }) => reconnecting)
+    return this.#mesh.nodes[SENDER]!.peers({ all: true }).some(({ reconnecting }) => reconnecting)
   }
 
   /** Whether an outage, or the reconnection after it, overlaps the time from `since` until now. */
