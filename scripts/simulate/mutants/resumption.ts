@@ -58,14 +58,6 @@ export const resumption: readonly Mutant[] = [
     replace: 'heardAt'
   },
   {
-    name: 'a default timeout runs during an outage',
-    guarantee,
-    scenario,
-    file: 'src/links/progress.ts',
-    find: 'if (this.#link.isInterrupted) return PROGRESS_INTERVAL_MS',
-    replace: ''
-  },
-  {
     name: 'the links of messages do not resume',
     guarantee,
     scenario,

@@ -37,14 +37,8 @@ export const atMostOnce: Scenario = {
     const ends = talks.map((talk) => talk.checkInvariants())
     const lost = ends.reduce((sum, end) => sum + end.lost, 0)
     const refused = ends.reduce((sum, end) => sum + end.refused, 0)
-    const uncertain = talks.reduce((sum, talk) => sum + talk.handledBeforeCrash, 0)
-    const figures = { lost, refused, uncertain, dropped: dropped() }
-    if (!fair)
-      sim.must(
-        dropped() <= lost + refused + uncertain,
-        'no live receiver has handled a message counted as lost',
-        figures
-      )
+    const figures = { lost, refused, dropped: dropped() }
+    if (!fair) sim.must(dropped() <= lost + refused, 'a message counted as lost was not handled', figures)
     else sim.must(lost === dropped(), 'without faults, every unhandled message is counted as lost', figures)
     if (fair) for (const talk of talks) talk.checkOrder()
   }

@@ -11,8 +11,6 @@ export class OneWayWorkload {
   readonly from: number
   readonly to: number
   readonly sends: TrackedPromise<unknown>[] = []
-  /** The messages that a receiver handled before it crashed. It may not have confirmed them. */
-  handledBeforeCrash = 0
   readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #listener: string
@@ -38,7 +36,6 @@ export class OneWayWorkload {
 
   /** Registers the receiver, at start and after each restart. */
   host(): Promise<unknown> {
-    this.handledBeforeCrash = this.#handled.length
     const take = ({ data }: { data: number }): void => void this.#handled.push(data)
     const takeSlowly = async (message: { data: number }): Promise<void> => {
       take(message)
