@@ -3,7 +3,7 @@ import type { Template } from '../messaging/options/templates.ts'
 /** Events about messages that were lost or could not be delivered. */
 export type DeliveryEvent =
   /** At-most-once messages were lost on this node. `code` and `message` give the reason. */
-  | { kind: 'dropped'; agent: string; peer: string; code: string; message: string; count: number }
+  | { kind: 'dropped'; agent: string; peer: string; code: string; message: string; count: number; uncertain?: true }
   /** An accepted message failed permanently. If `kept`, it is in `node.deadLetters` under `id`. */
   | { kind: 'dead-letter'; id: string; agent: string; code: string; message: string; attempts: number; kept: boolean }
   /** `deadLetters.list()` has left out the dead letters that the control plane keeps. */

@@ -23,9 +23,7 @@ describe('messages during an outage', () => {
     mesh = await createMesh({ nodes, latency: [20, 40], timeout: 60_000, disks: true, ...options })
     const all: NodeEvent[] = (events = [])
     aborted = []
-    mesh.nodes.forEach(async (node) => {
-      for await (const event of node.events()) all.push(event)
-    })
+    for (const node of mesh.nodes) void Array.fromAsync(node.events(), (event) => all.push(event))
     return mesh.nodes[0]!.agent('client')
   }
   afterEach(() => mesh.stop())

@@ -56,7 +56,7 @@ function countDropped(mesh: Mesh): () => number {
   let count = 0
   for (const node of mesh.nodes) {
     void (async () => {
-      for await (const event of node.events()) if (event.kind === 'dropped') count += event.count
+      for await (const event of node.events()) if (event.kind === 'dropped' && !event.uncertain) count += event.count
     })()
   }
   return () => count

@@ -46,8 +46,10 @@ export interface PointToPointOptions {
   order: Pick<CausalDriver, 'arrive' | 'severed'>
   /** An at-most-once message arrived after its causal successors. */
   late: (peer: string) => void
-  /** `count` at-most-once messages were still queued or unconfirmed when their link closed. */
+  /** At least `count` at-most-once messages were still queued when their link closed. */
   dropped: (peer: string, count: number, cause: Error | undefined) => void
+  /** `count` more were sent, but the peer had not confirmed them. */
+  unconfirmed?: (peer: string, count: number) => void
   /** Messages that are queued or running here have lost their link, or were withdrawn. */
   orphaned: (reason: MeshError) => void
   /** A sender has cancelled a message that may be queued or running here. */
@@ -255,8 +257,9 @@ export class PointToPoint implements LinkHandler {
     if (link.order !== undefined) this.#options.order.severed(link.peer)
     const state = link.state as LinkState | undefined
     if (state === undefined) return
-    const lost = state.unconfirmed.lostWith(link, state.sent.size)
+    const { lost, uncertain } = state.unconfirmed.lostWith(link, state.sent.size)
     if (lost > 0) this.#options.dropped(link.peer, lost, error)
+    if (uncertain > 0) this.#options.unconfirmed?.(link.peer, uncertain)
     const cause = unanswered(link, error)
     this.#lose(link, cause, () => true)
     if (state.open > 0) this.#options.orphaned(cause)

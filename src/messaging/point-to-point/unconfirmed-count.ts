@@ -25,11 +25,15 @@ export class UnconfirmedCount {
   }
 
   /** `tracked` is the number of the closed link's unanswered messages, which are retried and do not count. */
-  lostWith(link: StreamLink, tracked: number): number {
-    const { resumable, unsent, written } = link
+  lostWith(link: StreamLink, tracked: number): { lost: number; uncertain: number } {
+    const lost = Math.max(0, Math.min(this.#sent, link.unsent - tracked))
+    return { lost, uncertain: Math.max(0, this.#unconfirmed(link) - lost) }
+  }
+
+  #unconfirmed(link: StreamLink): number {
+    const { resumable, written } = link
     // A graceful close still delivers what was written.
-    if (resumable === undefined || resumable.hasCarrier) return Math.min(this.#sent, unsent - tracked)
-    if (link.isDelivered) return 0
+    if (resumable === undefined || resumable.hasCarrier || link.isDelivered) return 0
     this.#confirm(written - resumable.kept)
     return this.#sent - this.#confirmed
   }

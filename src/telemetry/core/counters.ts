@@ -1,7 +1,7 @@
 /** Counts of dropped, refused and diverted traffic since the node started. Plain fields keep increments cheap. */
 export class Counters {
   /**
-   * At-most-once messages lost to a full queue, expiry, a handler failure or a link that closed before confirming them.
+   * At-most-once messages lost to a full queue, expiry, a handler failure or a link that closed before they were sent.
    */
   dropped = 0
   /** Messages and requests that a local agent rejected with `ERR_QUEUE_FULL`. */

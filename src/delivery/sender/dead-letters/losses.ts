@@ -36,7 +36,12 @@ export function lossesOf(counters: Counters, emit: (event: DeliveryEvent) => voi
       counters.dropped++
       notify(peer, 1, 'ERR_GAP', 'the message arrived after its causal successors')
     },
-    /** The messages were queued or unconfirmed on a link that closed. */
+    /** These may have arrived, so they are not counted. */
+    unconfirmed: (peer: string, count: number): void => {
+      const message = 'the link closed before the peer had confirmed them, so some may have arrived'
+      emit({ kind: 'dropped', agent: '', peer, code: 'ERR_LINK_CLOSED', message, count, uncertain: true })
+    },
+    /** The messages were queued on a link that closed. */
     dropped: (peer: string, count: number, cause: Error | undefined): void => {
       counters.dropped += count
       notify(peer, count, 'ERR_LINK_CLOSED', cause?.message ?? 'closed')
