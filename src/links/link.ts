@@ -30,7 +30,7 @@ export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits'] & P
 export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing {
   readonly hello: Hello
   readonly limits: LinkLimits
-  readonly reconnections: Pick<Reconnections, 'isReconnecting' | 'isSilent'>
+  readonly reconnections: Pick<Reconnections, 'isReconnecting' | 'isSilent' | 'isSteady'>
   greeted(link: StreamLink, hello: Hello): void
   helloOf(peer: string): Hello | undefined
   linkClosed(link: StreamLink, error: Error | undefined): void
@@ -131,6 +131,11 @@ export class StreamLink implements Link {
     const canResume = this.attached ? this.resumable !== undefined : this.handler.resumable === true
     if (!canResume || this.closed) return false
     return this.isSuspended || this.resumable?.isStalled === true || this.#owner.reconnections.isSilent(this.peer)
+  }
+
+  /** See `Reconnections.isSteady`. */
+  get isSteady(): boolean {
+    return this.#owner.reconnections.isSteady(this.peer)
   }
 
   /** The last monotonic time at which the link was suspended. Timeouts start again from it. */

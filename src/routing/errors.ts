@@ -20,8 +20,10 @@ export function noHostError(name: string): MeshError {
 }
 
 export function reconnectingError(name: string): MeshError {
-  const advice = 'Its host is reconnecting. Retry later, or pass a larger "timeout".'
-  return new MeshError('ERR_NO_RESPONDERS', `${noAgentError(name).message}. ${advice}`, { details: { agent: name } })
+  const advice = 'Retry later, or pass a larger "timeout".'
+  return new MeshError('ERR_NO_RESPONDERS', `The host of agent "${name}" is reconnecting. ${advice}`, {
+    details: { agent: name }
+  })
 }
 
 export function circuitOpenError(name: string): MeshError {

@@ -41,8 +41,9 @@ describe('a resumable link', () => {
       for (const word of sent) {
         link.send(WORD, text(word), true)
         await time.advance(random() * 40)
-        if (random() < 0.1) for (const label of ['a', 'b']) world.forgetConnections(label)
-        else if (random() < 0.1) await b.place.network.host.hangUp(a.peer)
+        const fault = random()
+        if (fault < 0.1) for (const label of ['a', 'b']) world.forgetConnections(label)
+        else if (fault < 0.2) await b.place.network.host.hangUp(a.peer)
       }
       await time.advance(30_000)
       assert.deepEqual(b.texts, sent, `seed ${seed}`)

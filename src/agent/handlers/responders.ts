@@ -19,6 +19,7 @@ import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import { type Caller, CallerQueue } from '../mailbox/caller-queue.ts'
 import type { HandlerOptions, RequestHandler } from '../types.ts'
 import { INTERRUPTED, type WorkItem } from '../work-item.ts'
+import { AbsentCallers } from './absent-callers.ts'
 import type { ActiveCall } from './active-handlers.ts'
 import { borrow } from './borrow.ts'
 import { CallContext, type ContextHost } from './context.ts'
@@ -84,8 +85,12 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #unread = new Set<Waiting & { readonly value: unknown }>()
   /** The latest request that found a slot held by another node's unread reply. */
   #contender: WeakRef<ServedCall> | undefined
+  /** Created with the first stream. */
+  #absent: AbsentCallers | undefined
   #delays: QueueDelays | undefined
   #asynchronous: boolean
+  /** Lasts until the next call, because a placed agent may return to this node. */
+  #isClosed = false
   /** Queued calls that were cancelled and are not removed yet. */
   #cancelled = 0
 
@@ -143,6 +148,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   }
 
   protected accept(call: ServedCall): void {
+    this.#isClosed = false
     if (this.#hasSlot) this.#run(call)
     else this.#enqueue(call)
   }
@@ -173,6 +179,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       if (queue === this.#queue.usual) queued.caller = queue.callerOf(queued)
       call.onCancel = this.#onQueuedCancel
       call.isHeldUp = this.#isHeldUp
+      if (this.#absent !== undefined) this.#absent.latestQueued = call
       this.#host.recorder.queued(call.message)
       this.watchQueue()
       // The leader bounds its jobs itself, and needs the credit for those of other handlers.
@@ -186,6 +193,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   }
 
   close(reason: MeshError): void {
+    this.#isClosed = true
     this.returnQueued()
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) next.call.fail(reason)
   }
@@ -273,6 +281,8 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       const released = (): void => timer?.cancel()
       slot = this.lend(call.job, { maxDuration: this.maxDuration, renew, interrupt, released, finish: () => finish() })
     }
+    if (call.job === undefined && (call.stream || call.streamed))
+      call.onOverdue = (this.#absent ??= this.#absentCallers()).overdue
     let finished = false
     let returned: (() => void) | undefined
     this.running++
@@ -282,6 +292,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       if (finished) return
       finished = true
       slot?.close()
+      this.#absent?.ended(call)
       timer?.cancel()
       returned?.()
       this.#stats.end(began)
@@ -305,6 +316,11 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       // An iterator may finish without settling the `next()` that is pending.
       void run.stopStream?.()?.then(finish)
     }
+  }
+
+  #absentCallers(): AbsentCallers {
+    const isQueued = (call: ServedCall): boolean => !call.finished && call.onCancel === this.#onQueuedCancel
+    return new AbsentCallers({ concurrency: this.concurrency, isQueued, isClosed: () => this.#isClosed })
   }
 
   /**

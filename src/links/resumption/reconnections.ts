@@ -11,6 +11,8 @@ const REVIEW_MS = 250
 const DIAL_MS = 2_000
 /** How soon an absence begins if a channel cannot resume although its peer is connected. */
 const STUCK_MS = 2_000
+/** A peer refuses this node if it completes this many handshakes and sends nothing, as after a revocation. */
+const MAX_CLOSES_UNHEARD = 6
 /** More than a host has connections. */
 const MAX_PEERS = 4_096
 
@@ -18,7 +20,7 @@ const GONE = {
   left: 'has left the mesh',
   restarted: 'has restarted',
   refused: 'refuses connections or is not allowed to connect',
-  timeout: 'did not reconnect in time',
+  timeout: 'did not reconnect in time (limits.resumeTimeout)',
   limit: 'was away while too much data was kept for absent peers'
 } as const
 
@@ -56,6 +58,8 @@ interface Contact {
   /** The end of its latest silence, and of its latest absence. */
   spokeAgainAt: number
   returnedAt: number
+  /** The connections that have closed since it was last heard. */
+  closesUnheard: number
 }
 
 interface Reconnection extends Absence {
@@ -175,6 +179,7 @@ export class Reconnections {
     if (contact === undefined) return
     if (isSilent(contact.heardAt, now, this.#options.limits)) contact.spokeAgainAt = now
     contact.heardAt = now
+    contact.closesUnheard = 0
   }
 
   /** Keeps a reconnecting peer being dialled, because a call waits for it. */
@@ -186,7 +191,9 @@ export class Reconnections {
   /** Call when the last connection with the peer has closed. `isWanted` says that it was not closed for being idle. */
   disconnected(peer: string, isWanted: boolean): void {
     this.channels.disconnected(peer)
-    if (isWanted || this.channels.of(peer).length > 0) this.lost(peer)
+    const contact = this.#contacts.get(peer)
+    if (contact !== undefined && ++contact.closesUnheard > MAX_CLOSES_UNHEARD) this.gone(peer, 'refused')
+    else if (isWanted || this.channels.of(peer).length > 0) this.lost(peer)
   }
 
   /** Starts to wait for the peer, if it can resume. */
@@ -252,7 +259,10 @@ export class Reconnections {
     const since = this.#watched.get(peer) ?? now
     this.#watched.delete(peer)
     if (absence === undefined && !this.#hasSuspended(peer)) return
-    if (!this.canResume(peer)) return this.gone(peer, 'left')
+    if (!this.canResume(peer)) {
+      this.gone(peer, 'left')
+      return
+    }
     this.#watched.set(peer, since)
     this.#timer ??= clock.after(REVIEW_MS, () => {
       this.#timer = undefined
@@ -273,15 +283,21 @@ export class Reconnections {
     if (this.#isBack(peer, absence)) {
       this.#contacts.get(peer)!.returnedAt = now
       this.#endAbsence(peer)
-      return this.#emit({ kind: 'peer-reconnected', peer })
+      this.#emit({ kind: 'peer-reconnected', peer })
+      return
     }
     const isDialable = isConnected || this.#isDialable(peer)
     const stage = stageOf(absence, now, limits, { isDialable, isDraining: this.#isDraining })
-    if (stage === 'expired') return this.gone(peer, 'timeout')
     if (stage === 'overdue') for (const link of suspendedLinks(peer)) link.overdue()
+    if (stage === 'expired') this.gone(peer, 'timeout')
+    else this.#dialIfNeeded(peer, absence, now)
+  }
+
+  #dialIfNeeded(peer: string, absence: Reconnection, now: number): void {
+    const { host, suspendedLinks } = this.#options
     if (suspendedLinks(peer).length > 0 || this.#isRevived(peer, absence)) absence.neededAt = now
     if (now - absence.neededAt > DIAL_MS) absence.dial?.abort()
-    else if (!isConnected && absence.dial === undefined) void this.#dial(peer, absence)
+    else if (!host.isConnected(peer) && absence.dial === undefined) void this.#dial(peer, absence)
   }
 
   /** Other nodes have heard from the peer since it was declared dead. */
@@ -304,7 +320,8 @@ export class Reconnections {
     absence.dial = new AbortController()
     const { signal } = absence.dial
     const outcome = await this.#options.host.reconnect(peer, signal).catch(() => undefined)
-    absence.dial = undefined
+    // The peer may close each connection at once.
+    this.#options.clock.after(REVIEW_MS, () => (absence.dial = undefined))
     if (outcome === 'refused' && !signal.aborted) this.gone(peer, 'refused')
   }
 
@@ -323,5 +340,10 @@ export class Reconnections {
 }
 
 function newContact(now: number): Contact {
-  return { heardAt: now, spokeAgainAt: Number.NEGATIVE_INFINITY, returnedAt: Number.NEGATIVE_INFINITY }
+  return {
+    heardAt: now,
+    closesUnheard: 0,
+    spokeAgainAt: Number.NEGATIVE_INFINITY,
+    returnedAt: Number.NEGATIVE_INFINITY
+  }
 }

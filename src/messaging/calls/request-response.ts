@@ -269,7 +269,9 @@ export class RequestResponse implements LinkHandler {
 
   /** Calls that were never sent can only move together, because a queued frame cannot be withdrawn. */
   overdue(link: Link): void {
-    const calls = [...this.#callsOf(link as StreamLink).client.values()]
+    const { client, server } = this.#callsOf(link as StreamLink)
+    for (const call of [...server.values()]) call.onOverdue?.(call)
+    const calls = [...client.values()]
     const moving = calls.filter((call) => call.shouldMove?.(call))
     if (link.attached) for (const call of moving) this.cancel(call, linkClosed(link))
     else if (moving.length > 0 && calls.every((call) => call.window === undefined)) link.abort(linkClosed(link))

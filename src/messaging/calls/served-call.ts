@@ -39,6 +39,10 @@ export interface ServedCall {
   readonly awaitsNetwork?: boolean
   /** The ms that are left of a `limit` that stops during an outage of the call's link, and starts again after it. */
   timeLeftAfterOutage?(limit: number): number
+  /** Undefined unless the caller is on another node. */
+  readonly link?: { readonly isSuspended: boolean; readonly isSteady: boolean }
+  /** Called repeatedly while the caller has been away for the failure timeout. */
+  onOverdue?: ((call: ServedCall) => void) | undefined
   /** Set by a gateway that carries the call over a connection of its own. */
   transfer?: GatewayTransfer | undefined
   /** Set for a replicated job. Its handler may both yield parts and return a value. */

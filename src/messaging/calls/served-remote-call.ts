@@ -34,6 +34,7 @@ export class ServedRemoteCall extends AbortableCall implements ServedCall, Movin
   /** Whether every large answer moves, and not only one that would delay other calls. */
   isMovable = false
   isHeldUp: (() => boolean) | undefined
+  onOverdue: ServedCall['onOverdue']
   readonly arrivalTime: number
   /** Set while frames are held for a move. */
   move: CallMove | undefined

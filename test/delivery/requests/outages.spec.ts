@@ -121,6 +121,52 @@ describe('requests during an outage', () => {
     assert.deepEqual([call.value, aborted], ['ERR_TIMEOUT', ['1:900000']])
   })
 
+  async function holdSlots() {
+    const client = await start()
+    async function* count({ data }) {
+      for (let i = 0; i < data; i++) yield await mesh.sleep(100).then(() => i)
+    }
+    const model = await mesh.nodes[1]!.agent('model', { handle: { work: [count, { concurrency: 4 }] } })
+    const read = (from = client, parts = 300) =>
+      watch(Array.fromAsync(from.stream('model', parts, WORK)).then(({ length }) => ({ data: length })))
+    const streams = [read(), read(), read(), read()]
+    await mesh.advance(1_000)
+    isolate(0)
+    await mesh.advance(10_000)
+    return { model, read, streams }
+  }
+
+  it("takes up to half of a handler's slots from an absent caller when others need them", async () => {
+    const { read, streams } = await holdSlots()
+    const other = await mesh.nodes[2]!.agent('other')
+    const waiting = [...Array(6)].map(() => read(other, 10))
+    await mesh.advance(4_000)
+    assert.ok(waiting.every(({ value }) => value === 10))
+    mesh.heal()
+    await mesh.advance(35_000)
+    assert.deepEqual(streams.map(({ value }) => value).sort(), [300, 300, 'ERR_LINK_CLOSED', 'ERR_LINK_CLOSED'])
+  })
+
+  it('closes an agent without waiting for the streams of an absent caller', async () => {
+    const { model } = await holdSlots()
+    const closed = watch(model.close().then(() => ({ data: 'closed' })))
+    await mesh.advance(1_000)
+    assert.equal(closed.value, 'closed')
+  })
+
+  it('fails on both sides if the caller was revoked while it was away', async () => {
+    const client = await start()
+    mesh.nodes[1]!.authority.use([{ effect: 'allow', action: '*', from: '*', to: '*' }])
+    const call = watch(client.request('worker', 15_000, PATIENT))
+    await mesh.advance(1_000)
+    isolate(0)
+    await mesh.advance(10_000)
+    await mesh.nodes[1]!.keys.revoke(String(mesh.nodes[0]!.peerId))
+    mesh.heal()
+    await mesh.advance(4_000)
+    assert.deepEqual([call.value, aborted], ['ERR_LINK_CLOSED', ['1:15000']])
+  })
+
   it('fails after the grace period, and aborts the handler', async () => {
     const client = await start()
     const call = watch(client.request('worker', 200_000, PATIENT))

@@ -80,8 +80,9 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   /** Whether a message that would be lost with this process is running, waits for a busy worker or is due soon. */
   get awaitsHandler(): boolean {
     const soon = this.#components.clock.monotonic() + DUE_SOON_MS
+    const { reconnections } = this.#components.links
     return this.open.values().some(({ template, state, attempt, accepted, at, setbacks }) => {
-      if (template.durable) return false
+      if (template.durable || (attempt?.ended === false && reconnections.isReconnecting(attempt.peer))) return false
       if (state === 'delayed') return at < soon && setbacks?.misses === 0 && setbacks.loss === undefined
       return state === 'in-flight' && (attempt === undefined || attempt.ended ? accepted : attempt.running)
     })
