@@ -11,8 +11,8 @@ export function writeDataHeader(out: Uint8Array, at: number, length: number): nu
   return writeVarint(out, at, length * TYPES)
 }
 
-/** Returns the data of a complete data record. */
-export function readDataRecord(cursor: Cursor): Uint8Array {
+/** Returns the data of a complete data record that this node has written. */
+export function ownRecordData(cursor: Cursor): Uint8Array {
   return cursor.take(cursor.varint() / TYPES)
 }
 

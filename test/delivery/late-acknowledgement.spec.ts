@@ -4,7 +4,7 @@ import { Cluster } from '../../scripts/simulate/scenarios/control-plane/cluster.
 describe('an acknowledgement that arrives after its attempt has timed out', () => {
   it('saves the retry', async () => {
     await using cluster = new Cluster({ latency: [0, 0] })
-    const options = { disk: false, limits: { failureTimeout: 60_000 } }
+    const options = { disk: false, limits: { failureTimeout: 60_000, resumeTimeout: 0 } }
     const [near, far] = [await cluster.start('near', options), await cluster.start('far', options)]
     let runs = 0
     await cluster.run(far.node.agent('server', { receive: { put: () => void runs++ } }))

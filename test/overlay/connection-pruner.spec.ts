@@ -13,7 +13,7 @@ function pruning(peers: string[]) {
       hangUpIfUnused: async (peer: string) =>
         connected.delete(peer) && state.closes.push(`${peer} ${state.now / 1_000}`)
     },
-    links: { usedAt: () => state.usedAt },
+    links: { usedAt: () => state.usedAt, release: () => {} },
     membership: { member: () => member, parting() {}, isPinned: () => false },
     clock: { monotonic: () => state.now },
     neighbours: { has: () => false, release: (peer: string) => state.notices.push(`${peer} ${state.now / 1_000}`) }

@@ -1,7 +1,7 @@
 import { Cursor, MAX_VARINT } from '../../../protocols/envelope/bytes/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { RecordType } from '../../../protocols/resumption/constants.ts'
-import { encodeRecordHeader, readDataRecord, writeDataHeader } from '../../../protocols/resumption/records.ts'
+import { encodeRecordHeader, ownRecordData, writeDataHeader } from '../../../protocols/resumption/records.ts'
 
 /** Blocks double from the first size to the second, which holds four full batches. */
 const MIN_BLOCK_BYTES = 1_024
@@ -71,7 +71,7 @@ export class ReplayBuffer {
   replay(position: number): { record: Uint8Array; end: number } {
     const { bytes, used, start } = this.#blocks.findLast((block) => block.start <= position)!
     const parts: Uint8Array[] = []
-    for (const cursor = new Cursor().open(bytes); cursor.position < used; ) parts.push(readDataRecord(cursor))
+    for (const cursor = new Cursor().open(bytes); cursor.position < used; ) parts.push(ownRecordData(cursor))
     const data = Buffer.concat(parts).subarray(position - start)
     const record = Buffer.concat([encodeRecordHeader(RecordType.data, data.length), data])
     return { record, end: position + data.length }

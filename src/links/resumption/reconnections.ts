@@ -104,6 +104,11 @@ export class Reconnections {
     return this.#absent.size
   }
 
+  /** When this node's own latest outage ended, in monotonic ms. */
+  get onlineSince(): number {
+    return this.#anyPeer.spokeAgainAt
+  }
+
   peers(): string[] {
     return [...this.#absent.keys()]
   }
@@ -143,7 +148,7 @@ export class Reconnections {
     if (peer === host.peer || (state === undefined && !this.#contacts.has(peer))) return true
     const now = clock.monotonic()
     if (this.#absent.has(peer) || state === 'suspect' || isSilent(this.#anyPeer.heardAt, now, limits)) return false
-    const returnedAt = Math.max(this.#anyPeer.spokeAgainAt, this.returnedAt(peer))
+    const returnedAt = Math.max(this.onlineSince, this.returnedAt(peer))
     return now - returnedAt > limits.failureTimeout
   }
 

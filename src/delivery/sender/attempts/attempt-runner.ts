@@ -335,7 +335,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   #lost(attempt: Attempt<S>, error: unknown): void {
     const { send, member, run } = attempt
     const { history, template } = send
-    const { clock, limits } = this.#components
+    const { clock, limits, links } = this.#components
     const graceFrom = clock.monotonic() - limits.resumeTimeout
     const link = attempt.transmission?.link
     if (
@@ -344,7 +344,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       link.heardAt <= graceFrom &&
       attempt.began <= graceFrom + limits.failureTimeout
     )
-      attempt.strandedAt = graceFrom
+      attempt.strandedAt = Math.max(graceFrom, links.reconnections.onlineSince)
     const running = run === 'running'
     if (running || (run !== 'unsent' && run !== 'stopped' && history.loss?.running !== true))
       history.loss = new WorkerLoss(member, running, clock.monotonic())
