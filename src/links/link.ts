@@ -30,7 +30,7 @@ export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits'] & P
 export interface LinkOwner extends SenderOwner, LinkReceiverOwner, WindowSizing {
   readonly hello: Hello
   readonly limits: LinkLimits
-  readonly reconnections: Pick<Reconnections, 'isReconnecting' | 'isSilent' | 'isSteady'>
+  readonly reconnections: Pick<Reconnections, 'canResume' | 'isReconnecting' | 'isSilent' | 'isSteady'>
   greeted(link: StreamLink, hello: Hello): void
   helloOf(peer: string): Hello | undefined
   linkClosed(link: StreamLink, error: Error | undefined): void
@@ -121,6 +121,12 @@ export class StreamLink implements Link {
     return this.#channel !== undefined
   }
 
+  /** For a link that has yet to open, this is what the peer's earlier links have shown. */
+  get canResume(): boolean {
+    if (this.attached) return this.resumable !== undefined
+    return this.handler.resumable === true && this.#owner.reconnections.canResume(this.peer)
+  }
+
   get isSuspended(): boolean {
     if (this.attached) return this.resumable?.isSuspended === true
     return !this.closed && this.handler.resumable === true && this.#owner.reconnections.isReconnecting(this.peer)
@@ -128,8 +134,7 @@ export class StreamLink implements Link {
 
   /** Whether the link is suspended, or will be unless its peer is heard soon. */
   get isInterrupted(): boolean {
-    const canResume = this.attached ? this.resumable !== undefined : this.handler.resumable === true
-    if (!canResume || this.closed) return false
+    if (!this.canResume || this.closed) return false
     return this.isSuspended || this.resumable?.isStalled === true || this.#owner.reconnections.isSilent(this.peer)
   }
 

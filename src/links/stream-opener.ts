@@ -73,7 +73,7 @@ export class StreamOpener {
       const wasConnected = hasConnection()
       const error = await this.#dial(link, target, transport)
       if (error === undefined || link.closed) return
-      const canResume = handler.resumable === true && this.#reconnections.canResume(peer)
+      const { canResume } = link
       if (canResume && !host.isConnected(peer)) this.#reconnections.lost(peer)
       const retries =
         (error as MeshError).code === 'ERR_PEER_UNREACHABLE' && (handler.retryOpen || (canResume && wasConnected))

@@ -39,6 +39,14 @@ describe('the simulation', () => {
     for (let seed = 3; seed <= 30; seed++) await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
   })
 
+  it('keeps a request whose link opens into a one-way outage [slow]', async () => {
+    await holds(scenarios.find(({ name }) => name === 'resumption')!, 50_079)
+  })
+
+  it("leaves a sender's own outage out of the wait for a lost worker [slow]", async () => {
+    await holds(scenarios.find(({ name }) => name === 'job-engine')!, 56)
+  })
+
   it('starts a voter that has no room left for its marks [slow]', async () => {
     await holds(scenarios.find(({ name }) => name === 'full-disks')!, 483)
   })

@@ -113,8 +113,7 @@ export class ClientCall implements Due, HasId, Answered {
     const { link, transfer } = this
     if (transfer === undefined) return 0
     // The server reports the expiry. Without that report, the answer may be held up by an outage that has just begun.
-    const expiryWait =
-      this.timeout === undefined || link.resumable === undefined ? 0 : Math.min(timeout, MAX_EXPIRY_WAIT_MS)
+    const expiryWait = this.timeout === undefined || !link.canResume ? 0 : Math.min(timeout, MAX_EXPIRY_WAIT_MS)
     let left = link.progress.timeLeft(transfer, this.sentAt, timeout + expiryWait)
     if (!this.hasMoved && (this.timeout === undefined || !link.progress.isReported)) return left
     for (const { progress } of link.siblings()) {
