@@ -166,7 +166,8 @@ export function createSealing({ security, limits }: Config, components: SealingC
     clock,
     opener: sealing.opener,
     silentFor: (peer) => sealing.silentFor(peer),
-    isInterrupted: (peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer),
+    isInterrupted: (peer) =>
+      (reconnections.canResume(peer) && !reconnections.isSteady(peer)) || components.links.isInterrupted(peer),
     retention: limits.retention.age,
     policy,
     refused: (peer, reason) =>

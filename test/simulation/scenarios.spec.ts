@@ -39,8 +39,8 @@ describe('the simulation', () => {
     for (let seed = 3; seed <= 30; seed++) await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
   })
 
-  it('keeps a request whose link opens into a one-way outage [slow]', async () => {
-    await holds(scenarios.find(({ name }) => name === 'resumption')!, 50_079)
+  it('keeps a request and a sealed publication whose links open into a one-way outage [slow]', async () => {
+    for (const seed of [50_079, 50_478]) await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
   })
 
   it("leaves a sender's own outage out of the wait for a lost worker [slow]", async () => {

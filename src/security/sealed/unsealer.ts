@@ -160,7 +160,10 @@ export class Unsealer {
       if (refusal?.code !== 'ERR_PEER_UNREACHABLE') return refusal
       opening = undefined
     }
-    return lateError(author.peer)
+    const late = lateError(author.peer)
+    // The key may still arrive, so no failed request would report this loss.
+    if (isInterrupted?.(author.peer)) this.#components.refused(author.peer, reasonOf(late))
+    return late
   }
 }
 
