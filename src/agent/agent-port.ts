@@ -46,7 +46,10 @@ export interface AgentNode {
   readonly jobs: JobReader
   /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
   nextSequence(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
-  readonly resolver: Pick<Resolver, 'members' | 'resolve' | 'routeToUnlisted' | 'awaitsReturn' | 'whenReturned'>
+  readonly resolver: Pick<
+    Resolver,
+    'placed' | 'members' | 'resolve' | 'routeToUnlisted' | 'awaitsReturn' | 'whenReturned'
+  >
   /** That of a request, in ms. */
   defaultTimeout(template: Template): number
   /** Makes a drain wait for the work, as it does for a request. */

@@ -300,8 +300,7 @@ export class Agent {
     const template = this.#requests.for(target, options)
     const copy = cloneData(data)
     const shared = { ...options, trace: parentOf(options.trace) }
-    const { signal, timeout = this.#node.defaultTimeout(template) } = options
-    return gather(this.#node.resolver, target, { signal, timeout }, (member, signal) =>
+    return gather(this.#node.resolver, target, shared, this.#node.defaultTimeout(template), (member, signal) =>
       this.request(member, copy, { ...shared, signal })
     )
   }

@@ -39,13 +39,14 @@ export function gather(
   resolver: AgentNode['resolver'],
   target: Target,
   { signal: callerSignal, timeout }: GatherOptions,
+  defaultTimeout: number,
   request: (member: Target, signal: AbortSignal) => Promise<Message<Payload>>
 ): AsyncIterableIterator<GatherResult, void> {
   const { name } = partsOf(target)
   return cancellableIterable(callerSignal, async function* (signal) {
     if (signal.aborted) throw aborted(signal)
-    if (resolver.members(name).length === 0 && resolver.awaitsReturn(name))
-      await resolver.whenReturned(name, undefined, { signal, timeout })
+    if (resolver.members(name).length === 0 && resolver.awaitsReturn(name) && !resolver.placed.has(name))
+      await resolver.whenReturned(name, undefined, { signal, timeout: timeout ?? defaultTimeout })
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, { signal, timeout })
     const members = matchingMembers(resolver.members(name), { ...partsOf(target), name })
     // Every request listens to this signal.

@@ -93,7 +93,11 @@ export class Checker {
     const { plan, handled, outcome } = call
     const { isRepeatable } = KINDS[plan.kind]!
     const alone = this.#reference[plan.id]!
-    this.#must(call, new Set(handled).isSubsetOf(new Set(alone.handled)), 'a part arrives whole')
+    this.#must(
+      call,
+      handled.every((part) => alone.handled.includes(part)),
+      'a part arrives whole'
+    )
     this.#must(call, isRepeatable || new Set(handled).size === handled.length, 'nothing unrepeatable runs twice')
     if (!call.caller!.isAlive) return
     const { error } = outcome!
