@@ -93,7 +93,7 @@ describe('exactly-once over loopback, with data folders', () => {
   })
 
   it('applies an effect once if the link breaks between commit and acknowledgement', async () => {
-    const b = await life('b')
+    const b = await life('b', [], { limits: { resumeTimeout: 0 } })
     let cuts = 0
     const agent = await counter(b, async (message, ctx) => {
       const total = (await ctx.state.get('total')) ?? 0

@@ -127,11 +127,13 @@ describe('attack: a peer that sends garbage [slow]', () => {
       for (const opened of streams) {
         if (opened.status === 'rejected') continue
         const { value: stream } = opened
-        if (ours.includes(stream.protocol) && round > 0) stream.send(hello)
+        if (ours.includes(stream.protocol) && round > 0 && !over(stream)) stream.send(hello)
         for (let i = 0; i < 3 && !over(stream); i++) stream.send(noise(1 + Math.floor(rng.random() * 2_000)))
         if (round % 2 === 1) stream.abort(new Error('gone'))
       }
       assert.equal((await caller.request('worker', round, { type: 'double' })).data, round * 2)
+      // Two rounds together exceed the limit of streams per peer.
+      for (const opened of streams) if (opened.status === 'fulfilled') opened.value.abort(new Error('gone'))
     }
   })
 
@@ -164,6 +166,8 @@ describe('attack: a peer that sends garbage [slow]', () => {
         streams.push(opened.value)
       }
       assert.equal((await caller.request('worker', round, { type: 'double' })).data, round * 2)
+      // Two rounds together exceed the limit of streams per peer.
+      for (const opened of streams) if (opened.status === 'fulfilled') opened.value.abort(new Error('gone'))
     }
     assert.ok(streams.length > 500, `${streams.length} streams were opened at all`)
     await until('the surplus to be refused', () => held() <= 80 && streams.filter((one) => !over(one)).length <= 80)

@@ -71,6 +71,8 @@ describe('datagrams between two hosts', () => {
       const delivered = await it.asker.send('worker', 100 + i, { latency: 'realtime' })
       assert.deepEqual([sent.transport, delivered.transport, delivered.status], ['datagram', 'datagram', 'delivered'])
     }
+    // The last at-most-once datagram may have been overtaken.
+    await it.mesh.advance(100)
     assert.deepEqual(
       it.heard.toSorted((a, b) => a - b),
       [...Array(20).keys(), ...Array.from({ length: 20 }, (_, i) => 100 + i)]

@@ -52,8 +52,8 @@ describe('publications on a slow link', () => {
     assert.equal(Math.round(mesh.now - start), 6_000)
   })
 
-  it('fail soon after their subscriber has frozen', async () => {
-    await using mesh = await slowMesh()
+  it('fail soon after their subscriber has frozen, if links do not resume', async () => {
+    await using mesh = await slowMesh({ nodes: [{ limits: { resumeTimeout: 0 } }, {}] })
     await subscribe(mesh, RELIABLE)
     const camera = await mesh.nodes[0]!.agent('camera')
     const start = mesh.now
