@@ -3,8 +3,8 @@ import { ACK_BYTES, RecordType } from '../../../protocols/resumption/constants.t
 import { encodeRecordHeader, RecordParser } from '../../../protocols/resumption/records.ts'
 import type { Channel, ConnectionTransport } from '../../base/ports.ts'
 import { partOf } from '../../base/release-buffer.ts'
-import { ReplayBuffer } from '../core/replay-buffer.ts'
 import { mute } from './carrier.ts'
+import { ReplayBuffer } from './replay-buffer.ts'
 
 /** With this many unacknowledged bytes, a peer's busy channels wait. It is four stream windows of the largest size. */
 const MAX_PEER_BYTES = 64 * 2 ** 20

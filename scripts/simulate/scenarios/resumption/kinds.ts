@@ -43,7 +43,8 @@ export async function serve(process: Process, index: number, others: number[], c
       using _ = process.enter()
       const call = begin(data)
       await process.sleep(call.plan.produceMs)
-      return call.part(0)
+      const reply = call.part(0)
+      return reply
     },
     async hang({ data }: { data: number }, { signal }: Context): Promise<void> {
       using _ = process.enter()

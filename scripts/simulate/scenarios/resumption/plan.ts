@@ -6,7 +6,7 @@ import type { SeededRandom } from '../../seeded-random.ts'
 
 export const NODES: readonly number[] = [0, 1, 2]
 /** The only node that changes its address. Two nodes that move at once have no address at which to meet. */
-export const LAPTOP = 0
+const LAPTOP = 0
 /** The default of `limits.resumeTimeout`. */
 const MAX_OUTAGE_MS = 60_000
 /** The time before an episode's first fault in which calls begin. */
