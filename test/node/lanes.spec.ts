@@ -23,7 +23,9 @@ describe('the lane of a message', () => {
           await mesh.run(send(sender, data))
           await mesh.advance(100)
           const lines = mesh.trace.lines.slice(before)
-          return lines.flatMap((line) => line.match(/open \/phoenix\/(?:point|request)\S+\/(\w+) /)?.[1] ?? [])
+          return lines.flatMap(
+            (line) => line.match(/open \/phoenix\/(?:point|request)\S+\/(\w+)\/resumable /)?.[1] ?? []
+          )
         }
         assert.deepEqual(await opened(SMALL), ['normal'])
         assert.deepEqual(await opened(LARGE), ['bulk'])
