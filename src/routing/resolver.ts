@@ -54,6 +54,7 @@ const WIDEN_INTERVAL_MS = 2_000
  */
 export class Resolver {
   readonly placed: PlacedHosts
+  readonly absent: AbsentHosts
   readonly #components: ResolverComponents
   readonly #lookups = new Map<string, Promise<void>>()
   /** Temporary routes that have not expired. */
@@ -65,6 +66,7 @@ export class Resolver {
   constructor(components: ResolverComponents) {
     this.#components = components
     this.placed = components.placedHosts
+    this.absent = components.absentHosts
   }
 
   /**

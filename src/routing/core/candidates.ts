@@ -9,7 +9,11 @@ import { admits, type Member, type TargetGroup } from './target-group.ts'
 const Support = { lacking: 0, counterpart: 1, starting: 2, possible: 3 } as const
 
 /** An instance that has announced nothing may handle any type, until it answers that it does not. */
-export function mayHandle({ operations, lacks }: Member, operation: Operation, now: number): boolean {
+export function mayHandle(
+  { operations, lacks }: Pick<Member, 'operations' | 'lacks'>,
+  operation: Operation,
+  now: number
+): boolean {
   if (lacks !== undefined && now < (lacks.get(operation.id) ?? now)) return false
   if (operations === undefined || operations.has(operation.id) || operations.has(operation.catchAll)) return true
   return operation.alternatives?.some((id) => operations.has(id)) === true
