@@ -32,6 +32,9 @@ export interface Claims {
 
 type MeasuredMembership = Membership & Pick<MembershipDriver, 'rtt' | 'contacts'>
 
+/** `operations` are those of an instance that went down with its node, if it had announced them. */
+type Emit = (event: AgentChange | PeerEvent, operations?: ReadonlySet<number>) => void
+
 const PREFIX = 'agent/'
 /** Maximum names whose last node is remembered. */
 const MAX_LAST_PEERS = 10_000
@@ -47,7 +50,7 @@ export class RouteSync {
   readonly #membership: MeasuredMembership
   readonly #router: Router
   readonly #clock: Clock
-  readonly #emit: (event: AgentChange | PeerEvent) => void
+  readonly #emit: Emit
   readonly #claims: Claims
   /** The last node of each name that has no instance, and when it lost that instance in monotonic ms. */
   readonly #lastPeers = new BoundedMap<string, { peer: string; at: number }>(MAX_LAST_PEERS)
@@ -55,13 +58,7 @@ export class RouteSync {
   #connected: readonly string[] = []
   #timer: Timer | undefined
 
-  constructor(
-    membership: MeasuredMembership,
-    router: Router,
-    clock: Clock,
-    emit: (event: AgentChange | PeerEvent) => void,
-    claims: Claims
-  ) {
+  constructor(membership: MeasuredMembership, router: Router, clock: Clock, emit: Emit, claims: Claims) {
     this.#claims = claims
     this.#membership = membership
     this.#router = router
@@ -129,7 +126,7 @@ export class RouteSync {
         for (const entry of event.member.entries.values()) {
           const agent = agentOf(entry)
           if (agent !== undefined && this.#claims.mayHost(agent.name, peer)) {
-            this.#down(agent.name, agent.instance, peer)
+            this.#down(agent.name, agent.instance, peer, parseOperations(entry.value))
           }
         }
         this.#emit({ kind: 'peer-left', peer, name, reason: event.reason })
@@ -198,8 +195,8 @@ export class RouteSync {
     if (from !== peer) this.#emit({ kind: 'agent-moved', name, instance, peer, from })
   }
 
-  #down(name: string, instance: string, peer: string): void {
-    this.#emit({ kind: 'agent-down', name, instance, peer })
+  #down(name: string, instance: string, peer: string, operations?: ReadonlySet<number>): void {
+    this.#emit({ kind: 'agent-down', name, instance, peer }, operations)
     if (this.#router.has(name)) return
     this.#lastPeers.set(name, { peer, at: this.#clock.monotonic() })
   }
