@@ -1,25 +1,33 @@
 /** Lets calls wait while the only hosts of an agent are reconnecting. */
 
+import type { Operation } from '../../protocols/jobs/messages.ts'
 import type { WaitBounds } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { ReconnectionEvent, Reconnections } from '../links/resumption/reconnections.ts'
+import { mayHandle } from './core/candidates.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
-import type { Router } from './core/router.ts'
+import type { Route, Router } from './core/router.ts'
+import { ANY_INSTANCE, type Member } from './core/target-group.ts'
 import { reconnectingError } from './errors.ts'
 import type { AgentChange } from './events.ts'
 import { HostWaiters } from './host-waiters.ts'
 
 export interface AbsentHostsComponents {
+  readonly self: string
   readonly clock: Clock
-  readonly router: Pick<Router, 'group'>
+  readonly router: Pick<Router, 'group' | 'handles'>
   readonly reconnections: Reconnections
   /** The ms that a host has after its return to announce its agents again. */
   readonly announceTimeout: number
 }
 
+interface LostInstance extends Pick<Member, 'instance' | 'operations'> {
+  readonly peer: string
+}
+
 interface AbsentHost {
   /** The instances of each name that the router has lost. */
-  readonly agents: Map<string, Set<string>>
+  readonly agents: Map<string, Map<string, LostInstance>>
   /** Runs once the host is back. */
   expiry?: Timer
 }
@@ -46,13 +54,13 @@ export class AbsentHosts {
     this.#checkSoon()
   }
 
-  agentChanged({ kind, name, instance, peer }: AgentChange): void {
+  agentChanged({ kind, name, instance, peer }: AgentChange, operations?: Member['operations']): void {
     if (kind === 'agent-up') {
       this.#hosts.get(peer)?.agents.get(name)?.delete(instance)
-      if (this.#hosts.size + this.#components.reconnections.size > 0) this.#checkSoon()
+      if (!this.isEmpty) this.#checkSoon()
     } else if (kind === 'agent-down' && this.#components.reconnections.isReconnecting(peer)) {
       const host = this.#hosts.get(peer) ?? { agents: new Map() }
-      host.agents.set(name, (host.agents.get(name) ?? new Set()).add(instance))
+      host.agents.set(name, (host.agents.get(name) ?? new Map()).set(instance, { peer, instance, operations }))
       this.#hosts.set(peer, host)
     }
   }
@@ -67,20 +75,47 @@ export class AbsentHosts {
     })
   }
 
-  /** The reconnecting hosts with a matching instance. Empty if another host has one. */
-  awaited(name: string, constraints: RouteConstraints | undefined): string[] {
+  get isEmpty(): boolean {
+    return this.#hosts.size + this.#components.reconnections.size === 0
+  }
+
+  /** The reconnecting hosts with a matching instance. Empty if another host has one, unless only they handle `operation`. */
+  awaited(name: string, constraints: RouteConstraints | undefined, operation?: Operation): string[] {
     const { router, reconnections } = this.#components
-    if (this.#hosts.size + reconnections.size === 0) return []
+    if (this.isEmpty) return []
+    const handlers = operation === undefined ? [] : this.soleHandlers({ name, operation }, constraints)
+    if (handlers.length > 0) return handlers
     const group = router.group(name)
     const members = (group && constraints && only(group, constraints))?.members ?? [...(group?.members() ?? [])]
     const peers = members.filter((member) => fits(member, constraints)).map(({ target }) => target.locality.peer)
     if (!peers.every((peer) => reconnections.isReconnecting(peer))) return []
-    for (const [peer, { agents }] of this.#hosts) {
-      const instances = agents.get(name)
-      if (!instances?.size || (constraints?.peer ?? peer) !== peer) continue
-      if (constraints?.instance === undefined || instances.has(constraints.instance)) peers.push(peer)
-    }
-    return peers
+    return [...peers, ...peersOf(this.#lost(name, constraints))]
+  }
+
+  /** The hosts of the lost instances that handle the operation. Empty if an instance in the router does. */
+  soleHandlers(route: Route, constraints: RouteConstraints | undefined): string[] {
+    const { router, clock } = this.#components
+    const now = clock.monotonic()
+    if (router.handles(route, now, constraints)) return []
+    const handles = ({ operations }: LostInstance): boolean =>
+      mayHandle({ operations, lacks: undefined }, route.operation, now)
+    return peersOf(this.#lost(route.name, constraints).filter(handles))
+  }
+
+  /**
+   * The lost instances that a call to all instances should include, because hosts return one by one from a shared outage.
+   * Empty if another remote host is steady, which shows that the outage is not this node's.
+   */
+  returning(name: string): LostInstance[] {
+    const { router, reconnections, self } = this.#components
+    const group = router.group(name)
+    if (group?.targets.keys().some((peer) => peer !== self && reconnections.isSteady(peer))) return []
+    return this.#lost(name, undefined).filter(({ peer }) => group?.member(peer, ANY_INSTANCE) === undefined)
+  }
+
+  #lost(name: string, { peer, instance }: RouteConstraints = {}): LostInstance[] {
+    const lost = this.#hosts.values().flatMap(({ agents }) => agents.get(name)?.values() ?? [])
+    return [...lost].filter((one) => (peer ?? one.peer) === one.peer && (instance ?? one.instance) === one.instance)
   }
 
   /** A matching agent that has left the router, and whose hosts are `awaited`. */
@@ -90,14 +125,20 @@ export class AbsentHosts {
   }
 
   /** Resolves once no host is `awaited`. Rejects with `ERR_NO_RESPONDERS` at the timeout. */
-  wait(name: string, constraints: RouteConstraints | undefined, bounds: WaitBounds): Promise<void> {
+  wait(
+    name: string,
+    constraints: RouteConstraints | undefined,
+    bounds: WaitBounds,
+    operation?: Operation
+  ): Promise<void> {
     const mustWait = (): boolean => {
-      const peers = this.awaited(name, constraints)
+      const peers = this.awaited(name, constraints, operation)
       for (const peer of peers) this.#components.reconnections.hasten(peer)
       return peers.length > 0
     }
     // Calls with different keys share a queue if they wait for the same hosts.
-    const key = JSON.stringify([name, constraints?.peer, constraints?.instance, this.awaited(name, constraints).sort()])
+    const hosts = this.awaited(name, constraints, operation).sort()
+    const key = JSON.stringify([name, constraints?.peer, constraints?.instance, operation?.id, hosts])
     return this.#waiters.wait(key, mustWait, bounds, () => reconnectingError(name))
   }
 
@@ -105,4 +146,8 @@ export class AbsentHosts {
     for (const { expiry } of this.#hosts.values()) expiry?.cancel()
     this.#waiters.stop()
   }
+}
+
+function peersOf(instances: readonly LostInstance[]): string[] {
+  return [...new Set(instances.map(({ peer }) => peer))]
 }

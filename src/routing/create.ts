@@ -54,9 +54,15 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
     widen: (name) => resolver.widen(name)
   })
   const { reconnections } = components.links
-  const absentHosts = new AbsentHosts({ clock, router, reconnections, announceTimeout: limits.failureTimeout })
-  const changed = (event: AgentChange | PeerEvent): void => {
-    if ('instance' in event) absentHosts.agentChanged(event)
+  const absentHosts = new AbsentHosts({
+    self: host.peer,
+    clock,
+    router,
+    reconnections,
+    announceTimeout: limits.failureTimeout
+  })
+  const changed = (event: AgentChange | PeerEvent, operations?: ReadonlySet<number>): void => {
+    if ('instance' in event) absentHosts.agentChanged(event, operations)
     emit(event)
     if (event.kind === 'agent-up') placedHosts.check(event.name)
   }

@@ -79,8 +79,11 @@ export class RequestRouter {
   }
 
   #routeOf(request: OutgoingRequest, avoid: Member | undefined): RouteConstraints | undefined {
-    const { router, links } = this.#components
+    const { router, links, resolver } = this.#components
     const { template, options, refusals } = request
+    const hasAbsent = !resolver.absent.isEmpty
+    // The present instances would refuse the request, and a streamed body cannot be sent again.
+    if (hasAbsent && this.#isHandlerAbsent(request)) return { ...options.constraints, eligible: () => false }
     const call = router.timeouts.all.size === 0 ? undefined : timedCallOf(request)
     const route = router.narrow(
       template,
@@ -90,9 +93,13 @@ export class RequestRouter {
       call,
       options.stage?.lastOn
     )
-    const present = links.reconnections.size === 0 ? route : this.#withoutAbsent(template, route)
+    const present = hasAbsent ? this.#withoutAbsent(template, route) : route
     const open = avoid === undefined ? present : { ...present, avoid }
     return refusals === undefined ? open : refusals.narrow(open)
+  }
+
+  #isHandlerAbsent({ template, options }: OutgoingRequest): boolean {
+    return this.#components.resolver.absent.soleHandlers(template, options.constraints).length > 0
   }
 
   /** A request that is queued for a reconnecting host could no longer go to another one. */
@@ -108,12 +115,21 @@ export class RequestRouter {
 
   /** A default timeout starts again afterwards. It does not limit the wait of a request that a pipeline or a backlog has accepted. */
   async #awaitReturn(request: OutgoingRequest, route: RouteConstraints | undefined): Promise<void> {
-    const { resolver, clock } = this.#components
+    const { router, resolver, clock } = this.#components
     const { template, options, deadline = Number.POSITIVE_INFINITY } = request
     const left = deadline - clock.monotonic()
     const isPaused = options.timeout === undefined && (options.stage !== undefined || request.backlogged === true)
     const timeout = isPaused || request.deadline === undefined ? undefined : left
-    await resolver.whenReturned(template.name, route, { timeout, signal: options.signal })
+    try {
+      await resolver.absent.wait(template.name, route, { timeout, signal: options.signal }, template.operation)
+    } catch (error) {
+      // The caller gets the code with which the present instances would have answered.
+      const isRefused =
+        options.stage === undefined &&
+        router.hosts(template.name, options.constraints) &&
+        this.#isHandlerAbsent(request)
+      throw isRefused && hasCode(error, 'ERR_NO_RESPONDERS') ? absentHandlerError(template) : error
+    }
     if (options.timeout === undefined && request.timeout !== undefined)
       request.deadline = clock.monotonic() + request.timeout
   }
@@ -123,7 +139,7 @@ export class RequestRouter {
     const { router, resolver, clock } = this.#components
     const { template, options, error } = request
     await this.#bounded(request, Promise.resolve(resolver.widen(template.name)))
-    if (router.handles(template, clock.monotonic(), options.constraints)) return
+    if (router.handles(template, clock.monotonic(), options.constraints) || this.#isHandlerAbsent(request)) return
     if (options.stage?.established !== true && !this.#expected.has(template)) throw error
     await this.#stall(request, error)
   }
@@ -219,17 +235,18 @@ export class RequestRouter {
     const { type } = template.attributes
     const lacksHost = (): boolean => resolver.placed.lacksHost(name, options.constraints)
     let route = this.#routeOf(request, avoid)
+    const awaitsReturn = (): boolean => resolver.absent.awaited(name, route, template.operation).length > 0
     let member = router.choose(name, type, clock.monotonic(), route)
     while (member === undefined) {
       if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))
       const sender = senderOf(template.attributes)
-      if (resolver.awaitsReturn(name, route)) await this.#awaitReturn(request, route)
+      if (awaitsReturn()) await this.#awaitReturn(request, route)
       else await this.#withinTimeout(request, (bounds) => resolver.resolve(name, type, route, { ...bounds, sender }))
       route = this.#routeOf(request, avoid)
       member = router.choose(name, type, clock.monotonic(), route)
       // If another caller took the slot, wait again.
       if (member !== undefined || lacksHost() || router.throttled(name, type, clock.monotonic(), route)) continue
-      if (resolver.awaitsReturn(name, route)) continue
+      if (awaitsReturn()) continue
       if (router.hosts(name, route)) throw circuitOpenError(name)
       throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
     }
@@ -240,6 +257,11 @@ export class RequestRouter {
 export function timedCallOf({ template, timeout = Number.POSITIVE_INFINITY }: OutgoingRequest): TimedCall {
   const { source, type } = template.attributes
   return { source, type, timeout }
+}
+
+function absentHandlerError({ name, attributes: { type } }: Template): MeshError {
+  const message = `Every host of agent "${name}" that handles "${type}" is reconnecting. Retry later, or pass a larger "timeout".`
+  return new MeshError('ERR_NO_HANDLER', message, { details: { agent: name, type } })
 }
 
 function failedOnOf({ options, refusals, rejectedBy }: OutgoingRequest): readonly string[] | undefined {

@@ -533,8 +533,11 @@ function checkNewCall({ server }: Calls, id: number): void {
   if (server.size >= MAX_CALLS) throw new MeshError('ERR_LIMIT', `more than ${MAX_CALLS} calls at once`)
 }
 
-function linkClosed({ peer }: Link, cause?: Error): MeshError {
-  return new MeshError('ERR_LINK_CLOSED', `the link to ${peer} closed before the reply`, { cause })
+/** An open link ends with `ERR_PEER_UNREACHABLE` when its peer is given up, and that error says why. */
+function linkClosed({ peer, attached }: Link, cause?: Error): MeshError {
+  const reason =
+    attached && cause instanceof MeshError && cause.code === 'ERR_PEER_UNREACHABLE' ? `. ${cause.message}` : ''
+  return new MeshError('ERR_LINK_CLOSED', `the link to ${peer} closed before the reply${reason}`, { cause })
 }
 
 function answerLost({ peer }: StreamLink): MeshError {

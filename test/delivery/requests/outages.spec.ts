@@ -63,6 +63,10 @@ describe('requests during an outage', () => {
     )
     return outcome
   }
+  async function* upload(parts: number) {
+    for (let i = 0; i < parts; i++) yield await mesh.sleep(100).then(() => i)
+  }
+  const countParts = async ({ data }) => (await Array.fromAsync(data)).length
   const reconnections = () =>
     events.flatMap((event) => {
       if (!/^peer-(reconnect|gone)/.test(event.kind)) return []
@@ -109,6 +113,17 @@ describe('requests during an outage', () => {
     await mesh.advance(1_000)
     await outage(0, 30_000)
     assert.equal((await mesh.run(reading)).length, 500)
+  })
+
+  it('does not count an outage towards the maxDuration of an upload', async () => {
+    const client = await start()
+    await mesh.nodes[1]!.agent('store', { handle: { work: countParts, brief: [countParts, { maxDuration: 15_000 }] } })
+    await mesh.advance(1_000)
+    const calls = ['work', 'brief'].map((type) => watch(client.request('store', upload(100), { type })))
+    await mesh.advance(1_000)
+    await outage(0, 60_000)
+    await mesh.advance(12_000)
+    assert.deepEqual(calls, [{ value: 100 }, { value: 100 }])
   })
 
   it('ends a hung handler although its connection keeps being reset', async () => {
@@ -174,6 +189,17 @@ describe('requests during an outage', () => {
     await outage(1, 66_000)
     assert.deepEqual([call.value, aborted], ['ERR_LINK_CLOSED', ['1:200000']])
     assert.deepEqual(reconnections(), ['peer-reconnecting', 'peer-gone timeout'])
+  })
+
+  it('names limits.resumeTimeout if the peer has stayed away', async () => {
+    const client = await start()
+    const call = client.request('worker', 200_000, PATIENT)
+    await mesh.advance(1_000)
+    isolate(1)
+    await Promise.all([
+      assert.rejects(call, { code: 'ERR_LINK_CLOSED', message: /limits\.resumeTimeout/ }),
+      mesh.advance(66_000)
+    ])
   })
 
   it('notices a killed process at once', async () => {
@@ -245,6 +271,74 @@ describe('requests during an outage', () => {
     const call = client.request('worker', 0, WORK)
     await outage(1, 10_000)
     assert.equal((await mesh.run(call)).data, 1)
+  })
+
+  for (const [ms, expected] of [
+    [20_000, 1],
+    [60_000, 'ERR_NO_HANDLER']
+  ] as const) {
+    it(`waits for the only host with the handler if it stays away for ${ms} ms after it was declared dead`, async () => {
+      const client = await start()
+      await mesh.nodes[1]!.agent('store', { handle: { work: () => 1, count: countParts } })
+      await mesh.nodes[2]!.agent('store', { handle: { other: () => 2 } })
+      await mesh.advance(1_000)
+      isolate(1)
+      await mesh.advance(10_000)
+      const waiting = [
+        client.request('store', 0, PATIENT),
+        client.request('store', 0, { ...PATIENT, key: 'a' }),
+        client.request('store', upload(1), { ...PATIENT, type: 'count' }),
+        Array.fromAsync(client.stream('store', 0, WORK)).then(([part]) => part!)
+      ].map(watch)
+      const others = [{ ...PATIENT, type: 'other' }, { ...PATIENT, type: 'unknown' }, WORK].map((options) =>
+        watch(client.request('store', 0, options))
+      )
+      await mesh.advance(5_100)
+      assert.deepEqual(
+        others.map(({ value }) => value),
+        [2, 'ERR_NO_HANDLER', 'ERR_NO_HANDLER']
+      )
+      assert.deepEqual(waiting, Array(4).fill({}))
+      await outage(1, ms)
+      await mesh.advance(2_000)
+      assert.deepEqual(waiting, Array(4).fill({ value: expected }))
+    })
+  }
+
+  async function startGathering() {
+    const client = await start()
+    await worker(2)
+    await mesh.advance(1_000)
+    return (timeout = 300_000) =>
+      Array.fromAsync(
+        client.gather('worker', 0, { ...WORK, timeout }),
+        ({ reply, error }) => reply?.data ?? error!.code
+      )
+  }
+
+  for (const isHost of [false, true]) {
+    it(`gathers from hosts that return one by one to a caller that is ${isHost ? 'a' : 'no'} host`, async () => {
+      const gather = await startGathering()
+      if (isHost) await worker(0)
+      isolate(0)
+      const early = gather()
+      await mesh.advance(10_000)
+      const during = gather()
+      mesh.heal()
+      isolate(2)
+      await mesh.advance(2_000)
+      const results = Promise.all([early, during, gather(), gather(1_000)])
+      await outage(2, 8_000)
+      const expected = [2, 2, 2, 'ERR_NO_RESPONDERS'].map((last) => (isHost ? [0, 1, last] : [1, last]))
+      assert.deepEqual(await mesh.run(results), expected)
+    })
+  }
+
+  it('gathers without a host that has failed alone', async () => {
+    const gather = await startGathering()
+    isolate(2)
+    await mesh.advance(10_000)
+    assert.deepEqual(await mesh.run(gather()), [1])
   })
 
   it('waits for an only host within the timeout of the request', async () => {
