@@ -112,6 +112,7 @@ export class ReplicatedJobs implements JobSubmissions {
       clock,
       client,
       poller: new JobPoller(clock, client),
+      hasAbsentPeers: () => links.reconnections.size > 0,
       decoding,
       messageBytes: limits.messageBytes,
       random: sending.random,

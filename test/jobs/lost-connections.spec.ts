@@ -29,6 +29,26 @@ async function pool(delivery?: 'exactly-once') {
 }
 
 describe('a replicated job in a network outage', () => {
+  for (const [caller, delay] of [
+    [1, 0],
+    [3, 8_000]
+  ] as const) {
+    it(`gives its result to a wait that begins ${delay} ms into the caller's outage`, async () => {
+      await using kit = await pool()
+      const { id } = await kit.send(1)
+      const { jobs } = kit.mesh.nodes[caller]!
+      kit.cut(caller)
+      await kit.mesh.advance(delay)
+      const results = [undefined, 300_000, 15_000].map((timeout) =>
+        jobs.result('worker', id, { timeout }).catch(({ code }) => code)
+      )
+      await kit.mesh.advance(50_000)
+      kit.mesh.heal()
+      await kit.mesh.advance(20_000)
+      assert.deepEqual(await Promise.all(results), ['done', 'done', 'ERR_NO_QUORUM'])
+    })
+  }
+
   it('moves to another worker when its lease ends', async () => {
     await using kit = await pool()
     await kit.send(30)

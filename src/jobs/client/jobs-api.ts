@@ -77,6 +77,8 @@ export interface JobsApiComponents {
   readonly decoding: DecodeLimit
   readonly messageBytes: number
   random(): number
+  /** Whether any peer is reconnecting. */
+  hasAbsentPeers(): boolean
   /** Resolves the send options of a schedule's job. */
   templates(): Templates
   waits(): JobWaits
@@ -174,10 +176,13 @@ export class JobsApi implements TurnJobs {
     }
   }
 
-  /** Without a `timeout`, only the first answer is bounded. Later outages are waited out. */
+  /**
+   * Without a `timeout`, only the first answer is bounded, so that a missing control plane is reported. That bound is lifted
+   * if peers are reconnecting, because the voters may be among them.
+   */
   #poller(job: AwaitedJob, id: string, { timeout, signal }: WaitOptions): Poll {
     const { agent } = job
-    const { clock } = this.#components
+    const { clock, hasAbsentPeers } = this.#components
     const deadline = clock.monotonic() + (timeout ?? Number.POSITIVE_INFINITY)
     let seen: string | undefined
     return async (after) => {
@@ -186,11 +191,16 @@ export class JobsApi implements TurnJobs {
         new MeshError('ERR_TIMEOUT', `Job "${id}" is still ${seen} after ${timeout} ms. It continues. ${SEE_RECORD}`, {
           details: { agent, id }
         })
-      const reply = await this.#poll(
-        { op: 'poll', agent, id, after, seen, pauses: true },
-        { timeout: left, signal },
-        late
-      )
+      const call: PollCall = { op: 'poll', agent, id, after, seen, pauses: true }
+      const hadAbsentPeers = hasAbsentPeers()
+      let reply: PollReply
+      try {
+        reply = await this.#poll(call, { timeout: left, signal }, late)
+      } catch (error) {
+        const isOutage = (error as MeshError).code === 'ERR_NO_QUORUM' && (hadAbsentPeers || hasAbsentPeers())
+        if (left !== undefined || !isOutage) throw error
+        reply = await this.#poll(call, { timeout: Number.POSITIVE_INFINITY, signal })
+      }
       if (reply.record === undefined) throw noJob(agent, id)
       job.record = reply.record
       seen = seenOf(reply.record)
