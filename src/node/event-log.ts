@@ -2,6 +2,7 @@
 
 import { MeshError, propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import type { Clock, Timer } from '../base/ports.ts'
+import { DIAL_TIMED_OUT } from '../network/errors.ts'
 import {
   jsonLogger,
   LOG_LEVELS,
@@ -59,6 +60,7 @@ export class EventLog {
   readonly #usage = new Map<NodeEvent['kind'], Usage>()
   #timer: Timer | undefined
   readonly #bootstrapFailures = new Set<string>()
+  #hasLostPeer = false
 
   constructor({ logger, logLevel = 'debug', debug }: LogConfig, node: string, clock: Clock) {
     this.#logger = logger || undefined
@@ -68,7 +70,9 @@ export class EventLog {
     this.#clock = clock
   }
 
-  write(event: NodeEvent): void {
+  write(given: NodeEvent): void {
+    if (given.kind === 'peer-reconnecting') this.#hasLostPeer = true
+    const event = this.#hasLostPeer ? withoutSetupAdvice(given) : given
     if (event.kind === 'peer-joined') this.#bootstrapFailures.clear()
     const level = levelOf(event)
     if (LOG_LEVELS.indexOf(level) < this.#threshold) return
@@ -122,6 +126,15 @@ export class EventLog {
     } catch {
       return false
     }
+  }
+}
+
+/** A node that has lost a peer was connected before, so its `privateNetwork` key is not why a dial times out. */
+function withoutSetupAdvice(event: NodeEvent): NodeEvent {
+  if (event.kind !== 'bootstrap-failed') return event
+  return {
+    ...event,
+    message: event.message.replace(DIAL_TIMED_OUT, 'no handshake in time; that node or the network may be down')
   }
 }
 

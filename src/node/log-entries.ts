@@ -2,6 +2,7 @@
 
 import { describeThrown, propertyOf } from '../../protocols/errors.ts'
 import { transientOf } from '../delivery/transient-error.ts'
+import type { GoneReason } from '../links/resumption/reconnections.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { NodeEvent } from './events.ts'
 
@@ -30,7 +31,6 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'peer-left': 'info',
   'peer-reconnecting': 'info',
   'peer-reconnected': 'info',
-  'peer-gone': 'info',
   reachability: 'info',
   refused: 'info',
   'slow-consumer': 'info',
@@ -65,8 +65,15 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
 }
 
 const ROUTINE_PHASES: readonly unknown[] = ['forming', 'voter', 'standby', 'disk-ok']
+const ROUTINE_DEPARTURES: readonly unknown[] = ['left', 'restarted', 'refused']
 
-export function levelOf(event: { kind: NodeEvent['kind']; phase?: unknown }): keyof Logger {
+const GONE_DETAILS: Partial<Record<GoneReason, string>> = {
+  timeout: '; its open calls fail. Check that node and the network. limits.resumeTimeout sets the longest wait.',
+  limit: '; its open calls fail, because too much data was kept for absent peers.'
+}
+
+export function levelOf(event: { kind: NodeEvent['kind']; phase?: unknown; reason?: unknown }): keyof Logger {
+  if (event.kind === 'peer-gone' && ROUTINE_DEPARTURES.includes(event.reason)) return 'info'
   if (event.kind === 'consensus-recovery' && event.phase === 'rejoined') return 'info'
   if (event.kind === 'control-plane' && ROUTINE_PHASES.includes(event.phase)) return 'info'
   return LEVELS[event.kind] ?? 'warn'
@@ -202,7 +209,7 @@ export function messageOf(event: NodeEvent): string {
     case 'peer-reconnected':
       return `reconnected to ${event.peer}; its calls continue`
     case 'peer-gone':
-      return `stopped waiting for ${event.peer} to reconnect (${event.reason})`
+      return `stopped waiting for ${event.peer} to reconnect (${event.reason})${GONE_DETAILS[event.reason] ?? ''}`
     case 'bootstrap-failed':
       return `${event.code}: ${event.message}; trying again`
     case 'trace-export-failed':

@@ -16,7 +16,7 @@ describe('a reconnecting peer', () => {
     it(`is shown after it is declared dead, until it ${returns ? 'returns' : 'is gone'}`, async () => {
       const lines: string[] = []
       const info = (_: unknown, line: string): void => void lines.push(line)
-      const logger = { debug() {}, info, warn() {}, error() {} }
+      const logger = { debug() {}, info, warn: info, error() {} }
       await using mesh = await createMesh({ nodes: [{ logger }, { name: 'laptop' }] })
       const node = mesh.nodes[0]!
       const listed = () => node.peers({ all: true }).map(({ name, reconnecting }) => [name, reconnecting])
@@ -42,6 +42,16 @@ describe('a reconnecting peer', () => {
       assert.match(lines.join(), returns ? /lost the connection.*reconnected to/ : /stopped waiting.*\(timeout\)/)
     })
   }
+
+  it('causes a warning when it is given up, and no advice about the configuration', async () => {
+    const lines: string[] = []
+    const logger = { debug() {}, info() {}, warn: (_: unknown, line: string) => void lines.push(line), error() {} }
+    await using mesh = await createMesh({ nodes: [{}, { logger }] })
+    mesh.partition([0], [1])
+    await mesh.advance(70_000)
+    assert.match(lines.join(), /ERR_BOOTSTRAP.*stopped waiting.*limits\.resumeTimeout/)
+    assert.doesNotMatch(lines.join(), /privateNetwork/)
+  })
 
   it('is not listed by an invalid filter', async () => {
     await using mesh = await createMesh({ nodes: 1 })
