@@ -64,6 +64,22 @@ export class QueueCatchUp {
     this.#unserved.delete(queue)
   }
 
+  /** The group has neither members nor vacancies any more. */
+  forget(queue: string): void {
+    this.#unserved.delete(queue)
+  }
+
+  /** Another node has reported a vacancy. Its member may only be cut off, and is then owed earlier publications too. */
+  vacated(queue: string, pattern: string, served: readonly string[]): void {
+    const hasPublished = this.#log.topics.find(pattern, this.#log.began, this.#log.newest, 0) !== undefined
+    if (hasPublished && !served.some((own) => covers(own, pattern))) this.#beginServing(queue, pattern, served)
+  }
+
+  #beginServing(queue: string, pattern: string, served: readonly string[]): void {
+    const range = { after: this.#servedThrough.get(queue) ?? this.#log.began, to: this.#log.newest, served }
+    this.#unserved.set(queue, (this.#unserved.get(queue) ?? new Map()).set(pattern, range))
+  }
+
   /** `served` are the patterns that the group wanted before the member joined. */
   joined(group: QueueGroup, served: readonly string[], peer: string, member: QueueInterest): void {
     const { view, clock, steady, peerClocks } = this.#c
@@ -71,8 +87,7 @@ export class QueueCatchUp {
     const log = this.#log
     const isFirst = !served.some((own) => covers(own, pattern))
     if (isFirst) {
-      const added = { after: this.#servedThrough.get(queue) ?? log.began, to: log.newest, served }
-      this.#unserved.set(queue, (this.#unserved.get(queue) ?? new Map()).set(pattern, added))
+      this.#beginServing(queue, pattern, served)
     }
     const range = this.#unserved.get(queue)?.get(pattern)
     const topic = range && log.topics.find(pattern, range.after, range.to, 0)

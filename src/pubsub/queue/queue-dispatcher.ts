@@ -157,7 +157,11 @@ export class QueueDispatcher implements WaySender<string> {
     if (!this.#groups.has(queue) && this.#groups.size >= MAX_GROUPS) return
     const collect = (end: number | undefined): boolean => {
       this.#reroute()
-      return this.#touch(this.#group(queue)).vacate(pattern, end, clock.monotonic())
+      const group = this.#touch(this.#group(queue))
+      const { wanted } = group
+      const isNews = group.vacate(pattern, end, clock.monotonic())
+      if (isNews) this.#catchUp.vacated(queue, pattern, wanted)
+      return isNews
     }
     if (ends === undefined) {
       const remaining = until - clock.now()
@@ -255,9 +259,12 @@ export class QueueDispatcher implements WaySender<string> {
    * that adds it to the backlogs of those groups once it is committed.
    */
   collectOrdered(topic: string, bytes: Uint8Array): () => void {
-    const vacant = this.#route(topic).filter((group) => !group.serves(topic))
+    const vacant = this.#route(topic)
+      .filter((group) => !group.serves(topic))
+      .map((group) => ({ group, absent: group.absentFor(topic) }))
     return () => {
-      for (const group of vacant) this.#touch(group).push(topic, bytes, this.#c.clock.monotonic())
+      for (const { group, absent } of vacant)
+        this.#touch(group).pushOrdered(topic, bytes, absent, this.#c.clock.monotonic())
     }
   }
 
@@ -480,7 +487,9 @@ export class QueueDispatcher implements WaySender<string> {
     this.#vacanciesChanged ||= this.#c.steady.fromMonotonic(0) - this.#announcedLead > TICK_MS
     for (const [queue, group] of this.#groups) {
       if (group.active) this.#touch(group).tick(this.#c.clock.monotonic())
-      if (group.obsolete) this.#groups.delete(queue)
+      if (!group.obsolete) continue
+      this.#groups.delete(queue)
+      this.#catchUp.forget(queue)
     }
     for (const [key, group] of this.#groupOf) if (!group.has(key)) this.#groupOf.delete(key)
     const backlogged = this.#groups.entries().filter(([, group]) => group.acknowledges && group.waiting > 0)

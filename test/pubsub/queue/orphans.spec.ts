@@ -3,6 +3,7 @@ import { DEFAULT_LIMITS } from '../../../src/pubsub/common/limits.ts'
 import { OrphanPolicy } from '../../../src/pubsub/queue/orphan-policy.ts'
 import type { WayContext } from '../../../src/pubsub/way.ts'
 import { createMesh } from '../../../src/testing/index.ts'
+import { record } from '../../kit/record.ts'
 
 const ALL = Array.from({ length: 200 }, (_, i) => i)
 
@@ -42,6 +43,31 @@ describe('the work that a stopped publisher gave to a queue member', () => {
         ALL
       )
       assert.equal(sources.size, 1)
+    })
+  }
+
+  for (const protection of ['sign', 'encrypt']) {
+    it(`runs or is reported as dropped if it was published with ${protection}`, async () => {
+      await using mesh = await createMesh({ nodes: 3, latency: [5, 10] })
+      const events = record(mesh.nodes[0]!.events())
+      const seen = new Set<number>()
+      const join = async (node: number) => {
+        const worker = await mesh.nodes[node]!.agent('worker')
+        const member = worker.subscribe('jobs', ({ data }) => mesh.sleep(200).then(() => void seen.add(data)), {
+          queue: 'pool'
+        })
+        await member.ready
+        return member
+      }
+      const [first] = await Promise.all([join(0), join(1)])
+      const shop = await mesh.nodes[2]!.agent('shop')
+      for (const n of ALL.slice(0, 40)) await shop.publish('jobs', n, { [protection]: true })
+      await mesh.nodes[2]!.stop()
+      await first.close()
+      await mesh.advance(10_000)
+      const dropped = events.all.reduce((sum, event) => sum + (event.kind === 'queue-dropped' ? event.messages : 0), 0)
+      assert.ok(dropped > 0)
+      assert.equal(seen.size + dropped, 40)
     })
   }
 

@@ -278,6 +278,22 @@ export class QueueGroup implements Consumer {
 
   /** `charges` are those that an earlier dispatcher has counted. */
   push(topic: string, bytes: Uint8Array, now: number, settled?: WorkItem['settled'], charges?: Charges): void {
+    this.#push(this.#item(topic, bytes, settled, charges), now)
+  }
+
+  /** The keys of the absent members whose pattern matches the topic. */
+  absentFor(topic: string): string[] {
+    return [...this.#absent()].filter(({ pattern }) => matches(pattern, topic)).map(({ key }) => key)
+  }
+
+  /** Keeps a totally ordered publication for the next member, until one of its `logReaders` returns. */
+  pushOrdered(topic: string, bytes: Uint8Array, logReaders: readonly string[], now: number): void {
+    if (this.#present().some(({ key }) => logReaders.includes(key))) return
+    this.#push({ ...this.#item(topic, bytes), logReaders }, now)
+  }
+
+  #push(item: WorkItem, now: number): void {
+    const { topic, settled } = item
     if (this.waiting === 0) this.#progressAt = now
     this.latestTopic = topic
     // A replay must not displace other work items. The number of dead letters bounds the excess.
@@ -286,7 +302,7 @@ export class QueueGroup implements Consumer {
       if (oldest === undefined) break
       this.#ports.dropped(oldest, 'backlog-full')
     }
-    this.#enqueue(this.#item(topic, bytes, settled, charges), 'back', now)
+    this.#enqueue(item, 'back', now)
   }
 
   /** Takes over an orphan. It was in this node's memory already, so it displaces nothing. */
@@ -327,6 +343,8 @@ export class QueueGroup implements Consumer {
     if (this.#lost.has(key)) this.reconnected(member.peer, now)
     const known = this.#members.get(key)
     if (known !== undefined && known.removeAt === undefined) return
+    for (const item of this.#backlog.itemsOf(VACANT_LANE))
+      if (item.logReaders?.includes(key)) this.#backlog.remove(item)
     const inFlight = known?.inFlight ?? new Map<number, WorkItem>()
     const judge = this.#judges.get(member.pattern) ?? new OutlierDetector<string>()
     this.#judges.set(member.pattern, judge)

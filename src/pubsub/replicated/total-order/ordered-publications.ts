@@ -84,7 +84,8 @@ export class OrderedPublications {
     const { view, membership, coalescer, emit } = this.#components
     const entry = groupEntry(group)
     for (const { peer } of [...view.table.match(topic), ...view.reliableOf(topic)]) {
-      if (membership.member(peer)?.entries.has(entry) !== false) continue
+      // Membership discards the entries of a peer that it declares dead.
+      if (view.isAbsent(peer) || membership.member(peer)?.entries.has(entry) !== false) continue
       coalescer.note(`unread ${group} ${peer}`, 0, (frames) =>
         emit({ kind: 'undelivered', peer, reason: `the peer has not opened the group ${group}`, frames })
       )
