@@ -137,12 +137,21 @@ export class PubSub {
           outbound.discard(peer, failed)
           acknowledgements.gone(peer)
         },
+        // A link that resumes sends every frame that it has kept.
+        forbidden: (peer) => {
+          publisher.flush()
+          outbound.linkTo(peer)?.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has lost a right to subscribe.`))
+        },
         newIncarnation: (peer) => outbound.discard(peer),
         tooMany: (peer) => incidents.refused(peer, 'too-many-patterns')
       },
       this.context.peerClocks,
       ...this.#ways.flatMap((way) => way.peers ?? []),
-      { changed: () => this.#ackTracker.changed(), absence: () => this.#linkWritable() }
+      {
+        changed: () => this.#ackTracker.changed(),
+        absence: () => this.#linkWritable(),
+        forbidden: () => this.#linkWritable()
+      }
     ])
     order?.attach({
       wants: (kind, topic) => (kind === DestinationKind.reliable ? reliableLocal : local).matching(topic).length > 0,

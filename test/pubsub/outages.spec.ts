@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import type { Rule } from '../../src/index.ts'
 import type { SubscribeOptions } from '../../src/pubsub/common/types.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { record } from '../kit/record.ts'
 
 const RELIABLE = { delivery: 'at-least-once' } as const
+const TOTAL = { ordering: 'total', timeout: 30_000 } as const
+const KINDS: SubscribeOptions[] = [{}, RELIABLE, { from: 'now' }, { queue: 'once' }, { queue: 'pool', ...RELIABLE }]
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 
 /** Node 0 publishes. With `directFanout: 1`, it broadcasts to the other two. */
@@ -16,7 +19,7 @@ function meshWith(limits = {}, first = {}): Promise<Mesh> {
 function cutOff(mesh: Mesh, node: number): void {
   mesh.partition(
     [node],
-    range(3).filter((i) => i !== node)
+    range(mesh.nodes.length).filter((i) => i !== node)
   )
 }
 
@@ -31,6 +34,10 @@ async function read(mesh: Mesh, node: number, topic: string, options: SubscribeO
   return seen
 }
 
+function readKinds(mesh: Mesh, node: number, topic: string, kinds = KINDS): Promise<unknown[][]> {
+  return Promise.all(kinds.map((options) => read(mesh, node, topic, options)))
+}
+
 async function publisherOf(mesh: Mesh) {
   const shop = await mesh.nodes[0]!.agent('shop')
   // Broadcast channels take this long to settle.
@@ -41,6 +48,23 @@ async function publisherOf(mesh: Mesh) {
       await mesh.sleep(pause)
     }
   }
+}
+
+/** Cuts the node off for 10 s, calls `meanwhile` near the end, and lets the mesh recover. */
+async function outage(mesh: Mesh, node: number, meanwhile?: () => void): Promise<void> {
+  cutOff(mesh, node)
+  await mesh.advance(9_000)
+  meanwhile?.()
+  await mesh.advance(1_000)
+  mesh.heal()
+  await mesh.advance(8_000)
+}
+
+function denying(action: Rule['action'], peer: unknown, to: string): Rule[] {
+  return [
+    { effect: 'allow', action: '*', from: '*', to: '*' },
+    { effect: 'deny', action, from: String(peer), to }
+  ]
 }
 
 describe('subscriptions during an outage', () => {
@@ -147,4 +171,97 @@ describe('subscriptions during an outage', () => {
       assert.equal(events.all.filter(({ kind }) => kind === 'undelivered').length, Number(isLost))
     })
   }
+})
+
+for (const [side, node] of [
+  ['publisher', 0],
+  ['subscriber', 1]
+] as const) {
+  describe(`subscriptions during an outage of the ${side}`, () => {
+    for (const [action, denied, judge] of [
+      ['publish', 0, 1],
+      ['subscribe', 1, 0]
+    ] as const) {
+      it(`get no backlog once the other node has withdrawn the right to ${action}`, async () => {
+        await using mesh = await meshWith()
+        const secrets = await readKinds(mesh, 1, 'secrets')
+        const news = await read(mesh, 1, 'news', RELIABLE)
+        const publish = await publisherOf(mesh)
+        await mesh.run(publish('secrets', 1, 500))
+        for (const topic of ['secrets', 'news']) void publish(topic, 8, 1_000)
+        await outage(mesh, node, () =>
+          mesh.nodes[judge]!.authority.use(denying(action, mesh.nodes[denied]!.peerId, 'secrets'))
+        )
+        assert.deepEqual([secrets, news], [KINDS.map(() => [0]), range(8)])
+      })
+    }
+
+    it('get each totally ordered publication once, without a false alarm', async () => {
+      await using mesh = await createMesh({ nodes: 3, controlPlane: { voters: [2] }, latency: [20, 20], disks: true })
+      const seen = await readKinds(mesh, 1, 'orders')
+      const publish = await publisherOf(mesh)
+      const events = record(mesh.nodes[0]!.events())
+      const done = publish('orders', 3, 7_000, TOTAL)
+      await mesh.advance(1_000)
+      await outage(mesh, node)
+      await mesh.run(done)
+      assert.deepEqual(
+        seen,
+        KINDS.map(() => range(3))
+      )
+      assert.deepEqual(
+        events.all.filter(({ kind }) => kind === 'undelivered'),
+        []
+      )
+    })
+
+    it('continue beside a subscriber that cannot resume', async () => {
+      await using mesh = await createMesh({ nodes: [{}, {}, { limits: { resumeTimeout: 0 } }], latency: [20, 20] })
+      const seen = [...(await readKinds(mesh, 1, 'orders')), await read(mesh, 2, 'orders', RELIABLE)]
+      void (await publisherOf(mesh))('orders', 14, 1_000)
+      await mesh.advance(1_500)
+      await outage(mesh, node)
+      for (const data of seen) assert.deepEqual(data, range(14))
+    })
+
+    it('continue in a mesh that is larger than the view', async () => {
+      const nodes = range(6).map(() => ({ limits: { members: 2 } }))
+      await using mesh = await createMesh({ nodes, ready: false, latency: [20, 20] })
+      await mesh.advance(5_000)
+      const seen = await readKinds(mesh, 1, 'orders')
+      void (await publisherOf(mesh))('orders', 14, 1_000)
+      await mesh.advance(2_500)
+      await outage(mesh, node)
+      for (const data of seen) assert.deepEqual(data, range(14))
+    })
+  })
+}
+
+describe('a queue member that is cut off', () => {
+  it('gets the earlier publications of a node that hears of its vacancy first', async () => {
+    await using mesh = await meshWith()
+    const publish = await publisherOf(mesh)
+    cutOff(mesh, 0)
+    await mesh.advance(10_000)
+    const seen = await read(mesh, 1, 'orders', { queue: 'pool', ...RELIABLE })
+    mesh.partition([0], [1], [2])
+    void publish('orders', 20, 1_000)
+    await mesh.advance(7_000)
+    mesh.heal()
+    await outage(mesh, 1)
+    assert.deepEqual([new Set(seen), seen.length], [new Set(range(20)), 20])
+  })
+
+  it('leaves the totally ordered publications of its absence to the next member', async () => {
+    await using mesh = await meshWith({}, { controlPlane: { expect: 1 } })
+    const options = { queue: 'pool', ...RELIABLE }
+    await read(mesh, 1, 'orders', options)
+    const publish = await publisherOf(mesh)
+    mesh.crash(1, { silent: true })
+    await mesh.advance(7_000)
+    await mesh.run(publish('orders', 3, 100, TOTAL))
+    const seen = await read(mesh, 2, 'orders', options)
+    await mesh.advance(2_000)
+    assert.deepEqual(seen, range(3))
+  })
 })

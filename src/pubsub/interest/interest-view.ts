@@ -41,6 +41,8 @@ export interface PeerListener {
   down?(peer: string, mayReturn: boolean, reason: Departure, witnessed: boolean): void
   /** `isAbsent` has changed for the peer. */
   absence?(peer: string): void
+  /** An unreachable peer has lost the right to one of its subscriptions. */
+  forbidden?(peer: string): void
   /** A peer that has left the view is no longer awaited. `failed` is false after a graceful stop. */
   gone?(peer: string, failed: boolean): void
   /** A peer with at-least-once subscriptions was declared dead. */
@@ -78,6 +80,8 @@ export class InterestView {
   readonly #incarnations = new Map<string, number>()
   /** The incarnation of each absent peer. */
   readonly #absent = new Map<string, number>()
+  /** The patterns that the access rules have allowed, by peer and entry key. It includes queue members. */
+  readonly #allowed = new Map<string, Map<string, string>>()
   readonly #reconnections: Reconnections | undefined
   #partial: boolean
   /** Set once some node's view has been full. */
@@ -129,6 +133,9 @@ export class InterestView {
 
   /** Rechecks all announcements after the access rules change. */
   #review(): void {
+    const forbidden = [...this.#allowed.keys()].filter(
+      (peer) => this.#reconnections?.isAway(peer) && this.#disallow(peer)
+    )
     for (const peer of this.#absent.keys()) {
       for (const table of [this.table, this.reliable])
         table.restrict(peer, (pattern) => this.#admission.reads(peer, pattern))
@@ -137,7 +144,16 @@ export class InterestView {
     for (const { record, entries } of this.#membership.members()) {
       for (const { key, value } of entries.values()) this.#entry(record.peer, key, value)
     }
+    for (const peer of forbidden) this.#notify((listener) => listener.forbidden?.(peer))
     this.#notify((listener) => listener.changed?.())
+  }
+
+  /** Forgets the peer's patterns that the rules no longer allow. Returns whether it had any. */
+  #disallow(peer: string): boolean {
+    const patterns = this.#allowed.get(peer)!
+    const { size } = patterns
+    for (const [key, pattern] of patterns) if (!this.#admission.mayRead(peer, pattern)) patterns.delete(key)
+    return patterns.size < size
   }
 
   /** The number of live peers. */
@@ -180,6 +196,7 @@ export class InterestView {
   }
 
   #gone(peer: string, failed: boolean): void {
+    this.#allowed.delete(peer)
     this.table.removePeer(peer)
     this.#notify((listener) => listener.gone?.(peer, failed))
   }
@@ -282,6 +299,8 @@ export class InterestView {
     else {
       const entry = readInterest(value)
       const allowed = entry !== undefined && this.#admission.reads(peer, entry.pattern)
+      if (allowed) this.#allowed.set(peer, (this.#allowed.get(peer) ?? new Map()).set(key, entry.pattern))
+      else this.#allowed.get(peer)?.delete(key)
       const member = allowed ? readQueueInterest(value) : undefined
       this.#notify((listener) => listener.queueMember?.(peer, key, member))
       this.#want(peer, key, allowed && member === undefined ? entry : undefined)

@@ -199,6 +199,11 @@ export class ReliablePublisher implements WaySender<ReliableRoute>, PeerListener
     this.#streams.get(peer)?.review()
   }
 
+  /** Batches mix topics, so the peer must read them from the log, which applies the current rules. */
+  forbidden(peer: string): void {
+    this.#streams.get(peer)?.clear()
+  }
+
   /** Handles a subscription announcement. */
   wanted(peer: string, interest: number, first: boolean): void {
     this.#stream(peer).wanted(interest, first, this.#c.view.mayBeLate(peer))

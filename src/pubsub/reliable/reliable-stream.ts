@@ -225,6 +225,13 @@ export class ReliableStream {
     this.#expiry ??= this.#components.clock.after(this.#components.limits.retention, forget)
   }
 
+  /** See `RetainedStream.clear`. */
+  clear(): void {
+    this.#stream.clear()
+    this.#probePending = true
+    this.#scheduleRetry()
+  }
+
   /** Handles a peer that returned without restarting. */
   back(): void {
     this.#expiry?.cancel()

@@ -144,6 +144,11 @@ export class RetainedStream {
     return this.#next > Math.max(this.#lowest, this.#received + 1) ? this.#next - 1 : 0
   }
 
+  /** Drops every batch. The receiver sees a gap, and fills it from the log. */
+  clear(): void {
+    while (this.pending) this.#drop()
+  }
+
   #bound(): void {
     const { packets, bytes } = this.#limits.history
     while (this.#batches.length > packets || (this.#bytes > bytes && this.#batches.length > 1)) this.#drop()
