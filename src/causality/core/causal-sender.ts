@@ -134,7 +134,7 @@ export class CausalSender {
   sent(target: Destination, now: number): number {
     const number = ++this.#last
     if (target.inherited > 0) this.#replace(target, number, target, NO_DESTINATIONS)
-    target.last = number
+    target.sent(number)
     this.history.set(target.own, number, now)
     return number
   }
@@ -198,7 +198,7 @@ export class CausalSender {
     own.linked = linked
     own.reliable = reliable
     const way = deliveryPathOf(topic.kind)
-    if (way === DeliveryPath.link) for (const receiver of linked) receiver.last = number
+    if (way === DeliveryPath.link) for (const receiver of linked) receiver.sent(number)
     else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
     this.history.set(own, number, now)
   }

@@ -77,8 +77,8 @@ export class Destination {
   /** The history entry that represents all our messages to it. */
   readonly own: Entry
   /**
-   * Our last sequence number when this object was created. No message up to that number will be sent to this
-   * incarnation.
+   * No message up to this sequence number will be sent to this incarnation over a link. It is our last number when
+   * this object was created, and later the one before our first such message.
    */
   first = 0
   /** For a host: the sequence number of our last message to it. */
@@ -111,6 +111,12 @@ export class Destination {
     this.kind = kind
     this.name = name
     this.own = new Entry(this, self, epoch)
+  }
+
+  /** Records a message to this host over a link. */
+  sent(number: number): void {
+    if (this.last === 0) this.first = number - 1
+    this.last = number
   }
 
   /**
