@@ -176,13 +176,23 @@ export class JobsApi implements TurnJobs {
     }
   }
 
-  /**
-   * Without a `timeout`, only the first answer is bounded, so that a missing control plane is reported. That bound is lifted
-   * if peers are reconnecting, because the voters may be among them.
-   */
+  /** Reports a missing control plane, but not while peers are reconnecting, because the voters may be among them. */
+  async #pollFirst(call: PollCall, signal: WaitOptions['signal']): Promise<PollReply> {
+    const { hasAbsentPeers } = this.#components
+    for (;;) {
+      const hadAbsentPeers = hasAbsentPeers()
+      try {
+        return await this.#poll(call, { signal })
+      } catch (error) {
+        if ((error as MeshError).code !== 'ERR_NO_QUORUM' || !(hadAbsentPeers || hasAbsentPeers())) throw error
+      }
+    }
+  }
+
+  /** Without a `timeout`, only the first answer is bounded. Later outages are waited out. */
   #poller(job: AwaitedJob, id: string, { timeout, signal }: WaitOptions): Poll {
     const { agent } = job
-    const { clock, hasAbsentPeers } = this.#components
+    const { clock } = this.#components
     const deadline = clock.monotonic() + (timeout ?? Number.POSITIVE_INFINITY)
     let seen: string | undefined
     return async (after) => {
@@ -192,15 +202,9 @@ export class JobsApi implements TurnJobs {
           details: { agent, id }
         })
       const call: PollCall = { op: 'poll', agent, id, after, seen, pauses: true }
-      const hadAbsentPeers = hasAbsentPeers()
-      let reply: PollReply
-      try {
-        reply = await this.#poll(call, { timeout: left, signal }, late)
-      } catch (error) {
-        const isOutage = (error as MeshError).code === 'ERR_NO_QUORUM' && (hadAbsentPeers || hasAbsentPeers())
-        if (left !== undefined || !isOutage) throw error
-        reply = await this.#poll(call, { timeout: Number.POSITIVE_INFINITY, signal })
-      }
+      const reply = await (left === undefined
+        ? this.#pollFirst(call, signal)
+        : this.#poll(call, { timeout: left, signal }, late))
       if (reply.record === undefined) throw noJob(agent, id)
       job.record = reply.record
       seen = seenOf(reply.record)
