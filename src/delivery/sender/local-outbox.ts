@@ -91,8 +91,10 @@ export class LocalOutbox implements WriteAheadOwner {
     numbering.ephemeral = member.target.locality.ephemeral === true
     const { claim, storedClaim } = numbering
     const may = claim === undefined || numbers.for(peer).maySend(claim)
+    // A returned message that goes to the same worker needs no write, but an earlier one from another worker does.
+    const wouldOvertake = send.template.ordering === 'causal' && this.#ahead.isHoldingBack
     // Check the reservation too, because a failed write may have left it unconfirmed.
-    if (copy.key !== '' && !(copy.stored && storedClaim === claim && may)) this.#ahead.send(attempt)
+    if (copy.key !== '' && (wouldOvertake || !(copy.stored && storedClaim === claim && may))) this.#ahead.send(attempt)
     else if (may) this.transmit(attempt)
     else {
       const transmit = this.transmit.bind(this, attempt)

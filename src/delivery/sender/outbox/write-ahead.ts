@@ -94,6 +94,11 @@ export class WriteAhead {
     })
   }
 
+  /** Whether an attempt waits for a write. */
+  get isHoldingBack(): boolean {
+    return this.#waiting > 0
+  }
+
   /** Stores the message's current state. Its draft must be in memory. */
   write(send: TrackedSend): PendingWrite {
     this.flush()
