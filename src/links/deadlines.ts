@@ -22,8 +22,14 @@ export function handshakeTime(host: Host, peer: string, { handshakeTimeout, read
   return isKnown ? Math.max(handshakeTimeout, readTimeout) : handshakeTimeout
 }
 
-/** Returns the error with which to abort the link, if any. */
-export function deadlineError(link: StreamLink, now: number, host: Host, limits: LinkDeadlines): MeshError | undefined {
+/** Returns the error with which to abort the link, if any. A peer that `isAway` is not blamed for its silence. */
+export function deadlineError(
+  link: StreamLink,
+  now: number,
+  host: Host,
+  limits: LinkDeadlines,
+  isAway: boolean
+): MeshError | undefined {
   const { readTimeout } = limits
   const { security } = link
   // This error code does not count as a violation by the peer.
@@ -34,11 +40,12 @@ export function deadlineError(link: StreamLink, now: number, host: Host, limits:
     )
   }
   if (link.isSuspended) return undefined
+  const code = isAway ? 'ERR_LINK_CLOSED' : 'ERR_LIMIT'
   if (link.held > 0 && now - link.progress.steadyUntil > readTimeout) {
-    return new MeshError('ERR_LIMIT', `a frame stayed unfinished for ${readTimeout} ms without progress`)
+    return new MeshError(code, `a frame stayed unfinished for ${readTimeout} ms without progress`)
   }
   if (link.greeted) return undefined
   const timeout = handshakeTime(host, link.peer, limits)
   const waited = now - Math.max(link.attachedAt, link.suspendedUntil)
-  return waited > timeout ? new MeshError('ERR_LIMIT', `no hello within ${timeout} ms`) : undefined
+  return waited > timeout ? new MeshError(code, `no hello within ${timeout} ms`) : undefined
 }

@@ -425,7 +425,13 @@ export class LinkTable implements Links, LinkOwner {
     limitKeptBytes([...this.all()], this.reconnections, this.limits.readTimeout / SWEEP_MS)
     for (const link of [...this.all()]) {
       link.resumable?.sweep()
-      const wrong = deadlineError(link, now, this.#options.host, this.limits)
+      const wrong = deadlineError(
+        link,
+        now,
+        this.#options.host,
+        this.limits,
+        this.reconnections.isReconnecting(link.peer)
+      )
       if (wrong !== undefined) link.abort(wrong)
       else if (link.direction === 'inbound' || link.isSuspended) continue
       else if (link.retired) void link.closeIfIdle()

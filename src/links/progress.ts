@@ -56,6 +56,8 @@ export class LinkProgress {
   readonly #sent = new SendProgress()
   #timer: Timer | undefined
   #openedAt = Number.NEGATIVE_INFINITY
+  /** When a wait was last prolonged by an outage. */
+  #interruptedAt = Number.NEGATIVE_INFINITY
   #latest: Transfer | undefined
   /** The traffic in both directions when `#latest` was made. */
   #latestTraffic = 0
@@ -188,7 +190,11 @@ export class LinkProgress {
   timeLeftToSend(transfer: Transfer, since: number, timeout: number): number {
     const left = Math.max(since, this.travelledUntil(transfer)) + timeout - this.#owner.clock.monotonic()
     if (left >= 1) return left
-    if (this.#link.isInterrupted) return PROGRESS_INTERVAL_MS
+    const now = this.#owner.clock.monotonic()
+    if (this.#link.isInterrupted) this.#interruptedAt = now
+    // A link that has yet to open never resumes, so the timeout starts again here.
+    const isReopening = this.#link.remote === undefined && now - this.#interruptedAt < timeout
+    if (this.#link.isInterrupted || isReopening) return PROGRESS_INTERVAL_MS
     const awaitsEcho =
       this.#needsEcho && !this.#sent.has(this.#link.written) && this.#isRecent(this.#echoAt ?? Infinity)
     return transfer.arrivedAt === undefined && (this.isSending || awaitsEcho) ? PROGRESS_INTERVAL_MS : 0

@@ -166,8 +166,7 @@ export function createSealing({ security, limits }: Config, components: SealingC
     clock,
     opener: sealing.opener,
     silentFor: (peer) => sealing.silentFor(peer),
-    isInterrupted: (peer) =>
-      (reconnections.canResume(peer) && !reconnections.isSteady(peer)) || components.links.isInterrupted(peer),
+    isInterrupted: (peer) => reconnections.isInOutage(peer) || components.links.isInterrupted(peer),
     retention: limits.retention.age,
     policy,
     refused: (peer, reason) =>

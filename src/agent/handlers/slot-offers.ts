@@ -132,10 +132,7 @@ export class SlotOffers {
     const flow = flowOf(item)
     if (isCausal(item) && !this.#blocked.has(flow)) {
       const { peer } = item
-      const awayAt = (): number =>
-        this.#links.reconnections?.isSteady(peer) === false && this.#links.reconnections.canResume(peer)
-          ? this.#clock.monotonic()
-          : 0
+      const awayAt = (): number => (this.#links.reconnections?.isInOutage(peer) ? this.#clock.monotonic() : 0)
       const timer = afterStall(this.#clock, BLOCK_TIMEOUT_MS, awayAt, () => this.#blocked.delete(flow))
       this.#blocked.set(flow, timer)
     }

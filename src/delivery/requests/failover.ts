@@ -39,10 +39,11 @@ export function failOver(
 ): OutgoingRequest | undefined {
   // A streamed request body cannot be replayed.
   if (streamOf(failed.data) !== undefined || wasThrown(error)) return undefined
-  const { router, clock, limits } = components
+  const { router, clock, limits, links } = components
   const { template, options } = failed
   const request = { ...failed, waitsFor: undefined, copied: false }
-  if (options.timeout === undefined && request.timeout !== undefined && call.wasDelayed)
+  const wasDelayed = call.wasDelayed || links.reconnections.isReconnecting(member.target.locality.peer)
+  if (options.timeout === undefined && request.timeout !== undefined && wasDelayed)
     request.deadline = clock.monotonic() + request.timeout
   const code = codeOf(error)
   const now = clock.monotonic()

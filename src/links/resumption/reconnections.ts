@@ -146,10 +146,20 @@ export class Reconnections {
     const { host, clock, limits } = this.#options
     const state = this.standingOf(peer)?.state
     if (peer === host.peer || (state === undefined && !this.#contacts.has(peer))) return true
+    if (this.#absent.has(peer) || state === 'suspect' || this.isIsolated) return false
+    return clock.monotonic() - this.returnedAt(peer) > limits.failureTimeout
+  }
+
+  /** Whether this node waits for the peer, or has only just stopped waiting because it is back. */
+  isInOutage(peer: string): boolean {
+    return this.canResume(peer) && !this.isSteady(peer)
+  }
+
+  /** Whether this node hears no peer, or has only just begun to hear one again. */
+  get isIsolated(): boolean {
+    const { clock, limits } = this.#options
     const now = clock.monotonic()
-    if (this.#absent.has(peer) || state === 'suspect' || isSilent(this.#anyPeer.heardAt, now, limits)) return false
-    const returnedAt = Math.max(this.onlineSince, this.returnedAt(peer))
-    return now - returnedAt > limits.failureTimeout
+    return isSilent(this.#anyPeer.heardAt, now, limits) || now - this.onlineSince <= limits.failureTimeout
   }
 
   /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
@@ -227,7 +237,8 @@ export class Reconnections {
     if (reason !== 'restarted' || !this.#options.host.isConnected(peer)) this.#contacts.delete(peer)
     // A link that has sent nothing can open to the new process.
     const links = this.#options.suspendedLinks(peer).filter((link) => link.attached || reason !== 'restarted')
-    const wasAbsent = this.#endAbsence(peer)
+    // An ordinary dial that began in the outage may hang for seconds, and would delay the calls to the new process.
+    const wasAbsent = this.#endAbsence(peer, reason === 'restarted')
     const code = 'ERR_PEER_UNREACHABLE'
     for (const link of links) link.abort(new MeshError(code, `Peer ${peer} ${GONE[reason]}.`, { details: { peer } }))
     if (wasAbsent) this.#emit({ kind: 'peer-gone', peer, reason })
@@ -327,12 +338,14 @@ export class Reconnections {
     const outcome = await this.#options.host.reconnect(peer, signal).catch(() => undefined)
     // The peer may close each connection at once.
     this.#options.clock.after(REVIEW_MS, () => (absence.dial = undefined))
-    if (outcome === 'refused' && !signal.aborted) this.gone(peer, 'refused')
+    if (outcome === 'refused' && !signal.aborted && this.#absent.get(peer) === absence) this.gone(peer, 'refused')
   }
 
-  #endAbsence(peer: string): boolean {
+  #endAbsence(peer: string, keepsDialling = false): boolean {
     const absence = this.#absent.get(peer)
-    absence?.dial?.abort()
+    const dial = absence?.dial
+    if (keepsDialling && dial !== undefined) this.#options.clock.after(DIAL_MS, () => dial.abort())
+    else dial?.abort()
     absence?.connected?.resolve()
     this.#watched.delete(peer)
     return this.#absent.delete(peer)
