@@ -1,7 +1,8 @@
 /** Lets calls wait while the only hosts of an agent are reconnecting. */
 
 import type { Operation } from '../../protocols/jobs/messages.ts'
-import type { WaitBounds } from '../base/deadline.ts'
+import { affinity, hashText, memberHash } from '../base/core/hash.ts'
+import { afterStall, type WaitBounds } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { ReconnectionEvent, Reconnections } from '../links/resumption/reconnections.ts'
 import { mayHandle } from './core/candidates.ts'
@@ -45,12 +46,13 @@ export class AbsentHosts {
   }
 
   #peerChanged({ kind, peer }: ReconnectionEvent): void {
-    const { clock, announceTimeout } = this.#components
+    const { clock, reconnections, announceTimeout } = this.#components
     const host = this.#hosts.get(peer)
+    const awayAt = (): number => (reconnections.isAway(peer) ? clock.monotonic() : Number.NEGATIVE_INFINITY)
     host?.expiry?.cancel()
     if (kind === 'peer-gone') this.#hosts.delete(peer)
     else if (kind === 'peer-reconnected' && host !== undefined)
-      host.expiry = clock.after(announceTimeout, () => this.#hosts.delete(peer))
+      host.expiry = afterStall(clock, announceTimeout, awayAt, () => this.#hosts.delete(peer))
     this.#checkSoon()
   }
 
@@ -79,12 +81,12 @@ export class AbsentHosts {
     return this.#hosts.size + this.#components.reconnections.size === 0
   }
 
-  /** The reconnecting hosts with a matching instance. Empty if another host has one, unless only they handle `operation`. */
+  /** The reconnecting hosts with a matching instance. Empty if another host has one, unless the call `needsLost`. */
   awaited(name: string, constraints: RouteConstraints | undefined, operation?: Operation): string[] {
     const { router, reconnections } = this.#components
     if (this.isEmpty) return []
-    const handlers = operation === undefined ? [] : this.soleHandlers({ name, operation }, constraints)
-    if (handlers.length > 0) return handlers
+    const needed = operation === undefined ? [] : this.#needed({ name, operation }, constraints)
+    if (needed.length > 0) return peersOf(needed)
     const group = router.group(name)
     const members = (group && constraints && only(group, constraints))?.members ?? [...(group?.members() ?? [])]
     const peers = members.filter((member) => fits(member, constraints)).map(({ target }) => target.locality.peer)
@@ -92,24 +94,59 @@ export class AbsentHosts {
     return [...peers, ...peersOf(this.#lost(name, constraints))]
   }
 
-  /** The hosts of the lost instances that handle the operation. Empty if an instance in the router does. */
-  soleHandlers(route: Route, constraints: RouteConstraints | undefined): string[] {
-    const { router, clock } = this.#components
+  /** Keeps the `awaited` hosts being dialled, and returns whether there are any. A waiting call repeats it. */
+  seek(name: string, constraints?: RouteConstraints, operation?: Operation): boolean {
+    const peers = this.awaited(name, constraints, operation)
+    for (const peer of peers) this.#components.reconnections.hasten(peer)
+    return peers.length > 0
+  }
+
+  /** Whether all hosts of the agent are away or only just back, as in this node's own outage. */
+  isCutOff(name: string): boolean {
+    const { router, reconnections } = this.#components
+    return (
+      this.seek(name) ||
+      router
+        .group(name)
+        ?.targets.keys()
+        .every((peer) => reconnections.isInOutage(peer)) === true
+    )
+  }
+
+  /** Whether the instances in the router are the wrong ones, because only a lost one handles the operation or owns the key. */
+  needsLost(route: Route, constraints: RouteConstraints | undefined): boolean {
+    return this.#hosts.size > 0 && this.#needed(route, constraints).length > 0
+  }
+
+  #needed(route: Route, constraints: RouteConstraints | undefined): LostInstance[] {
+    const { router, clock, self } = this.#components
+    const { name, operation } = route
     const now = clock.monotonic()
-    if (router.handles(route, now, constraints)) return []
-    const handles = ({ operations }: LostInstance): boolean =>
-      mayHandle({ operations, lacks: undefined }, route.operation, now)
-    return peersOf(this.#lost(route.name, constraints).filter(handles))
+    const handles = ({ operations }: Pick<Member, 'operations'>): boolean =>
+      mayHandle({ operations, lacks: undefined }, operation, now)
+    if (!router.handles(route, now, constraints)) return this.#lost(name, constraints).filter(handles)
+    const { key, peer, instance } = constraints ?? {}
+    const group = router.group(name)
+    // A local instance takes over the keys, because this node cannot tell its own outage from the loss of all its peers.
+    if (key === undefined || (peer ?? instance) !== undefined || group?.targets.has(self)) return []
+    const score = (hash: number): number => affinity(hashText(key), hash)
+    const owner = group?.owner(key, handles)
+    if (owner === undefined) return []
+    return this.returning(name).filter(
+      (lost) => handles(lost) && score(memberHash(lost.peer, lost.instance)) > score(owner.hash)
+    )
   }
 
   /**
-   * The lost instances that a call to all instances should include, because hosts return one by one from a shared outage.
-   * Empty if another remote host is steady, which shows that the outage is not this node's.
+   * The lost instances that still count as instances, because hosts return one by one from a shared outage.
+   * Empty if another host is steady, which shows that the outage is not this node's.
    */
   returning(name: string): LostInstance[] {
     const { router, reconnections, self } = this.#components
     const group = router.group(name)
-    if (group?.targets.keys().some((peer) => peer !== self && reconnections.isSteady(peer))) return []
+    const isSteady = (peer: string): boolean =>
+      peer === self ? !reconnections.isIsolated : reconnections.isSteady(peer)
+    if (this.isEmpty || group?.targets.keys().some(isSteady)) return []
     return this.#lost(name, undefined).filter(({ peer }) => group?.member(peer, ANY_INSTANCE) === undefined)
   }
 
@@ -131,11 +168,7 @@ export class AbsentHosts {
     bounds: WaitBounds,
     operation?: Operation
   ): Promise<void> {
-    const mustWait = (): boolean => {
-      const peers = this.awaited(name, constraints, operation)
-      for (const peer of peers) this.#components.reconnections.hasten(peer)
-      return peers.length > 0
-    }
+    const mustWait = (): boolean => this.seek(name, constraints, operation)
     // Calls with different keys share a queue if they wait for the same hosts.
     const hosts = this.awaited(name, constraints, operation).sort()
     const key = JSON.stringify([name, constraints?.peer, constraints?.instance, operation?.id, hosts])

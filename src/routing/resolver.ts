@@ -114,13 +114,8 @@ export class Resolver {
   }
 
   /** Whether every matching instance is on a host that is reconnecting. */
-  awaitsReturn(name: string, constraints?: RouteConstraints): boolean {
-    return this.#components.absentHosts.awaited(name, constraints).length > 0
-  }
-
-  /** Resolves when `awaitsReturn` may have become false. Rejects with `ERR_NO_RESPONDERS` at the timeout. */
-  whenReturned(name: string, constraints?: RouteConstraints, bounds: WaitBounds = {}): Promise<void> {
-    return this.#components.absentHosts.wait(name, constraints, bounds)
+  awaitsReturn(name: string, constraints?: RouteConstraints, operation?: Route['operation']): boolean {
+    return this.absent.awaited(name, constraints, operation).length > 0
   }
 
   /** Whether work that waits for `peer` could move to a steady instance on another node. */
@@ -236,6 +231,11 @@ export class Resolver {
       peer: target.locality.peer,
       instance: instance === ANY_INSTANCE ? undefined : instance
     }))
+  }
+
+  /** The instances that a call to all of them goes to. A placed agent's lost instance is replaced, so it is left out. */
+  recipients(name: string): { peer: string; instance: string | undefined }[] {
+    return [...this.members(name), ...(this.placed.has(name) ? [] : this.absent.returning(name))]
   }
 
   /** Removes a directory result if the error shows that the agent or its node is gone. */

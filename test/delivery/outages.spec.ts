@@ -148,6 +148,88 @@ describe('messages during an outage', () => {
     })
   }
 
+  for (const kind of ['at-most-once', 'at-least-once', 'exactly-once', 'durable', 'keyed', 'causal']) {
+    it(`wait for the only instance that handles their type: ${kind}`, async () => {
+      const client = await start()
+      await mesh.nodes[2]!.agent('worker', { receive: { other() {} } })
+      const started = await worker(1)
+      await mesh.advance(1_000)
+      isolate(1)
+      const sent: Promise<string>[] = []
+      for (const n of range(30)) {
+        if (n === 25) mesh.heal()
+        sent.push(outcomeOf(client.send('worker', n, { ...WORK, ...KINDS[kind] })))
+        await mesh.advance(400)
+      }
+      await mesh.advance(5_000)
+      assert.deepEqual([await Promise.all(sent), started], [Array(30).fill('ok'), range(30)])
+    })
+  }
+
+  for (const delay of [undefined, 1_000]) {
+    it(`reach all instances when these return one by one, ${delay ? 'with' : 'without'} a delay`, async () => {
+      const client = await start()
+      const started = [await worker(0), await worker(1), await worker(2)]
+      await mesh.advance(1_000)
+      isolate(0)
+      await mesh.advance(10_000)
+      const sent = client.send('worker', 0, { ...WORK, to: 'all', delay })
+      await mesh.advance(2_000)
+      mesh.heal()
+      isolate(1)
+      await mesh.advance(2_000)
+      await heal()
+      await sent
+      assert.deepEqual(started, [[0], [0], [0]])
+    })
+  }
+
+  it('stay with the owners of their keys when these return one by one', async () => {
+    const client = await start()
+    const started = [await worker(1), await worker(2)]
+    await mesh.advance(1_000)
+    const sendAll = () => Promise.all(range(12).map((n) => client.send('worker', n, { ...WORK, key: `key-${n}` })))
+    await sendAll()
+    const before = started.map((runs) => runs.splice(0).sort())
+    isolate(0)
+    await mesh.advance(10_000)
+    const sent = sendAll()
+    mesh.heal()
+    isolate(1)
+    await mesh.advance(2_000)
+    await heal()
+    await sent
+    assert.deepEqual(
+      started.map((runs) => runs.sort()),
+      before
+    )
+  })
+
+  it('keep their causal order on disk when two workers return them', async () => {
+    for (const seed of range(4)) {
+      if (seed > 0) await mesh.stop()
+      const client = await start({ seed })
+      const started = [await worker(1, () => 20), await worker(2, () => 30)]
+      await mesh.advance(1_000)
+      for (const n of range(60)) void client.send('worker', n, { ...WORK, ordering: 'causal', durable: true })
+      await mesh.advance(6_000)
+      assert.equal(started.flat().length, 60)
+      assert.deepEqual(
+        started,
+        started.map((runs) => runs.toSorted((a, b) => a - b))
+      )
+    }
+  })
+
+  it('do not wait for a dead instance when they go to all and the network works', async () => {
+    const client = await start()
+    for (const i of [0, 1]) await worker(i)
+    await mesh.advance(1_000)
+    isolate(1)
+    await mesh.advance(6_000)
+    assert.equal((await mesh.run(client.send('worker', 0, { ...WORK, to: 'all' }), { limit: 100 })).length, 1)
+  })
+
   it('move if they are exactly-once only while they have not left the sender', async () => {
     const client = await start({ timeout: 500 })
     const options = { ...WORK, delivery: 'exactly-once' } as const

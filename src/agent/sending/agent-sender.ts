@@ -52,8 +52,7 @@ export class AgentSender {
     checkMessage(options)
     const template = this.#templates.for(target, rest)
     if (template.group === undefined) {
-      const kept = this.#node.resolver.awaitsReturn(template.name) ? cloneData(data) : data
-      const send = (member: Target): Promise<Receipt> => this.one(member, kept, rest)
+      const send = (member: Target): Promise<Receipt> => this.one(member, data, rest)
       return awaitedTogether(() => fanOut(this.#node.resolver, template, options, send))
     }
     const kept = cloneData(data)

@@ -19,10 +19,8 @@ export async function fanOut(
 ): Promise<Receipt[]> {
   const { name } = template
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
-  if (resolver.members(name).length === 0 && resolver.awaitsReturn(name))
-    await resolver.whenReturned(name, undefined, wait)
-  if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, wait)
-  const members = copyTargets(matchingMembers(resolver.members(name), template), template)
+  if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined, undefined, wait)
+  const members = copyTargets(matchingMembers(resolver.recipients(name), template), template)
   const number = nextSequence === undefined ? undefined : await nextSequence()
   // `async` keeps a synchronous throw from preventing the other sends.
   const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))

@@ -46,11 +46,9 @@ export function gather(
   return cancellableIterable(callerSignal, async function* (signal) {
     if (signal.aborted) throw aborted(signal)
     if (resolver.members(name).length === 0 && resolver.awaitsReturn(name) && !resolver.placed.has(name))
-      await resolver.whenReturned(name, undefined, { signal, timeout: timeout ?? defaultTimeout })
+      await resolver.absent.wait(name, undefined, { signal, timeout: timeout ?? defaultTimeout })
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, { signal, timeout })
-    // A placed agent's lost instance is replaced, so it is not awaited.
-    const returning = resolver.placed.has(name) ? [] : resolver.absent.returning(name)
-    const members = matchingMembers([...resolver.members(name), ...returning], { ...partsOf(target), name })
+    const members = matchingMembers(resolver.recipients(name), { ...partsOf(target), name })
     // Every request listens to this signal.
     setMaxListeners(0, signal)
     const arrivals = members.map(() => Promise.withResolvers<GatherResult>())

@@ -82,8 +82,8 @@ export class RequestRouter {
     const { router, links, resolver } = this.#components
     const { template, options, refusals } = request
     const hasAbsent = !resolver.absent.isEmpty
-    // The present instances would refuse the request, and a streamed body cannot be sent again.
-    if (hasAbsent && this.#isHandlerAbsent(request)) return { ...options.constraints, eligible: () => false }
+    // Trying a present instance first would use up a streamed body.
+    if (hasAbsent && this.#needsLost(request)) return { ...options.constraints, eligible: () => false }
     const call = router.timeouts.all.size === 0 ? undefined : timedCallOf(request)
     const route = router.narrow(
       template,
@@ -98,8 +98,8 @@ export class RequestRouter {
     return refusals === undefined ? open : refusals.narrow(open)
   }
 
-  #isHandlerAbsent({ template, options }: OutgoingRequest): boolean {
-    return this.#components.resolver.absent.soleHandlers(template, options.constraints).length > 0
+  #needsLost({ template, options }: OutgoingRequest): boolean {
+    return this.#components.resolver.absent.needsLost(template, options.constraints)
   }
 
   /** A request that is queued for a reconnecting host could no longer go to another one. */
@@ -127,7 +127,7 @@ export class RequestRouter {
       const isRefused =
         options.stage === undefined &&
         router.hosts(template.name, options.constraints) &&
-        this.#isHandlerAbsent(request)
+        !router.handles(template, clock.monotonic(), options.constraints)
       throw isRefused && hasCode(error, 'ERR_NO_RESPONDERS') ? absentHandlerError(template) : error
     }
     if (options.timeout === undefined && request.timeout !== undefined)
@@ -139,7 +139,7 @@ export class RequestRouter {
     const { router, resolver, clock } = this.#components
     const { template, options, error } = request
     await this.#bounded(request, Promise.resolve(resolver.widen(template.name)))
-    if (router.handles(template, clock.monotonic(), options.constraints) || this.#isHandlerAbsent(request)) return
+    if (router.handles(template, clock.monotonic(), options.constraints) || this.#needsLost(request)) return
     if (options.stage?.established !== true && !this.#expected.has(template)) throw error
     await this.#stall(request, error)
   }
@@ -235,7 +235,7 @@ export class RequestRouter {
     const { type } = template.attributes
     const lacksHost = (): boolean => resolver.placed.lacksHost(name, options.constraints)
     let route = this.#routeOf(request, avoid)
-    const awaitsReturn = (): boolean => resolver.absent.awaited(name, route, template.operation).length > 0
+    const awaitsReturn = (): boolean => resolver.awaitsReturn(name, route, template.operation)
     let member = router.choose(name, type, clock.monotonic(), route)
     while (member === undefined) {
       if (lacksHost()) return this.#awaitHost(request).then(() => this.#resolve(request, undefined))

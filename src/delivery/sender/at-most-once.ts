@@ -59,7 +59,12 @@ export class AtMostOnce {
       this.#components
     const route = router.narrow(template, links.iteration.monotonic, overrides?.constraints)
     const constraints = constraintsFor(this.#components, template, route)
-    const member = router.choose(template.name, undefined, links.iteration.monotonic, constraints)
+    const mustWait =
+      this.#components.resolver.absent.needsLost(template, overrides?.constraints) &&
+      this.#awaitsReturn(template, overrides)
+    const member = mustWait
+      ? undefined
+      : router.choose(template.name, undefined, links.iteration.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
     if (member === undefined) {
@@ -106,9 +111,12 @@ export class AtMostOnce {
   }
 
   /** A placed agent gets another host, and has its own wait. */
-  #awaitsReturn({ name }: Template, overrides: SendOverrides | undefined): boolean {
+  #awaitsReturn({ name, operation }: Template, overrides: SendOverrides | undefined): boolean {
     const { resolver } = this.#components
-    return resolver.awaitsReturn(name, overrides?.constraints) && !resolver.placed.has(name, overrides?.constraints)
+    return (
+      resolver.awaitsReturn(name, overrides?.constraints, operation) &&
+      !resolver.placed.has(name, overrides?.constraints)
+    )
   }
 
   /** A stall resumes its items synchronously, so a later send cannot overtake this one. */

@@ -167,30 +167,17 @@ export class Dispatcher implements AttemptRunnerOwner<TrackedSend>, OutboxListen
   #requestSequence(send: TrackedSend): void {
     this.#components.totalOrder.take({ template: send.template, draft: send.draft!, voids: send.voids }).then(
       () => this.runner.route(send),
-      (error: unknown) => {
-        const outcome = outcomeOfError(error)
-        const isNew = send.setbacks === undefined && !send.numbering.transmitted && !send.template.durable
-        if (outcome === 'not-started' && this.runner.awaitsReturn(send)) this.runner.notFound(send, error)
-        else
-          this.runner.judge(
-            send,
-            isNew && !(outcome === 'not-started' && this.#mayBeCutOff(send))
-              ? outcome === 'failed'
-                ? 'refused'
-                : 'invalid'
-              : outcome,
-            error
-          )
-      }
+      (error: unknown) => this.#sequenceFailed(send, error)
     )
   }
 
-  /** If no host of the agent is steady, a missing quorum is probably due to this node's own outage. */
-  #mayBeCutOff({ template }: TrackedSend): boolean {
-    const { router, links } = this.#components
-    const { reconnections } = links
-    const hosts = router.group(template.name)?.targets.keys()
-    return hosts?.every((peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer)) === true
+  #sequenceFailed(send: TrackedSend, error: unknown): void {
+    const outcome = outcomeOfError(error)
+    const isOutage = outcome === 'not-started' && this.#components.resolver.absent.isCutOff(send.template.name)
+    const isNew = send.setbacks === undefined && !send.numbering.transmitted && !send.template.durable
+    if (outcome === 'not-started' && this.runner.awaitsReturn(send)) this.runner.notFound(send, error)
+    else if (isOutage || !isNew) this.runner.judge(send, outcome, error)
+    else this.runner.judge(send, outcome === 'failed' ? 'refused' : 'invalid', error)
   }
 
   // ---- AttemptRunnerOwner ------------------------------------------------------------------------------------------

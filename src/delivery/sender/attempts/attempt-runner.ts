@@ -147,7 +147,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   /** Whether the only hosts that may take the message are reconnecting. */
   awaitsReturn({ template, wanted }: S): boolean {
-    return this.#components.resolver.awaitsReturn(template.name, wanted)
+    return this.#components.resolver.awaitsReturn(template.name, wanted, template.operation)
   }
 
   /** The error for a caller whose timeout has passed. A message that no pool has accepted is then never sent. */
@@ -368,7 +368,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const proceed = (): void => {
       if (send.state !== 'in-flight') return
       if (isHandled(router, send, clock.monotonic())) this.#finder.find(send)
-      else if (this.#mayWait(send)) this.#stall(send, error)
+      else if (this.#mayWait(send) || this.awaitsReturn(send)) this.#stall(send, error)
       else this.giveUp(send, error, 'ERR_NO_HANDLER')
     }
     const search = resolver.widen(template.name)

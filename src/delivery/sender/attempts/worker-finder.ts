@@ -3,9 +3,10 @@
 import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Member } from '../../../routing/core/target-group.ts'
+import { reconnectingError } from '../../../routing/errors.ts'
 import { codeOf } from '../../core/failure-policy.ts'
 import type { BacklogOwner } from '../pools/pool-backlogs.ts'
-import { limitTypeOf, routeOf } from '../pools/waiting-item.ts'
+import { isReplicated, limitTypeOf, routeOf } from '../pools/waiting-item.ts'
 import type { PendingSend } from '../sends/pending-send.ts'
 import { constraintsFor, type SendingComponents } from '../sends/send-policy.ts'
 
@@ -51,8 +52,12 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
 
   dispatch(send: S, offered: Member | undefined): void {
     if (send.state !== 'in-flight' || this.#owner.hold(send)) return
-    const { router, pointToPoint, order, self, links } = this.#components
+    const { router, pointToPoint, order, self, links, resolver } = this.#components
     const { template } = send
+    if (offered === undefined && !resolver.absent.isEmpty && this.#needsLost(send)) {
+      this.#owner.notFound(send, reconnectingError(template.name))
+      return
+    }
     const route = offered === undefined ? routeOf(router, send, links.iteration.monotonic) : undefined
     const member = offered ?? this.#choose(send, route)
     if (member === undefined) {
@@ -72,6 +77,10 @@ export class WorkerFinder<S extends PendingSend> implements BacklogOwner<S> {
     }
     router.unanswered(member)
     this.#wait(send, offered, wait)
+  }
+
+  #needsLost({ template, wanted }: S): boolean {
+    return !isReplicated(template) && this.#components.resolver.absent.needsLost(template, wanted)
   }
 
   #wait(send: S, offered: Member | undefined, wait: Promise<unknown> | undefined): void {

@@ -11,7 +11,6 @@ import {
 import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
-import type { LinkTable } from '../../../links/link-table.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import { OrderMark } from '../../../routing/core/order-mark.ts'
 import { allows, isPinned, type RouteConstraints } from '../../../routing/core/route-constraints.ts'
@@ -51,8 +50,7 @@ export interface ReservationCall {
 export interface PoolBacklogsComponents {
   readonly clock: Clock
   readonly router: Router
-  readonly resolver: Pick<Resolver, 'failed' | 'widen' | 'awaitsReturn' | 'whenReturned'>
-  readonly links: Pick<LinkTable, 'reconnections'>
+  readonly resolver: Pick<Resolver, 'failed' | 'widen' | 'absent'>
   readonly emit: (event: JobsWaitingEvent) => void
   reserve(peer: string, template: Template, reservation: Reservation): ReservationCall
 }
@@ -329,7 +327,10 @@ class PoolBacklog {
   /** Hands the items that none of `targets` can take back to ordinary routing, which retries or reports them. */
   #releaseStranded(targets: readonly Target[], error: MeshError | undefined): void {
     const hasWorker = (entry: Entry): boolean => targets.some((target) => this.#mayTake(target, entry))
-    const keepsOrder = this.#template.ordering === 'causal' && !isReplicated(this.#template) && this.#isCutOff()
+    const keepsOrder =
+      this.#template.ordering === 'causal' &&
+      !isReplicated(this.#template) &&
+      this.#components.resolver.absent.isCutOff(this.agent)
     const stranded = this.#backlog.take(Infinity, (entry) => {
       if ((keepsOrder && entry.ordered) || hasWorker(entry)) return false
       // The worker that returned it is gone. As after a crash, it runs out of order.
@@ -346,22 +347,6 @@ class PoolBacklog {
     if (this.#isFailing && entry.item.mayBeHeld) return false
     if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
     return this.#memberFor(target, entry.item) !== undefined
-  }
-
-  /** Whether all workers are away or only just back, as in this node's own outage. */
-  #isCutOff(): boolean {
-    const {
-      router,
-      resolver,
-      links: { reconnections }
-    } = this.#components
-    if (resolver.awaitsReturn(this.agent)) {
-      // A waiter keeps the hosts being dialled.
-      resolver.whenReturned(this.agent, undefined, { timeout: REVIEW_MS }).catch(() => {})
-      return true
-    }
-    const peers = router.group(this.agent)?.targets.keys()
-    return peers?.every((peer) => reconnections.canResume(peer) && !reconnections.isSteady(peer)) === true
   }
 
   #throttle(target: Target): Throttle {

@@ -38,7 +38,7 @@ export interface StallOwner<T> {
 export interface StalledItemsComponents {
   readonly clock: Clock
   readonly router: Router
-  readonly resolver: Pick<Resolver, 'resolve' | 'widen' | 'awaitsReturn' | 'whenReturned'>
+  readonly resolver: Pick<Resolver, 'resolve' | 'widen' | 'absent'>
   readonly emit: (event: JobsWaitingEvent) => void
 }
 
@@ -166,22 +166,22 @@ export class StalledItems {
     this.held.stop()
   }
 
-  /** Why no worker can take the item. Undefined if one can. */
+  /** Why no worker can take the item. Undefined if one can, because a new item would then overtake it. */
   #reasonOf(item: WaitingItem): StallReason | undefined {
-    const { router, clock } = this.#components
+    const { router, resolver, clock } = this.#components
     const { name } = item.template
     const now = clock.monotonic()
-    if (!router.hosts(name, item.wanted)) {
-      if (this.#awaitsReturn(item)) return 'unreachable'
-      return item.boundTo !== undefined && router.has(name) ? 'worker-lost' : 'no-worker'
-    }
+    const hasHost = router.hosts(name, item.wanted)
+    if ((!hasHost || resolver.absent.needsLost(item.template, item.wanted)) && this.#awaitsReturn(item))
+      return 'unreachable'
+    if (!hasHost) return item.boundTo !== undefined && router.has(name) ? 'worker-lost' : 'no-worker'
     if (!isHandled(router, item, now)) return 'no-handler'
     return router.reachable(name, now, routeOf(router, item, now)) ? undefined : 'unreachable'
   }
 
   /** `limits.resumeTimeout` bounds this wait, so the item's own limit does not end it. */
   #awaitsReturn({ template, wanted }: WaitingItem): boolean {
-    return !isReplicated(template) && this.#components.resolver.awaitsReturn(template.name, wanted)
+    return !isReplicated(template) && this.#components.resolver.absent.seek(template.name, wanted, template.operation)
   }
 
   #keyOf({ template, wanted = {} }: WaitingItem): string {
@@ -266,10 +266,7 @@ export class StalledItems {
     }
     const hasChanged = this.#reasonOf(item) !== stall.reason
     stall.awaitedReturn = this.#awaitsReturn(item)
-    // A waiter keeps the hosts being dialled.
-    if (stall.awaitedReturn)
-      resolver.whenReturned(item.template.name, item.wanted, { timeout: CHECK_MS }).catch(() => {})
-    else if (now >= stall.deadline && !hasChanged) this.#expire(stall, now)
+    if (now >= stall.deadline && !hasChanged && !stall.awaitedReturn) this.#expire(stall, now)
     if (hasChanged) this.#resume([stall])
     else if (stall.reason === 'no-handler' || stall.reason === 'unreachable') void resolver.widen(item.template.name)
     // A lookup adds what it finds to the router, which calls `changed`.

@@ -27,7 +27,7 @@ export interface HandoffComponents {
   limits: Limits
   store: () => Store
   emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
-  resolver: Pick<Resolver, 'members' | 'resolve'>
+  resolver: Pick<Resolver, 'recipients' | 'resolve'>
   atMostOnce: Pick<AtMostOnce, 'post'>
   dispatcher: Pick<Dispatcher, 'sendReliably'>
   factory: Pick<TrackedSendFactory, 'restore'>
@@ -146,8 +146,8 @@ export class ScheduledHandoff {
   async #copiesForAll(template: Template, draft: Draft): Promise<Copy[]> {
     const { resolver, totalOrder } = this.#components
     const { name } = template
-    if (resolver.members(name).length === 0) await resolver.resolve(name, undefined)
-    const members = matchingMembers(resolver.members(name), template)
+    if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined)
+    const members = matchingMembers(resolver.recipients(name), template)
     const id = draft.idText
     let { extra } = draft
     if (template.group !== undefined) {
