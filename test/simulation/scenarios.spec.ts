@@ -34,13 +34,16 @@ describe('the simulation', () => {
     })
   }
 
-  it('resumption holds with seeds 3 to 30 [slow]', async function () {
-    this.timeout(240_000)
-    for (let seed = 3; seed <= 30; seed++) await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
-  })
+  for (const scenario of scenarios.filter(({ name }) => name === 'resumption' || name === 'sender-outage')) {
+    it(`${scenario.name} holds with seeds 3 to 30 [slow]`, async function () {
+      this.timeout(240_000)
+      for (let seed = 3; seed <= 30; seed++) await holds(scenario, seed)
+    })
+  }
 
-  it('keeps a request and a sealed publication whose links open into a one-way outage [slow]', async () => {
-    for (const seed of [50_079, 50_478]) await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
+  it('keeps the calls whose links open or whose hosts return as an outage begins [slow]', async () => {
+    for (const seed of [50_079, 50_478, 60_408, 60_532, 61_294, 61_464, 61_744])
+      await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
   })
 
   it("leaves a sender's own outage out of the wait for a lost worker [slow]", async () => {

@@ -64,5 +64,29 @@ export const resumption: readonly Mutant[] = [
     file: 'src/messaging/point-to-point/point-to-point.ts',
     find: 'readonly resumable = true',
     replace: ''
+  },
+  {
+    name: 'a send to all leaves out the hosts that return later',
+    guarantee,
+    scenario: 'sender-outage',
+    file: 'src/routing/resolver.ts',
+    find: 'this.absent.returning(name)',
+    replace: '[]'
+  },
+  {
+    name: 'a key moves to the first host that returns',
+    guarantee,
+    scenario: 'sender-outage',
+    file: 'src/routing/absent-hosts.ts',
+    find: 'if (owner === undefined) return []',
+    replace: 'return []'
+  },
+  {
+    name: 'a default timeout runs during an outage',
+    guarantee,
+    scenario,
+    file: 'src/links/progress.ts',
+    find: 'this.#link.isInterrupted || isReopening',
+    replace: 'false'
   }
 ]

@@ -50,6 +50,7 @@ import { crowdedJobs, replicatedJobs } from './replicated-jobs/replicated-jobs.t
 import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { resumption } from './resumption/resumption.ts'
+import { senderOutage } from './resumption/sender-outage.ts'
 import { revocations } from './revocations.ts'
 import { lateBroadcasts } from './slow-links/late-broadcasts.ts'
 import { slowLinks } from './slow-links/slow-links.ts'
@@ -115,7 +116,8 @@ const claims: readonly Scenario[] = [
   topicCycles,
   ...slowLinks,
   lateBroadcasts,
-  resumption
+  resumption,
+  senderOutage
 ]
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]

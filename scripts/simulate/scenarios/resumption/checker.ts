@@ -7,6 +7,8 @@ import type { Episode, Plan } from './plan.ts'
 
 /** The errors of a call whose peer has exited. */
 const LOST_PEER = ['ERR_LINK_CLOSED', 'ERR_NO_RESPONDERS', 'ERR_PEER_UNREACHABLE', 'ERR_PIPELINE']
+/** The errors of an accepted message whose worker has stayed down for this long. */
+const NO_WORKER = { codes: ['ERR_MAX_RETRIES', 'ERR_WORKER_LOST'], ms: 60_000 }
 /** The time in which a call continues or fails once the network works, and the one-way delays of its handshakes. */
 const PROMPT = { ms: 2_000, delays: 20 }
 /** A further fault can leave a new connection half-open, which takes a series of probes to find. */
@@ -102,6 +104,8 @@ export class Checker {
     if (!call.caller!.isAlive) return
     const { error } = outcome!
     if (error === undefined) this.#checkResults(call)
+    else if (NO_WORKER.codes.includes(error.code!))
+      this.#must(call, outcome!.took >= NO_WORKER.ms, 'a message waits a minute for its worker')
     else this.#must(call, LOST_PEER.includes(error.code!), 'a call to a restarted process fails as one to a lost peer')
   }
 

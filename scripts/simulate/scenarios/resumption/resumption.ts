@@ -65,7 +65,8 @@ async function runAlone(sim: SimulationRun, plan: Plan): Promise<readonly Call[]
   )
   await settle(cluster, () => calls.every(({ outcome }) => outcome?.ended !== undefined))
   // A publication may still be on its way when its call has ended.
-  await cluster.mesh.advance(MAX_WORK_MS + SLACK_MS)
+  const runs = (): number => calls.reduce((sum, { handled }) => sum + handled.length, 0)
+  for (let before = -1; before < runs(); await cluster.mesh.advance(MAX_WORK_MS + SLACK_MS)) before = runs()
   for (const { outcome, handled } of calls) {
     const { resolved, what, error } = outcome!
     sim.must(resolved && handled.length > 0, 'a call that is left alone succeeds', { what, error })
