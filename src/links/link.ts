@@ -80,7 +80,7 @@ export class StreamLink implements Link {
   readonly #pings = new PendingPings()
   #channel: Channel | undefined
   #roundTrip: MinRoundTrip | undefined
-  #resumedAt = Number.NEGATIVE_INFINITY
+  #suspendedUntil = Number.NEGATIVE_INFINITY
 
   constructor(
     owner: LinkOwner,
@@ -145,7 +145,7 @@ export class StreamLink implements Link {
 
   /** The last monotonic time at which the link was suspended. Timeouts start again from it. */
   get suspendedUntil(): number {
-    return this.isSuspended ? this.now() : this.#resumedAt
+    return this.isSuspended ? this.now() : this.#suspendedUntil
   }
 
   get isDelivered(): boolean | undefined {
@@ -256,7 +256,8 @@ export class StreamLink implements Link {
   }
 
   attach(given: Channel): void {
-    const channel = this.security?.secure(given, () => (this.isInterrupted ? this.now() : this.#resumedAt)) ?? given
+    const channel =
+      this.security?.secure(given, () => (this.isInterrupted ? this.now() : this.#suspendedUntil)) ?? given
     this.#channel = channel
     this.carrier = given.transport
     if (given instanceof ResumableChannel) {
@@ -286,7 +287,7 @@ export class StreamLink implements Link {
   #resumed({ transport }: Channel): void {
     if (this.closed) return
     this.carrier = transport
-    this.#resumedAt = this.now()
+    this.#suspendedUntil = this.now()
     this.#roundTrip = undefined
     this.#receiver.heard()
     this.progress.resumed()
@@ -455,6 +456,7 @@ export class StreamLink implements Link {
 
   #close(error: Error | undefined): void {
     if (this.closed) return
+    if (this.isSuspended || this.resumable?.endedSuspended) this.#suspendedUntil = this.now()
     this.unsent = this.#sender.close(error)
     this.progress.stop()
     this.#receiver.credit.release()

@@ -5,13 +5,16 @@ import { RESUMABLE } from '../../protocols/resumption/constants.ts'
 import { resumes } from '../../protocols/resumption/handshake.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { afterTimeLeft } from '../base/deadline.ts'
-import type { Channel, Clock, Host, OpenOptions, RandomSource } from '../base/ports.ts'
+import type { Channel, Clock, Host, OpenOptions, RandomSource, Timer } from '../base/ports.ts'
 import { handshakeTime, type LinkDeadlines } from './deadlines.ts'
 import { DialBackoff } from './dial-backoff.ts'
 import type { DrainingLinks } from './draining-links.ts'
 import type { StreamLink } from './link.ts'
 import { LinkLimiter } from './link-limiter.ts'
 import type { Reconnections } from './resumption/reconnections.ts'
+
+/** A dial that takes longer may have lost its first packets in an outage, and the kernel repeats those ever more slowly. */
+const SLOW_DIAL_MS = 2_000
 
 export interface StreamOpenerOptions {
   readonly host: Host
@@ -116,6 +119,7 @@ export class StreamOpener {
     const timer = afterTimeLeft(clock, limits.handshakeTimeout, timeLeft, () =>
       deadline.abort(new MeshError('ERR_TIMEOUT', `no stream to ${peer} within ${timeout()} ms`))
     )
+    const redial = this.#redialIfSlow(link)
     try {
       await this.#attach(link, { signal: deadline.signal, transport })
       this.#backOff.open(target)
@@ -127,6 +131,21 @@ export class StreamOpener {
       return error as Error
     } finally {
       timer.cancel()
+      redial?.cancel()
+    }
+  }
+
+  /** Any connection that results also ends the slow dial, which reports the failures. */
+  #redialIfSlow({ peer, handler }: StreamLink): Timer | undefined {
+    const { host, clock } = this.#options
+    if (!handler.resumable || !this.#reconnections.isEnabled || host.isConnected(peer)) return undefined
+    const done = new AbortController()
+    const timer = clock.after(SLOW_DIAL_MS, () => void host.reconnect(peer, done.signal).catch(() => {}))
+    return {
+      cancel() {
+        timer.cancel()
+        done.abort()
+      }
     }
   }
 

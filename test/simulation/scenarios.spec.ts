@@ -42,7 +42,7 @@ describe('the simulation', () => {
   }
 
   it('keeps the calls whose links open or whose hosts return as an outage begins [slow]', async () => {
-    for (const seed of [50_079, 50_478, 60_408, 60_532, 61_294, 61_464, 61_744])
+    for (const seed of [50_079, 50_478, 60_408, 60_532, 61_294, 61_464, 61_924, 70_403, 70_941, 71_694])
       await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
   })
 

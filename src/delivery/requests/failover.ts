@@ -39,11 +39,10 @@ export function failOver(
 ): OutgoingRequest | undefined {
   // A streamed request body cannot be replayed.
   if (streamOf(failed.data) !== undefined || wasThrown(error)) return undefined
-  const { router, clock, limits, links } = components
+  const { router, clock, limits } = components
   const { template, options } = failed
   const request = { ...failed, waitsFor: undefined, copied: false }
-  const wasDelayed = call.wasDelayed || links.reconnections.isReconnecting(member.target.locality.peer)
-  if (options.timeout === undefined && request.timeout !== undefined && wasDelayed)
+  if (options.timeout === undefined && request.timeout !== undefined && call.wasDelayed)
     request.deadline = clock.monotonic() + request.timeout
   const code = codeOf(error)
   const now = clock.monotonic()

@@ -127,7 +127,8 @@ export class RequestRouter {
       const isRefused =
         options.stage === undefined &&
         router.hosts(template.name, options.constraints) &&
-        !router.handles(template, clock.monotonic(), options.constraints)
+        !router.handles(template, clock.monotonic(), options.constraints) &&
+        this.#needsLost(request)
       throw isRefused && hasCode(error, 'ERR_NO_RESPONDERS') ? absentHandlerError(template) : error
     }
     if (options.timeout === undefined && request.timeout !== undefined)

@@ -48,6 +48,8 @@ export class ResumableChannel implements Channel {
   lossCause: Error | undefined
   /** Consecutive calls of `sweep` during which the peer owed an acknowledgement and sent none. */
   unansweredSweeps = 0
+  /** Whether it was given up while it waited for a connection. */
+  endedSuspended = false
   readonly #owner: ChannelOwner
   readonly #buffer = new ReplayBuffer()
   #carrier: Channel | undefined
@@ -245,6 +247,7 @@ export class ResumableChannel implements Channel {
   }
 
   abort(error: Error): void {
+    this.endedSuspended ||= this.isSuspended
     const carrier = this.#detach()
     carrier?.write(encodeRecordHeader(RecordType.reset))
     carrier?.abort(error)
