@@ -50,7 +50,7 @@ export class Checker {
   check(call: Call, trouble: Trouble): void {
     this.#must(call, call.caller?.isAlive === false || call.outcome?.ended !== undefined, 'every call settles')
     if (expiredUnsent(call)) return
-    if (touchesRestart(call)) this.#checkInterrupted(call)
+    if (touchesRestart(call)) this.#checkInterrupted(call, trouble)
     else this.#checkUnchanged(call)
     if (call.caller!.isAlive) this.#checkDuration(call, trouble)
   }
@@ -91,7 +91,7 @@ export class Checker {
     this.#must(call, isSame(call, actual, received), 'a call has the results that it has when left alone')
   }
 
-  #checkInterrupted(call: Call): void {
+  #checkInterrupted(call: Call, { until }: Trouble): void {
     const { plan, handled, outcome } = call
     const { isRepeatable } = KINDS[plan.kind]!
     const alone = this.#reference[plan.id]!
@@ -104,6 +104,8 @@ export class Checker {
     if (!call.caller!.isAlive) return
     const { error } = outcome!
     if (error === undefined) this.#checkResults(call)
+    else if (error.code === 'ERR_CIRCUIT_OPEN')
+      this.#must(call, outcome!.began <= until, 'a circuit is open only while its process is down')
     else if (NO_WORKER.codes.includes(error.code!))
       this.#must(call, outcome!.took >= NO_WORKER.ms, 'a message waits a minute for its worker')
     else this.#must(call, LOST_PEER.includes(error.code!), 'a call to a restarted process fails as one to a lost peer')
