@@ -66,6 +66,7 @@ export function failOver(
     return elsewhere ? { ...request, data: call.data, refusals } : undefined
   }
   const isLost = code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE'
+  if (isLost) request.lostOn = [...new Set(request.lostOn).add(member.target.locality.peer)]
   if (code === 'ERR_NO_RESPONDERS' || (isLost && !call.transmitted))
     return missed(components, request, call.data, error)
   if (!options.idempotent || !(isLost || code === 'ERR_INTERRUPTED')) return undefined

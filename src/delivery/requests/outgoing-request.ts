@@ -79,6 +79,8 @@ export interface OutgoingRequest {
   readonly refusals?: RefusedHosts | undefined
   /** The nodes whose contract has rejected its data, once for each rejection. */
   readonly rejectedBy?: readonly string[]
+  /** The peers to which it has lost its link. They may be dead but still listed, so it tries the others first. */
+  readonly lostOn?: readonly string[]
   /** Its position in the order of sending, and the monotonic ms at which it was made. */
   readonly ticket: number
   readonly since: number

@@ -265,7 +265,7 @@ function absentHandlerError({ name, attributes: { type } }: Template): MeshError
   return new MeshError('ERR_NO_HANDLER', message, { details: { agent: name, type } })
 }
 
-function failedOnOf({ options, refusals, rejectedBy }: OutgoingRequest): readonly string[] | undefined {
-  const failedOn = rejectedBy ?? options.stage?.failedOn
+function failedOnOf({ options, refusals, rejectedBy, lostOn }: OutgoingRequest): readonly string[] | undefined {
+  const failedOn = rejectedBy ?? (options.stage === undefined ? lostOn : options.stage.failedOn)
   return refusals === undefined ? failedOn : [...(failedOn ?? []), ...refusals.peers]
 }
