@@ -46,6 +46,14 @@ describe('the simulation', () => {
       await holds(scenarios.find(({ name }) => name === 'resumption')!, seed)
   })
 
+  for (const [seed, behaviour] of [
+    [95_029, 'sends a request past two killed workers to a third'],
+    [95_042, "moves a message promptly from a worker that dies after the sender's outage"],
+    [97_229, 'gives a lost worker its minute once the pool has other workers again']
+  ] as const) {
+    it(`${behaviour} [slow]`, () => holds(scenarios.find(({ name }) => name === 'job-engine')!, seed))
+  }
+
   it("leaves a sender's own outage out of the wait for a lost worker [slow]", async () => {
     await holds(scenarios.find(({ name }) => name === 'job-engine')!, 56)
   })

@@ -62,11 +62,12 @@ export class WorkerLoss {
   #asked = false
   #graceUntil: number | undefined
 
-  constructor(member: Member, running: boolean, now: number) {
-    this.#member = member
+  /** `pool` is the current one. Pass it if the item's link may have outlived an earlier outage, which excuses nothing now. */
+  constructor(member: Member, running: boolean, now: number, pool?: TargetGroup) {
+    this.#member = pool?.member(member.target.locality.peer, member.instance) ?? member
     this.running = running
     this.#at = now
-    this.#known = new WeakSet(member.target.group.members())
+    this.#known = new WeakSet((pool ?? member.target.group).members())
   }
 
   get process(): string | undefined {

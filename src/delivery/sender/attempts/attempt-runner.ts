@@ -256,6 +256,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else {
       this.#components.stalls.add(send, this, error, send.attempt?.strandedAt)
+      // A later stall has another reason, with its own time limit.
+      if (send.attempt !== undefined) send.attempt.strandedAt = undefined
       this.#suspend(send, false, undefined)
     }
   }
@@ -335,7 +337,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
   #lost(attempt: Attempt<S>, error: unknown): void {
     const { send, member, run } = attempt
     const { history, template } = send
-    const { clock, limits, links } = this.#components
+    const { router, clock, limits, links } = this.#components
     const graceFrom = clock.monotonic() - limits.resumeTimeout
     const link = attempt.transmission?.link
     if (
@@ -346,8 +348,9 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     )
       attempt.strandedAt = Math.max(graceFrom, links.reconnections.onlineSince)
     const running = run === 'running'
+    const pool = link?.canResume ? router.group(template.name) : undefined
     if (running || (run !== 'unsent' && run !== 'stopped' && history.loss?.running !== true))
-      history.loss = new WorkerLoss(member, running, clock.monotonic())
+      history.loss = new WorkerLoss(member, running, clock.monotonic(), pool)
     // A report of the start may have been lost in the silence.
     const doubtful = run === 'queued' && attempt.loss === 'silent' && !isRepeatable(template)
     this.judge(send, outcomeOfLoss(doubtful ? 'sent' : run), error, undefined, attempt)
