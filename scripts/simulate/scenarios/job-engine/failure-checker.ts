@@ -67,7 +67,7 @@ function isRejectedAtOnce(history: History, job: Job, code: string): boolean {
 
 /** A fault delays the first answer. It is still final if the agent always had an instance, and none had the type. */
 function isLateRefusal(history: History, { submittedAt, type }: Job): boolean {
-  const wasHosted = history.hostedFor(submittedAt) >= history.now - submittedAt - TOLERANCE_MS
+  const wasHosted = history.hostedFor(submittedAt, { orAwaited: true }) >= history.now - submittedAt - TOLERANCE_MS
   return wasHosted && history.metFault(submittedAt) && history.lastUsableAt(type) < submittedAt
 }
 

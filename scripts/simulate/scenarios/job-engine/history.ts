@@ -39,8 +39,9 @@ export class History {
   readonly #plan: string
   readonly #events: string[] = []
   readonly #lastUsableAt = new Map<string, number>()
-  /** The intervals between two samples in which the sender listed an instance. */
-  readonly #hosted: { from: number; to: number }[] = []
+  /** The intervals between two samples in which the sender listed an instance, or awaited a reconnecting one. */
+  readonly #hosted: { from: number; to: number; isListed: boolean }[] = []
+  #awaitedAt = -Infinity
   #sampledAt = 0
   #shedByEnded = 0
   /** Infinite during an outage. */
@@ -137,10 +138,10 @@ export class History {
   sample(): void {
     const { now } = this
     const listed = this.listed()
-    if (listed.length > 0) {
-      this.lastHostAt = now
-      this.#hosted.push({ from: this.#sampledAt, to: now })
-    }
+    const isListed = listed.length > 0
+    if (isListed) this.lastHostAt = now
+    else if (this.awaitsWorker()) this.#awaitedAt = now
+    if (isListed || this.#awaitedAt === now) this.#hosted.push({ from: this.#sampledAt, to: now, isListed })
     this.#sampledAt = now
     for (const worker of this.workers) this.#sampleWorker(worker, listed.includes(worker.peer))
     const anyReachable = this.workers.some(({ reachableSince }) => reachableSince <= now)
@@ -201,8 +202,14 @@ export class History {
   }
 
   /** For how many ms after `since` the sender listed an instance. */
-  hostedFor(since: number): number {
-    return this.#hosted.reduce((sum, { from, to }) => (to > since ? sum + to - from : sum), 0)
+  hostedFor(since: number, { orAwaited = false } = {}): number {
+    const periods = this.#hosted.filter(({ to, isListed }) => to > since && (isListed || orAwaited))
+    return periods.reduce((sum, { from, to }) => sum + to - from, 0)
+  }
+
+  /** Until when its own outage made the sender wait for reconnecting workers. */
+  get cutOffUntil(): number {
+    return Math.min(this.#awaitedAt, this.#healedAt)
   }
 
   /** Asserts an invariant. A violation reports the job, its runs, the workers and the recent events. */

@@ -52,7 +52,7 @@ function latestEnd(history: History, job: Job): number {
   if (isDurable(job) || job.path === 'queue' || job.key !== undefined) return Infinity
   if (!job.hadHost && !job.hadAbsentHost && job.path !== 'pipeline') return job.submittedAt + IDLE_GRACE_MS
   const lastRunAt = job.runs.at(-1)?.endedAt ?? 0
-  return Math.max(job.submittedAt, lastRunAt, history.lastHostAt) + STALL_LIMIT_MS + LATENESS_MS
+  return Math.max(job.submittedAt, lastRunAt, history.lastHostAt, history.cutOffUntil) + STALL_LIMIT_MS + LATENESS_MS
 }
 
 /** From when the job needs a worker. Infinite if it has one, or has had its last. */
