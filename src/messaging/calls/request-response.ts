@@ -171,8 +171,9 @@ export class RequestResponse implements LinkHandler {
     if (!this.#settle(call)) return
     const { link, number } = call
     const isSlow = link.progress.isSending || this.#clock.monotonic() - link.progress.movedAt < SLOW_MS
+    const opensSlowly = !link.attached && this.#clock.monotonic() - call.sentAt >= SLOW_MS
     // The first copy overtakes a request that is still queued, so that its handler never starts.
-    if (isSlow || link.isInterrupted || !link.attached) link.send(Kind.cancel, encodeNumber(number), false)
+    if (isSlow || link.isInterrupted || opensSlowly) link.send(Kind.cancel, encodeNumber(number), false)
     link.sendInOrder(Kind.cancel, encodeNumber(number))
     call.reject(reason)
     // A queued frame cannot be withdrawn. Resetting a link that no call needs frees the network at once.
