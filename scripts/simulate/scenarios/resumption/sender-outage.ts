@@ -60,9 +60,9 @@ export const senderOutage: Scenario = {
     }
     await sendFor(MARGIN_MS)
     const outage = chance.between(0, chance.pick([8_000, 15_000, 58_000]))
-    sim.faults++
     for (const away = chance.shuffled(workers); away.length > 0; away.pop()) {
       sim.note(mesh, `cut off from ${away}`)
+      sim.faults += away.length
       mesh.partition([0], away)
       await sendFor(away.length === workers.length ? outage : chance.pick([0, chance.between(0, MARGIN_MS)]))
       mesh.heal()
