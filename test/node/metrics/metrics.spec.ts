@@ -62,7 +62,10 @@ describe('node metrics', () => {
     assert.equal(at('handler_duration_seconds_count{kind="request"}'), 5)
     assert.ok(at('link_received_bytes_total{transport="tcp",lane="normal"}')! > 0)
     // OpenMetrics and the older Prometheus text format name counters differently.
-    assert.deepEqual([...(await scrape(client.endpoints[0]!)).keys()].sort(), [...sent.keys()].sort())
+    const again = [...(await scrape(client.endpoints[0]!)).keys()]
+    // The first garbage collection of each kind adds its series, and may run between the two scrapes.
+    const isNewCollection = (name: string): boolean => name.startsWith('nodejs_gc_') && !sent.has(name)
+    assert.deepEqual(again.filter((name) => !isNewCollection(name)).sort(), [...sent.keys()].sort())
   })
 
   it('match the documentation exactly', async () => {
