@@ -62,7 +62,7 @@ export class WorkerLoss {
   #asked = false
   #graceUntil: number | undefined
 
-  /** `pool` is the current one. Pass it if the item's link may have outlived an earlier outage, which excuses nothing now. */
+  /** Pass the current `pool` if the link can resume, so that workers that rejoined before this loss do not excuse it. */
   constructor(member: Member, running: boolean, now: number, pool?: TargetGroup) {
     this.#member = pool?.member(member.target.locality.peer, member.instance) ?? member
     this.running = running

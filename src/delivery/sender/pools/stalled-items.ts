@@ -166,7 +166,7 @@ export class StalledItems {
     this.held.stop()
   }
 
-  /** Why no worker can take the item. Undefined if one can, because a new item would then overtake it. */
+  /** Why no worker can take the item. It must be undefined whenever a new item would be sent, or that item would overtake. */
   #reasonOf(item: WaitingItem): StallReason | undefined {
     const { router, resolver, clock } = this.#components
     const { name } = item.template
