@@ -57,9 +57,10 @@ export const MAX_RECORD_DISTANCE = 1_024
 export const QUEUE_GROUPS_VERSION = 5
 /**
  * From these versions, a publisher bounds retries and reads the state `unread`, a member reads any number of
- * redeliveries, a publisher reads the advice of a failure, and a member reads another publisher's messages.
+ * redeliveries, a publisher reads the advice of a failure, a member reads another publisher's messages, and a member
+ * reads the assignees of a totally ordered publication.
  */
-export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3, advice: 4, orphans: 5 } as const
+export const QUEUE_GROUPS_SINCE = { failures: 2, redeliveries: 3, advice: 4, orphans: 5, assignees: 5 } as const
 /** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
 /** Larger packets use links only, because gossip would duplicate them. */

@@ -6,6 +6,7 @@ import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepac
 import { parsePipelineStats, parseProcessReply } from '../../../protocols/pipeline/messages.ts'
 import { readRateEntry } from '../../../protocols/rate-limits/codec.ts'
 import { decodeCommand, encodeCommand } from '../../../src/consensus/core/state/command.ts'
+import { publicationOf } from '../../../src/consensus/total-order/sequence-reader.ts'
 import {
   Punch,
   punchFields,
@@ -72,6 +73,11 @@ export const structures: readonly Target[] = [
     linked: false
   }),
   structure('publish-subscribe channels', (value) => [...readChannels(value)], [1, 2, 63]),
+  target({
+    name: 'totally ordered publication',
+    read: (input) => publicationOf(unpack(input)),
+    inputs: [pack(['news', new Uint8Array(3), 'peer', 1, ['pool', 7, 2], ['audit', null, 0]])]
+  }),
   target({
     name: 'consensus command',
     read: decodeCommand,

@@ -17,7 +17,10 @@ export interface Sequenced {
   readonly publication: OrderedPublication
 }
 
-/** Stored in the log as `[topic, bytes, publisher, token]`. */
+/** The member of a queue group that takes a publication and acknowledges `token`, or null if none takes it from the log. */
+export type Assignee = readonly [queue: string, member: number | null, token: number]
+
+/** Stored in the log as `[topic, bytes, publisher, token, ...assignees]`. */
 export interface OrderedPublication {
   readonly topic: string
   /** The encoded message, as a view into the read buffer. */
@@ -26,6 +29,7 @@ export interface OrderedPublication {
   readonly publisher: string
   /** 0 if no acknowledgement is requested. */
   readonly token: number
+  readonly assignees: readonly Assignee[]
 }
 
 /** Identifies a publication in a group's log, so that a reader notices when the log was replaced by an older copy. */
@@ -217,14 +221,20 @@ function contradicts([snapshot, ...entries]: FollowValue, { sequence, index, che
   })
 }
 
-export function dataOf({ topic, bytes, publisher, token }: OrderedPublication): unknown {
-  return [topic, bytes, publisher, token]
+export function dataOf({ topic, bytes, publisher, token, assignees }: OrderedPublication): unknown {
+  return [topic, bytes, publisher, token, ...assignees]
 }
 
 /** Returns undefined for malformed data. */
 export function publicationOf(data: unknown): OrderedPublication | undefined {
   if (!Array.isArray(data)) return undefined
-  const [topic, bytes, publisher, token] = data as unknown[]
+  const [topic, bytes, publisher, token, ...rest] = data as unknown[]
   const valid = typeof topic === 'string' && bytes instanceof Uint8Array && typeof publisher === 'string'
-  return valid && Number.isSafeInteger(token) ? { topic, bytes, publisher, token: token as number } : undefined
+  if (!valid || !Number.isSafeInteger(token)) return undefined
+  return { topic, bytes, publisher, token: token as number, assignees: rest.filter(isAssignee) }
+}
+
+function isAssignee(value: unknown): value is Assignee {
+  const [queue, member, token] = Array.isArray(value) ? value : []
+  return typeof queue === 'string' && [member ?? 0, token].every((id) => Number.isSafeInteger(id) && id >= 0)
 }

@@ -24,6 +24,7 @@ import type { WayContext, WaySender } from '../way.ts'
 import { announce, BacklogWitness } from './backlog-witness.ts'
 import type { WorkItem } from './core/queue-backlog.ts'
 import { memberKey, QueueGroup, type QueueMember } from './core/queue-group.ts'
+import { OrderedAssignment } from './ordered-assignment.ts'
 import { OrphanPolicy } from './orphan-policy.ts'
 import { QueueCatchUp, type RecentPublications } from './queue-catch-up.ts'
 import { addLetter } from './queue-letters.ts'
@@ -34,7 +35,7 @@ export interface LocalMembers {
   assigned(peer: string, assignment: QueueAssignment): void
   /** Returns false if no member takes the notice. */
   notify(notice: Missed): boolean
-  supports(peer: string, feature: 'redeliveries' | 'orphans'): boolean
+  supports(peer: string, feature: 'redeliveries' | 'orphans' | 'assignees'): boolean
 }
 
 const TICK_MS = 500
@@ -254,18 +255,15 @@ export class QueueDispatcher implements WaySender<string> {
     if (groups > 0 && publication.path === 'local' && this.#hasRemote(topic)) publication.path = 'direct'
   }
 
-  /**
-   * A totally ordered publication bypasses the backlogs, so a group without a member would miss it. Returns a function
-   * that adds it to the backlogs of those groups once it is committed.
-   */
-  collectOrdered(topic: string, bytes: Uint8Array): () => void {
-    const vacant = this.#route(topic)
-      .filter((group) => !group.serves(topic))
-      .map((group) => ({ group, absent: group.absentFor(topic) }))
-    return () => {
-      for (const { group, absent } of vacant)
-        this.#touch(group).pushOrdered(topic, bytes, absent, this.#c.clock.monotonic())
-    }
+  /** Leaves out the groups with a member of an older release, whose members all use `chosenFor`. */
+  assignOrdered(topic: string): OrderedAssignment[] {
+    return [...this.#groups].flatMap(([queue, group]) => {
+      if (!this.#route(topic).includes(group)) return []
+      const candidates = group.candidatesFor(topic)
+      // An absent peer has no entries, but older releases are never absent.
+      if (!candidates.every(({ peer, isAbsent }) => isAbsent || this.#local.supports(peer, 'assignees'))) return []
+      return new OrderedAssignment(this.#c, queue, candidates, () => this.#touch(group))
+    })
   }
 
   /** Adds a dead letter to the backlog of one group. */

@@ -6,6 +6,7 @@ import type { QueueAssignment, QueueOutcome, QueueReport } from '../../../protoc
 import { REPLICATED_LOG } from '../../../protocols/replicated-topics/constants.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
 import type { Timer } from '../../base/ports.ts'
+import type { Assignee } from '../../consensus/total-order/sequence-reader.ts'
 import { codeOf } from '../../delivery/core/failure-policy.ts'
 import { deliveryOf } from '../common/options.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
@@ -117,6 +118,10 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   offerShared(publisher: string, topic: string, bytes: Uint8Array, isCommitted = false): boolean {
     if (!matches(this.pattern, topic) || this.#host.dispatcher.chosenFor(this.queue, topic, bytes) !== this.#member)
       return false
+    return this.#take(publisher, topic, bytes, isCommitted)
+  }
+
+  #take(publisher: string, topic: string, bytes: Uint8Array, isCommitted: boolean): boolean {
     this.counts.received++
     if (this.full) {
       this.#drop(1, 'backlog-full')
@@ -136,8 +141,22 @@ export class QueueSubscription extends OpenSubscription<Loop> {
   }
 
   /** Returns false because a member keeps no position in the group's log. */
-  offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
-    this.offerShared(publisher, topic, bytes, true)
+  offerOrdered(
+    publisher: string,
+    topic: string,
+    bytes: Uint8Array,
+    _offset: LogOffset,
+    _feed: Settling,
+    assignees: readonly Assignee[] = []
+  ): boolean {
+    const { self, acknowledgements, outbound } = this.#c
+    const [, member, token] = assignees.find(([queue]) => queue === this.queue) ?? []
+    if (token === undefined) this.offerShared(publisher, topic, bytes, true)
+    else if (member === this.#member && !this.isClosed) {
+      this.#take(publisher, topic, bytes, true)
+      if (publisher === self) acknowledgements.answer(self, token, 1)
+      else outbound.acknowledge(publisher, token, 1)
+    }
     return false
   }
 

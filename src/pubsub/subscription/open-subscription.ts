@@ -4,6 +4,7 @@ import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueLimits } from '../../base/core/flow/watermarks.ts'
 import { PendingReads } from '../../base/pending-reads.ts'
+import type { Assignee } from '../../consensus/total-order/sequence-reader.ts'
 import { type GapReason, missingFor } from '../common/gaps.ts'
 import type { QueuedPublication } from '../common/queued-publication.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from '../common/types.ts'
@@ -75,7 +76,14 @@ export abstract class OpenSubscription<Loop extends object = object> implements 
   /** Whether a loop is working on a message that a graceful stop should wait for. */
   abstract get busy(): boolean
   /** Takes a message from a consensus group's log. Returns true if it will report the message to `feed` once settled. */
-  abstract offerOrdered(publisher: string, topic: string, bytes: Uint8Array, offset: LogOffset, feed: Settling): boolean
+  abstract offerOrdered(
+    publisher: string,
+    topic: string,
+    bytes: Uint8Array,
+    offset: LogOffset,
+    feed: Settling,
+    assignees?: readonly Assignee[]
+  ): boolean
   /** If it `acknowledges`, fails one loop after the queued messages, and then settles `offset` with `feed`. */
   abstract gapOrdered(gap: GapNotice, offset?: LogOffset, feed?: Settling): void
   /** The unread messages in memory. */

@@ -12,8 +12,6 @@ export interface WorkItem {
   readonly bytes: Uint8Array
   /** Set for an orphan, which a member on this node held when its publisher ended. */
   readonly publisher?: string
-  /** Keys of the absent members that read it from the log of a total order if they return. */
-  readonly logReaders?: readonly string[]
   /** Set if the work item replays a dead letter. */
   readonly settled: Settled | undefined
   /** The earlier attempts that may have started. */

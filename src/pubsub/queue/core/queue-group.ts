@@ -20,6 +20,7 @@ import {
 import type { AbsentBacklog } from '../../core/route.ts'
 import { type Consumer, MAX_GROWTH, type RemoteObstacle, weightOf } from '../../core/waits.ts'
 import { QueueBacklog, type WorkItem } from './queue-backlog.ts'
+import { type UnreadPublication, UnreadPublications } from './unread-publications.ts'
 import { WorkerIdentities } from './worker-identities.ts'
 
 export interface QueueGroupPorts {
@@ -129,6 +130,7 @@ export class QueueGroup implements Consumer {
   /** The work items that all members have declined, while a member that has left may return. They block nothing. */
   readonly #held = new QueueBacklog()
   #heldDueAt = NEVER
+  readonly #unread: UnreadPublications
   readonly #identities = new WorkerIdentities()
   /** By pattern. A judge outlasts its members while the pattern is vacant. */
   readonly #judges = new Map<string, OutlierDetector<string>>()
@@ -152,6 +154,7 @@ export class QueueGroup implements Consumer {
   constructor(limits: QueueGroupLimits, ports: QueueGroupPorts) {
     this.#limits = limits
     this.#ports = ports
+    this.#unread = new UnreadPublications(limits)
   }
 
   get waiting(): number {
@@ -165,7 +168,7 @@ export class QueueGroup implements Consumer {
 
   /** Whether `tick` has anything to watch. */
   get active(): boolean {
-    if (this.waiting + this.#held.length > 0 || this.#vacant.size > 0 || this.#lost.size > 0) return true
+    if (this.waiting + this.#held.length + this.#unread.size + this.#vacant.size + this.#lost.size > 0) return true
     return this.#members.values().some(({ inFlight, removeAt }) => inFlight.size > 0 || removeAt !== undefined)
   }
 
@@ -278,22 +281,7 @@ export class QueueGroup implements Consumer {
 
   /** `charges` are those that an earlier dispatcher has counted. */
   push(topic: string, bytes: Uint8Array, now: number, settled?: WorkItem['settled'], charges?: Charges): void {
-    this.#push(this.#item(topic, bytes, settled, charges), now)
-  }
-
-  /** The keys of the absent members whose pattern matches the topic. */
-  absentFor(topic: string): string[] {
-    return [...this.#absent()].filter(({ pattern }) => matches(pattern, topic)).map(({ key }) => key)
-  }
-
-  /** Keeps a totally ordered publication for the next member, until one of its `logReaders` returns. */
-  pushOrdered(topic: string, bytes: Uint8Array, logReaders: readonly string[], now: number): void {
-    if (this.#present().some(({ key }) => logReaders.includes(key))) return
-    this.#push({ ...this.#item(topic, bytes), logReaders }, now)
-  }
-
-  #push(item: WorkItem, now: number): void {
-    const { topic, settled } = item
+    const item = this.#item(topic, bytes, settled, charges)
     if (this.waiting === 0) this.#progressAt = now
     this.latestTopic = topic
     // A replay must not displace other work items. The number of dead letters bounds the excess.
@@ -303,6 +291,45 @@ export class QueueGroup implements Consumer {
       this.#ports.dropped(oldest, 'backlog-full')
     }
     this.#enqueue(item, 'back', now)
+  }
+
+  /** The members that a totally ordered publication may name. An absent member reads it from the log if it returns. */
+  candidatesFor(topic: string): (QueueMember & Pick<MemberState, 'isAbsent'>)[] {
+    const present = this.membersFor(topic)
+    return present.length > 0 ? present : [...this.#absent()].filter(({ pattern }) => matches(pattern, topic))
+  }
+
+  /** Keeps the copy until it `wasRead`, in case its member leaves first. */
+  keepUnread(member: QueueMember, copy: UnreadPublication, now: number): void {
+    this.#unread.add(copy)
+    if (this.has(copy.member)) this.#evictUnread(now)
+    else this.#reclaimUnread(member, [copy], now)
+  }
+
+  wasRead(copy: UnreadPublication): void {
+    this.#unread.delete(copy)
+  }
+
+  /** A present member reports its own gap if it falls behind the log. */
+  #evictUnread(now: number): void {
+    for (const { member, topic, bytes } of this.#unread.evict(now))
+      if (this.#members.get(member)?.isAbsent) this.#ports.dropped(this.#item(topic, bytes), 'backlog-full')
+  }
+
+  /** The member may have read them, because its acknowledgements can be lost. */
+  #reclaimUnread({ delivery }: QueueMember, copies: readonly UnreadPublication[], now: number): void {
+    for (const copy of copies) {
+      this.#unread.delete(copy)
+      if (delivery === 'at-least-once') this.push(copy.topic, copy.bytes, now)
+      else this.#ports.dropped(this.#item(copy.topic, copy.bytes), 'member-lost')
+    }
+  }
+
+  /** A new member replaces the absent ones where they have left a topic without any member. */
+  #succeedAbsent({ pattern }: QueueMember, now: number): void {
+    const isUnserved = ({ topic }: UnreadPublication): boolean => matches(pattern, topic) && !this.serves(topic)
+    for (const member of this.#absent())
+      if (member.lostAt !== undefined) this.#reclaimUnread(member, this.#unread.of(member.key).filter(isUnserved), now)
   }
 
   /** Takes over an orphan. It was in this node's memory already, so it displaces nothing. */
@@ -343,8 +370,7 @@ export class QueueGroup implements Consumer {
     if (this.#lost.has(key)) this.reconnected(member.peer, now)
     const known = this.#members.get(key)
     if (known !== undefined && known.removeAt === undefined) return
-    for (const item of this.#backlog.itemsOf(VACANT_LANE))
-      if (item.logReaders?.includes(key)) this.#backlog.remove(item)
+    if (known === undefined) this.#succeedAbsent(member, now)
     const inFlight = known?.inFlight ?? new Map<number, WorkItem>()
     const judge = this.#judges.get(member.pattern) ?? new OutlierDetector<string>()
     this.#judges.set(member.pattern, judge)
@@ -390,7 +416,7 @@ export class QueueGroup implements Consumer {
     }
     this.#reindex(now)
     if (isAbsent) this.#failOver(member, now)
-    else if (failed || member.inFlight.size === 0) this.#remove(member, now)
+    else if (failed || member.inFlight.size + this.#unread.of(key).length === 0) this.#remove(member, now)
   }
 
   /** Reclaims an absent member's assignments if they may be repeated and another member can take them. */
@@ -630,6 +656,7 @@ export class QueueGroup implements Consumer {
 
   /** Expires departed members and their patterns, and reports a backlog that does not move. */
   tick(now: number): void {
+    this.#evictUnread(now)
     for (const member of this.#members.values()) {
       if (member.removeAt !== undefined && now >= member.removeAt) this.#remove(member, now)
       else if (member.isAbsent) this.#failOver(member, now)
@@ -660,7 +687,9 @@ export class QueueGroup implements Consumer {
   close(): void {
     for (const item of this.#backlog.clear()) this.#ports.dropped(item, 'closed')
     for (const item of this.#release()) this.#ports.dropped(item, item.redeliveries > 0 ? 'closed' : 'filtered')
-    for (const { inFlight, isHandoverSent, removeAt } of this.#members.values()) {
+    for (const { key, inFlight, isHandoverSent, removeAt } of this.#members.values()) {
+      for (const { topic, bytes } of removeAt === undefined ? [] : this.#unread.of(key))
+        this.#ports.dropped(this.#item(topic, bytes), 'closed')
       for (const item of inFlight.values()) {
         if (removeAt !== undefined && !isHandoverSent) this.#ports.dropped(item, 'closed')
         else item.settled?.('closed')
@@ -775,6 +804,7 @@ export class QueueGroup implements Consumer {
     this.#members.delete(key)
     member.isAbsent = false
     this.#reclaim(member, lostAt === undefined ? 'interrupted' : 'crashed', now, () => true)
+    this.#reclaimUnread(member, this.#unread.of(key), now)
   }
 
   /** Takes back assignments whose outcome the member has not reported. */

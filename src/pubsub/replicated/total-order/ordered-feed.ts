@@ -114,12 +114,12 @@ export class OrderedFeed implements Settling {
 
   #deliver(group: string, { number, index, publication }: Sequenced): void {
     const { subscription, ordering } = this.#c
-    const { topic, bytes, publisher } = publication
+    const { topic, bytes, publisher, assignees } = publication
     if (!matches(subscription.pattern, topic) || !ordering.admission.mayDeliverCommitted(publisher, topic, bytes))
       return
     const offset = offsetOf(group, index)
     this.#progress.get(group)!.delivered(index)
-    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), offset, this)
+    const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), offset, this, assignees)
     if (!wanted) this.settled(offset)
   }
 

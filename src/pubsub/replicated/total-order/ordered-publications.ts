@@ -31,8 +31,8 @@ export class OrderedPublications {
 
   constructor(components: OrderedPublicationsComponents) {
     this.#components = components
-    const { self, clock, ordering, local, reliableLocal, queues, stats, limits, emit } = components
-    this.publisher = new OrderedPublisher(self, ordering, queues, (topic, group) => this.#reportMissed(topic, group))
+    const { clock, ordering, local, reliableLocal, stats, limits, emit } = components
+    this.publisher = new OrderedPublisher(components, (topic, group) => this.#reportMissed(topic, group))
     this.#subscriptions = new OrderedSubscriptions({
       clock,
       ordering,
@@ -76,6 +76,7 @@ export class OrderedPublications {
   }
 
   stop(): void {
+    this.publisher.stop()
     this.#subscriptions.stop()
   }
 
