@@ -355,7 +355,7 @@ export type { QueueDropReason, QueueWaitReason } from './pubsub/core/queue-types
 export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
 export type { CandidateExplanation } from './routing/core/explain.ts'
 export type { EjectionEvent } from './routing/core/outlier-detector.ts'
-export type { PeerEvent } from './routing/events.ts'
+export type { PeerEvent, SkipEvent } from './routing/events.ts'
 export type {
   /** @deprecated Use `AccessPolicy`. */
   AccessPolicy as RulesInForce

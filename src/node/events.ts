@@ -18,7 +18,7 @@ import type { PubSubEvent } from '../pubsub/common/types.ts'
 import type { RateLimitEvent } from '../rate-limits/types.ts'
 import type { CircuitEvent } from '../routing/core/circuit-breaker.ts'
 import type { EjectionEvent } from '../routing/core/outlier-detector.ts'
-import type { AgentChange, PeerEvent } from '../routing/events.ts'
+import type { AgentChange, PeerEvent, SkipEvent } from '../routing/events.ts'
 import type { AuthorityEvent } from '../security/authorization/events.ts'
 import type { KeyEvent } from '../security/keys/events.ts'
 import type { ProtectionEvent } from '../security/protection-gate.ts'
@@ -58,6 +58,7 @@ export type NodeEventBody =
   | SequencerEvent
   | CircuitEvent
   | EjectionEvent
+  | SkipEvent
   | PathChange
   | PubSubEvent
   | GossipEvent

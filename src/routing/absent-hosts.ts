@@ -5,12 +5,13 @@ import { affinity, hashText, memberHash } from '../base/core/hash.ts'
 import { afterStall, type WaitBounds } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { ReconnectionEvent, Reconnections } from '../links/resumption/reconnections.ts'
+import type { Coalescer } from '../telemetry/coalesce.ts'
 import { mayHandle } from './core/candidates.ts'
 import { fits, only, type RouteConstraints } from './core/route-constraints.ts'
 import type { Route, Router } from './core/router.ts'
 import { ANY_INSTANCE, type Member } from './core/target-group.ts'
 import { reconnectingError } from './errors.ts'
-import type { AgentChange } from './events.ts'
+import type { AgentChange, SkipEvent } from './events.ts'
 import { HostWaiters } from './host-waiters.ts'
 
 export interface AbsentHostsComponents {
@@ -20,6 +21,8 @@ export interface AbsentHostsComponents {
   readonly reconnections: Reconnections
   /** The ms that a host has after its return to announce its agents again. */
   readonly announceTimeout: number
+  readonly coalescer: Coalescer
+  emit(event: SkipEvent): void
 }
 
 interface LostInstance extends Pick<Member, 'instance' | 'operations'> {
@@ -147,7 +150,23 @@ export class AbsentHosts {
     const isSteady = (peer: string): boolean =>
       peer === self ? !reconnections.isIsolated : reconnections.isSteady(peer)
     if (this.isEmpty || group?.targets.keys().some(isSteady)) return []
-    return this.#lost(name, undefined).filter(({ peer }) => group?.member(peer, ANY_INSTANCE) === undefined)
+    return this.#unrouted(name, undefined)
+  }
+
+  /** Reports the lost instances that a call to all of them leaves out. */
+  reportSkipped(agent: string, constraints: RouteConstraints): void {
+    const { coalescer, emit } = this.#components
+    if (this.#hosts.size === 0 || this.returning(agent).length > 0) return
+    for (const { peer, instance } of this.#unrouted(agent, constraints))
+      coalescer.note(`skipped ${peer} ${agent} ${instance}`, 0, (count) =>
+        emit({ kind: 'instance-skipped', agent, instance, peer, count })
+      )
+  }
+
+  /** The lost instances that no directory result stands for. */
+  #unrouted(name: string, constraints: RouteConstraints | undefined): LostInstance[] {
+    const group = this.#components.router.group(name)
+    return this.#lost(name, constraints).filter(({ peer }) => group?.member(peer, ANY_INSTANCE) === undefined)
   }
 
   #lost(name: string, { peer, instance }: RouteConstraints = {}): LostInstance[] {

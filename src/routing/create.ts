@@ -9,7 +9,7 @@ import { AbsentHosts } from './absent-hosts.ts'
 import type { CircuitEvent } from './core/circuit-breaker.ts'
 import type { EjectionEvent } from './core/outlier-detector.ts'
 import { Router } from './core/router.ts'
-import type { AgentChange, PeerEvent } from './events.ts'
+import type { AgentChange, PeerEvent, SkipEvent } from './events.ts'
 import { ForeignTable } from './foreign-hosts.ts'
 import { PlacedHosts } from './placed-hosts.ts'
 import { Resolver } from './resolver.ts'
@@ -21,7 +21,7 @@ interface Config {
   limits: Limits
 }
 
-interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent | EjectionEvent> {
+interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent | EjectionEvent | SkipEvent> {
   membership: MembershipDriver
   links: Pick<LinkTable, 'reconnections'>
   directory: Directory
@@ -55,8 +55,8 @@ export function createRouting({ region, zone, limits }: Config, components: Comp
   })
   const { reconnections } = components.links
   const absentHosts = new AbsentHosts({
+    ...components,
     self: host.peer,
-    clock,
     router,
     reconnections,
     announceTimeout: limits.failureTimeout

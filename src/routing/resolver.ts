@@ -238,6 +238,11 @@ export class Resolver {
     return [...this.members(name), ...(this.placed.has(name) ? [] : this.absent.returning(name))]
   }
 
+  /** Reports the matching instances that are reconnecting and are not `recipients`. */
+  reportSkipped(name: string, constraints: RouteConstraints): void {
+    if (!this.placed.has(name)) this.absent.reportSkipped(name, constraints)
+  }
+
   /** Removes a directory result if the error shows that the agent or its node is gone. */
   failed({ instance, target }: Member, error: unknown): void {
     if (instance !== ANY_INSTANCE || wasThrown(error) || !isAbsence(error)) return

@@ -21,6 +21,7 @@ export async function fanOut(
   // Avoid an await if possible, so the data is encoded before the caller can modify it.
   if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined, undefined, wait)
   const members = copyTargets(matchingMembers(resolver.recipients(name), template), template)
+  resolver.reportSkipped(name, template)
   const number = nextSequence === undefined ? undefined : await nextSequence()
   // `async` keeps a synchronous throw from preventing the other sends.
   const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))

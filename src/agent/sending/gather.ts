@@ -49,6 +49,7 @@ export function gather(
       await resolver.absent.wait(name, undefined, { signal, timeout: timeout ?? defaultTimeout })
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined, undefined, { signal, timeout })
     const members = matchingMembers(resolver.recipients(name), { ...partsOf(target), name })
+    resolver.reportSkipped(name, partsOf(target))
     // Every request listens to this signal.
     setMaxListeners(0, signal)
     const arrivals = members.map(() => Promise.withResolvers<GatherResult>())

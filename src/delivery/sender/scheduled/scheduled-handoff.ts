@@ -27,7 +27,7 @@ export interface HandoffComponents {
   limits: Limits
   store: () => Store
   emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
-  resolver: Pick<Resolver, 'recipients' | 'resolve'>
+  resolver: Pick<Resolver, 'recipients' | 'reportSkipped' | 'resolve'>
   atMostOnce: Pick<AtMostOnce, 'post'>
   dispatcher: Pick<Dispatcher, 'sendReliably'>
   factory: Pick<TrackedSendFactory, 'restore'>
@@ -148,6 +148,7 @@ export class ScheduledHandoff {
     const { name } = template
     if (resolver.recipients(name).length === 0) await resolver.resolve(name, undefined)
     const members = matchingMembers(resolver.recipients(name), template)
+    resolver.reportSkipped(name, template)
     const id = draft.idText
     let { extra } = draft
     if (template.group !== undefined) {
