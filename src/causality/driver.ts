@@ -127,6 +127,7 @@ export class CausalDriver implements LinkHandler {
           links.reconnections.hasten(peer)
           return links.reconnections.isAway(peer)
         },
+        isViewPartial: () => membership.partial,
         wallLead: () => clock.now() - clock.monotonic(),
         random: () => rng.random(),
         retained: (peer) => this.#topics.retained(peer),
@@ -256,6 +257,12 @@ export class CausalDriver implements LinkHandler {
   /** Reports that a link carrying ordered messages to the peer has closed. */
   severed(peer: string): void {
     this.#handle({ kind: 'severed', peer })
+  }
+
+  /** Reports that broadcasts up to this sequence number were withheld from a known subscriber. */
+  redacted(peer: string, number: number): void {
+    const target = this.#host(peer)
+    target.redacted = Math.max(target.redacted, number)
   }
 
   /** Delivers a stamped message now, or holds it. */

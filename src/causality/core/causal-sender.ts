@@ -16,7 +16,7 @@ import type {
 } from '../../../protocols/causality/messages.ts'
 import { BroadcastLog } from './broadcast-log.ts'
 import { CausalHistory } from './causal-history.ts'
-import { Destination, Mark } from './destination.ts'
+import { addCovered, type Covered, Destination, Mark } from './destination.ts'
 import { fillFor, type Runs } from './fills.ts'
 
 /** The state of our reliable stream to one peer's at-least-once subscriptions. */
@@ -49,6 +49,12 @@ export class CausalSender {
   #recentTopic: Destination | undefined
   /** The sequence number of our last message to any destination. */
   #last = 0
+  /** The sequence number of our last publication over links. */
+  #lastPublished = 0
+  /** The sequence number in the last publication's stamp. It exceeds `#last` until `published` is called. */
+  #publishing = 0
+  /** The dependencies that those publications have replaced. A host that we omit may still get them from their producer. */
+  readonly #covered: Covered[] = []
   readonly #broadcastLog = new BroadcastLog()
   readonly #awaits: (publication: Dependency) => boolean
   readonly #broadcastingSince: () => number
@@ -134,7 +140,7 @@ export class CausalSender {
   sent(target: Destination, now: number): number {
     const number = ++this.#last
     if (target.inherited > 0) this.#replace(target, number, target, NO_DESTINATIONS)
-    target.sent(number)
+    target.sent(number, this.#lastPublished)
     this.history.set(target.own, number, now)
     return number
   }
@@ -174,6 +180,7 @@ export class CausalSender {
   stampMany(topic?: Destination): OutgoingStamp {
     const stamp = this.#stamp
     stamp.number = this.#last + 1
+    this.#publishing = stamp.number
     stamp.previous = 0
     stamp.own = undefined
     stamp.again = NOTHING
@@ -198,8 +205,10 @@ export class CausalSender {
     own.linked = linked
     own.reliable = reliable
     const way = deliveryPathOf(topic.kind)
-    if (way === DeliveryPath.link) for (const receiver of linked) receiver.sent(number)
-    else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
+    if (way === DeliveryPath.link) {
+      for (const receiver of linked) receiver.sent(number, this.#lastPublished)
+      this.#lastPublished = number
+    } else if (way === DeliveryPath.broadcast) this.#broadcastLog.note(number, now)
     this.history.set(own, number, now)
   }
 
@@ -214,7 +223,10 @@ export class CausalSender {
       if (entry.target !== target || entry === target.own) continue
       if (isDualPath(entry.kind) && this.#awaits(entry)) continue
       if (only !== undefined) only.cover(number, entry)
-      else for (const receiver of all) receiver.cover(number, entry)
+      else {
+        for (const receiver of all) receiver.cover(number, entry)
+        if (deliveryPathOf(target.kind) === DeliveryPath.link) addCovered(this.#covered, number, entry)
+      }
       history.drop(entry, false)
     }
   }
@@ -229,6 +241,7 @@ export class CausalSender {
   confirm(target: Destination, number: number): void {
     if (number <= target.confirmed) return
     target.confirmed = number
+    target.omissions.prune(number)
     const { own } = target
     if (own.historyIndex >= 0 && own.number <= number) this.history.drop(own, true)
   }
@@ -236,7 +249,23 @@ export class CausalSender {
   /** Records that a link to the host closed, so messages in flight may be lost. */
   severed(peer: string): void {
     const target = this.#hosts.get(peer)
-    if (target !== undefined) target.severed = target.last
+    if (target === undefined) return
+    // A publication that completes its batch can be dropped before it is committed.
+    target.severed = this.#publishing > this.#last ? this.#publishing : target.last
+    target.filled = []
+  }
+
+  /**
+   * Extends a request that closely follows a fill to every number that can be answered now. The peer is in a series of
+   * gaps, and would fall behind if each took a round trip. On links, `Omissions` serves this purpose.
+   */
+  widen(target: Destination, missing: Missing, { unreceived }: ReliableStreamState, now: number): Missing {
+    const { way, passed, number } = missing
+    const filled = target.filled[way]
+    if (way === DeliveryPath.link || filled === undefined) return missing
+    if (passed < filled.number || now - filled.at > GAP_SERIES_MS) return missing
+    const settled = way === DeliveryPath.reliable ? Math.min(unreceived - 1, this.#last) : this.expired(now)
+    return { ...missing, number: Math.max(number, settled) }
   }
 
   /** Reports which of our messages to `peer` in (`passed`, `number`] are lost and whether any is still coming. */
@@ -246,7 +275,7 @@ export class CausalSender {
     { retained, unreceived }: ReliableStreamState,
     now: number
   ): Runs {
-    if (way === DeliveryPath.link) return fillFor(this.#hosts.get(peer), passed, number, this.#last)
+    if (way === DeliveryPath.link) return this.#fillLink(this.destination(DestinationKind.host, peer), passed, number)
     const isBroadcast = way === DeliveryPath.broadcast && number > this.expired(now)
     // A received but unconsumed publication is not missing: it may be held there, waiting for this answer.
     const awaited = isBroadcast || (way === DeliveryPath.reliable && unreceived <= number)
@@ -254,6 +283,13 @@ export class CausalSender {
       runs: awaited || number > this.#last ? [] : [passed, number],
       coming: isBroadcast || (way === DeliveryPath.reliable && retained)
     }
+  }
+
+  #fillLink(target: Destination, passed: number, number: number): Runs {
+    if (this.#lastPublished > target.last) target.omissions.add(target.last, this.#lastPublished)
+    const runs = target.omissions.startingWith(passed, number)
+    if (runs === undefined) return fillFor(target, passed, number, this.#last)
+    return { runs, coming: false, covered: this.#covered }
   }
 
   /** The sequence number up to which no broadcast is still in flight. */
@@ -287,6 +323,8 @@ export class CausalSender {
 }
 
 const MANY_TOPICS = 1_024
+/** Shorter than the silence of a receiver whose broadcasts are arriving, so a slow one is not sent them twice. */
+const GAP_SERIES_MS = 2_000
 
 const NOTHING: readonly Dependency[] = []
 const NO_DESTINATIONS: readonly Destination[] = []

@@ -3,6 +3,7 @@
 import type { DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
 import { IntrusiveSet } from '../../base/core/collections/intrusive-set.ts'
+import { Omissions } from './omissions.ts'
 
 /**
  * A dependency in the causal history. `historyIndex` ≥ 0 while it is in the history, and `slot` ≥ 0 once a
@@ -60,15 +61,20 @@ export class Mark {
 }
 
 /** A dependency that one of our messages, `carrier`, has replaced in the history. */
-interface Covered {
-  /** The sequence number of our previous message to this destination. */
-  readonly before: number
+export interface Covered {
   readonly carrier: number
   readonly dependency: Dependency
 }
 
 /** Maximum replaced dependencies kept for gap fills. See `cover`. */
 const MAX_COVERED = 64
+
+/** Appends a copy of the dependency, and evicts the oldest one at the limit. */
+export function addCovered(covered: Covered[], carrier: number, dependency: Dependency): void {
+  const { kind, destination, producer, epoch, number } = dependency
+  if (covered.length >= MAX_COVERED) covered.shift()
+  covered.push({ carrier, dependency: { kind, destination, producer, epoch, number } })
+}
 
 /** A destination of our own messages or of inherited dependencies. */
 export class Destination {
@@ -105,6 +111,11 @@ export class Destination {
   ended = false
   /** Messages that may still be retried. */
   readonly unsettled = new IntrusiveSet<Mark>()
+  readonly omissions = new Omissions()
+  /** The last sequence number in a broadcast packet that this host was sent only in part. */
+  redacted = 0
+  /** The highest number that we have filled for this host and the time of that fill, by delivery path. */
+  filled: ({ number: number; at: number } | undefined)[] = []
   #covered: Covered[] = []
 
   constructor(kind: DestinationKind, name: string, self: string, epoch: number) {
@@ -113,8 +124,13 @@ export class Destination {
     this.own = new Entry(this, self, epoch)
   }
 
-  /** Records a message to this host over a link. */
-  sent(number: number): void {
+  get covered(): readonly Covered[] {
+    return this.#covered
+  }
+
+  /** Records a message to this host over a link. `lastPublished` is our preceding publication over any links. */
+  sent(number: number, lastPublished: number): void {
+    if (lastPublished > this.last) this.omissions.add(this.last, lastPublished)
     if (this.last === 0) this.first = number - 1
     this.last = number
   }
@@ -123,11 +139,9 @@ export class Destination {
    * Records that our message `carrier` has replaced a dependency. If the message is lost, its gap fill must repeat the
    * dependency. Only the latest 64 unconfirmed ones are kept.
    */
-  cover(carrier: number, { kind, destination, producer, epoch, number }: Dependency): void {
+  cover(carrier: number, dependency: Dependency): void {
     if (this.#covered.length > 0) this.#covered = this.#covered.filter((item) => item.carrier > this.confirmed)
-    if (this.#covered.length >= MAX_COVERED) this.#covered.shift()
-    const before = this.last
-    this.#covered.push({ before, carrier, dependency: { kind, destination, producer, epoch, number } })
+    addCovered(this.#covered, carrier, dependency)
   }
 
   /** The dependencies replaced by our messages in (`above`, `number`]. */
@@ -135,19 +149,6 @@ export class Destination {
     if (this.#covered.length === 0) return NOTHING
     const replaced = this.#covered.filter(({ carrier }) => carrier > above && carrier <= number)
     return replaced.map(({ dependency }) => dependency)
-  }
-
-  /**
-   * Splits a range of lost messages around each one that carried a dependency. That dependency may itself wait for an
-   * earlier message of the range, so a single fill could deadlock.
-   */
-  cut(previous: number, number: number): number[] {
-    const cuts = [previous]
-    for (const { before, carrier } of this.#covered) {
-      if (before > cuts.at(-1)! && before < number) cuts.push(before)
-      if (carrier > cuts.at(-1)! && carrier < number) cuts.push(carrier)
-    }
-    return [...cuts, number]
   }
 }
 

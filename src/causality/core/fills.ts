@@ -1,12 +1,37 @@
 /** Computes a sender's answer to a receiver that reports missing messages. */
 
-import type { Destination } from './destination.ts'
+import type { Fill } from '../../../protocols/causality/messages.ts'
+import type { Covered, Destination } from './destination.ts'
 
 export interface Runs {
   /** Flattened pairs (previous, last]: ranges of sequence numbers that will never arrive. */
   readonly runs: readonly number[]
   /** Some of the awaited messages will still arrive. */
   readonly coming: boolean
+  /** The dependencies that the fills repeat, if they are not those of the host's own messages. */
+  readonly covered?: readonly Covered[]
+}
+
+/**
+ * Splits the ranges around each message that carried a dependency. That dependency may itself wait for an earlier
+ * number of the range, so a single fill could deadlock.
+ */
+export function* splitRuns(
+  runs: readonly number[],
+  covered: readonly Covered[]
+): Generator<Omit<Fill, 'epoch' | 'way'>> {
+  for (let i = 0; i < runs.length; i += 2) {
+    let previous = runs[i]!
+    const last = runs[i + 1]!
+    for (const { carrier } of covered) {
+      if (carrier <= previous || carrier > last) continue
+      if (carrier - 1 > previous) yield { previous, number: carrier - 1, dependencies: [] }
+      const dependencies = covered.filter((item) => item.carrier === carrier).map((item) => item.dependency)
+      yield { previous: carrier - 1, number: carrier, dependencies }
+      previous = carrier
+    }
+    if (last > previous) yield { previous, number: last, dependencies: [] }
+  }
 }
 
 /**

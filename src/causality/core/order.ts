@@ -17,7 +17,8 @@ import { CausalBuffer } from './causal-buffer.ts'
 import { CausalSender } from './causal-sender.ts'
 import type { CausalSource } from './causal-source.ts'
 import { ConfirmationTracker } from './confirmation-tracker.ts'
-import type { Destination, Entry } from './destination.ts'
+import type { Entry } from './destination.ts'
+import { splitRuns } from './fills.ts'
 import { LateBroadcasts, type LateBroadcastsHost } from './late-broadcasts.ts'
 import { publicationStamp } from './transitive-dependencies.ts'
 import { type CausalEffect, type CausalLimits, DEFAULT_CAUSAL_LIMITS } from './types.ts'
@@ -40,6 +41,8 @@ export interface CausalHost extends LateBroadcastsHost {
   isAway?(peer: string): boolean
   /** When the oldest broadcast that a link is still delivering was sent, or Infinity. */
   broadcastingSince?(): number
+  /** Whether the membership view may omit subscribers. */
+  isViewPartial?(): boolean
   /** Returns true if the missing broadcasts may still reach the peer. The input `synced` follows once they cannot. */
   syncBroadcasts?(peer: string, missing: Missing): boolean
 }
@@ -282,29 +285,28 @@ export class CausalOrder<T> {
   }
 
   #missing(
-    { kind, peer, missing }: Extract<CausalInput, { missing: Missing }>,
+    { kind, peer, missing: asked }: Extract<CausalInput, { missing: Missing }>,
     now: number,
     sink: Sink<CausalEffect<T>>
   ): void {
     const { sending } = this
-    const { epoch, way } = missing
+    const { epoch, way } = asked
     if (epoch !== sending.epoch) return
     const stream = { retained: this.#host.retained(peer), unreceived: this.#host.unreceived(peer) }
-    const { runs, coming } = sending.fill(peer, missing, stream, now)
+    const target = sending.destination(DestinationKind.host, peer)
+    // A sync covers only its own range. With a partial view, it finds an unknown subscriber's packets by the awaited number.
+    const mayBeUnknown = asked.number > target.redacted && this.#host.isViewPartial?.()
+    const isExact = way === DeliveryPath.broadcast && (kind === 'synced' || mayBeUnknown)
+    const missing = isExact ? asked : sending.widen(target, asked, stream, now)
+    const { runs, coming, covered = target.covered } = sending.fill(peer, missing, stream, now)
     const needsSync = way === DeliveryPath.broadcast && runs.length > 0 && kind !== 'synced'
     if (needsSync && this.#host.syncBroadcasts?.(peer, missing)) {
       sink.push({ kind: 'coming', peer, epoch, way })
       return
     }
-    const target: Destination | undefined = sending.host(peer)
-    for (let i = 0; i < runs.length; i += 2) {
-      const cuts = target?.cut(runs[i]!, runs[i + 1]!) ?? [runs[i]!, runs[i + 1]!]
-      for (let cut = 1; cut < cuts.length; cut++) {
-        const [previous, number] = [cuts[cut - 1]!, cuts[cut]!]
-        const dependencies = target?.replacedDependencies(previous, number) ?? []
-        sink.push({ kind: 'fill', peer, fill: { epoch, way, previous, number, dependencies } })
-      }
-    }
+    for (const range of splitRuns(runs, covered)) sink.push({ kind: 'fill', peer, fill: { epoch, way, ...range } })
+    const number = runs.at(-1) ?? 0
+    if (number > (target.filled[way]?.number ?? 0)) target.filled[way] = { number, at: now }
     if (coming) sink.push({ kind: 'coming', peer, epoch, way })
   }
 

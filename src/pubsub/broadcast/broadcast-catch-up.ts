@@ -1,5 +1,12 @@
 /** Gives the subscribers that were absent the packets that the broadcast could not bring them. */
 
+import {
+  BatchWriter,
+  openPacket,
+  packetToSign,
+  readBatch,
+  sealPacket
+} from '../../../protocols/publish-subscribe/codec.ts'
 import type { WayContext } from '../way.ts'
 import type { PacketHistory, RetainedPacket } from './packet-history.ts'
 
@@ -71,13 +78,36 @@ export class BroadcastCatchUp {
     }
   }
 
+  /**
+   * Removes the publications that the current rules forbid the peer. The packet keeps its number, so the peer sees no gap
+   * to repair. Its signature no longer matches, but a link authenticates the publisher by itself.
+   */
+  redacted(peer: string, packet: RetainedPacket): RetainedPacket {
+    const { admission, order } = this.#c
+    if (admission.mayRead(peer, '>')) return packet
+    const opened = openPacket(packet.sealed)
+    const allowed = new BatchWriter()
+    let isComplete = true
+    readBatch(opened.batch, (topic, bytes, stamp) => {
+      if (admission.mayRead(peer, topic)) allowed.add(topic, bytes, stamp)
+      else isComplete = false
+    })
+    if (isComplete) return packet
+    if (this.#ports.isGossiped(packet, peer)) order?.redacted(peer, packet.causalNumbers.at(-1) ?? 0)
+    // Both forms share the set, so a link that has taken this one is not given the original.
+    packet.links ??= new WeakSet()
+    return { ...packet, sealed: sealPacket(packetToSign({ ...opened, batch: allowed.finish() }), opened.signature) }
+  }
+
   /** Each channel's first packet waits in the link, so that the receiver's stream does not start at a newer broadcast. */
   #openChannels(peer: string, cursor: Cursor): void {
     for (; cursor.scanned < this.#history.last; cursor.scanned++) {
       const packet = this.#history.at(cursor.scanned + 1)
       if (packet === undefined || cursor.channels.has(packet.channel) || !this.#ports.isGossiped(packet, peer)) continue
       cursor.channels.set(packet.channel, packet.order)
-      this.#ports.send(peer, packet)
+      const allowed = this.redacted(peer, packet)
+      // The zone of a peer outside the view may be unknown, so a refusal is final only after its return.
+      if (allowed === packet || this.#c.view.knows(peer)) this.#ports.send(peer, allowed)
     }
   }
 
@@ -88,10 +118,12 @@ export class BroadcastCatchUp {
     for (; cursor.next <= this.#history.last; cursor.next++) {
       const packet = this.#history.at(cursor.next)
       if (packet === undefined && cursor.channels.size > 0) outbound.onDropped(peer, 'stalled')
-      if (packet === undefined || packet.order <= (cursor.channels.get(packet.channel) ?? packet.order)) continue
+      // A channel's first packet is included, because the link that kept it may have been discarded.
+      if (packet === undefined || packet.order < (cursor.channels.get(packet.channel) ?? Number.POSITIVE_INFINITY))
+        continue
       if (packet.broadcastAt === undefined && !this.#ports.isGossiped(packet, peer)) continue
       if (view.isAbsent(peer) || !outbound.hasRoom(peer)) return false
-      this.#ports.send(peer, packet)
+      this.#ports.send(peer, this.redacted(peer, packet))
     }
     return true
   }
