@@ -83,7 +83,7 @@ describe('a subscriber that only the publisher denies a topic', () => {
       }
     }
 
-    for (const outage of [5_000, 10_000, 30_000]) {
+    for (const outage of [3_000, 5_000, 10_000, 30_000]) {
       it(`catches up on only the allowed broadcasts (outage ${outage} ms, seed ${seed})`, async () => {
         await using mesh = await start(seed, 0)
         // Both topics use one channel, so they share packets.

@@ -401,7 +401,10 @@ export class BroadcastPublisher implements WaySender<Route> {
   }
 
   #resend(peer: string, packets: readonly RetainedPacket[]): void {
-    for (const packet of packets) if (this.#sendOnce(peer, packet)) this.#c.stats.repaired++
+    // The zone of a peer outside the view is unknown, so the rules could deny it what it may read.
+    const isKnown = this.#c.view.knows(peer)
+    for (const packet of packets)
+      if (this.#sendOnce(peer, isKnown ? this.catchUp.redacted(peer, packet) : packet)) this.#c.stats.repaired++
   }
 
   /** Returns false if the peer's link has refused the packet or has been given it before. */
