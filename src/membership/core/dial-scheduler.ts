@@ -216,7 +216,9 @@ export class DialScheduler {
     this.#jitter = 0.75 + 0.5 * random()
     const knowsDeath = known.size > live && known.values().some(({ state }) => state === 'dead')
     if (!knowsDeath && random() >= PROBE_INTERVALS / IDLE_PROBE_INTERVALS) return
-    const others = [...known.values()].filter((member) => member.isLive && !contacts.has(member.peer))
+    // A full view takes no news of other members, so only a dial shows that a partition has healed.
+    const isProbed = (member: MemberEntry): boolean => member.isLive || (this.#view.closed && member.state === 'dead')
+    const others = [...known.values()].filter((member) => isProbed(member) && !contacts.has(member.peer))
     const chosen = others[Math.floor(random() * others.length)]
     if (chosen !== undefined) this.#dial(chosen.peer, this.#attempt(chosen.peer, 0), this.#dials)
   }

@@ -203,11 +203,18 @@ export class MembershipView {
     this.emit({ kind: 'member-down', member: last, reason, ...(verdict && { verdict }) })
   }
 
-  /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
+  /**
+   * Restores a member that was wrongly declared dead. A full view makes room for a connected one, because its return is
+   * what joins the overlays of a healed partition. Otherwise it forgets the member and returns false.
+   */
   revive(member: MemberEntry): boolean {
     if (!this.#hasRoomFor(member.peer)) {
-      this.known.delete(member.peer)
-      return false
+      const weakest = this.contacts.has(member.peer) ? this.#weakest(member) : undefined
+      if (weakest === undefined || this.pinned.has(weakest.peer)) {
+        this.known.delete(member.peer)
+        return false
+      }
+      this.#evict(weakest)
     }
     member.evidenceAt = this.steady
     this.#count()
@@ -245,11 +252,11 @@ export class MembershipView {
     this.partial ||= this.closed
   }
 
-  #weakest(): MemberEntry | undefined {
+  #weakest(except?: MemberEntry): MemberEntry | undefined {
     let weakest: MemberEntry | undefined
     let least = Number.POSITIVE_INFINITY
     for (const member of this.known.values()) {
-      if (!member.isLive) continue
+      if (!member.isLive || member === except) continue
       const closeness = this.#closeness(member.peer, member.signed)
       if (closeness < least) {
         weakest = member
