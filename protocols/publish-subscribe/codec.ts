@@ -75,19 +75,20 @@ export function decodeAsked(body: Uint8Array): { token: number; batch: Uint8Arra
 /** `span` is `to - from`. */
 const RANGE = { epoch: b.count, channel: b.integer(0, CHANNELS - 1), from: b.count, span: b.integer(0, MAX_REPAIR - 1) }
 
-const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 2) }), {
-  decode: ({ span, rest: [since, joined], ...range }): Repair => {
+const REPAIR = b.convert(b.struct({ ...RANGE, rest: b.repeated(b.count, 3) }), {
+  decode: ({ span, rest: [since, joined, earliest], ...range }): Repair => {
     return {
       ...range,
       to: range.from + span,
       ...(since !== undefined && { since }),
-      ...(joined !== undefined && { joined })
+      ...(joined !== undefined && { joined }),
+      ...(earliest !== undefined && { earliest })
     }
   },
-  encode: ({ to, since, joined, ...range }) => ({
+  encode: ({ to, since, joined, earliest, ...range }) => ({
     ...range,
     span: to - range.from,
-    rest: [since, joined].filter((time) => time !== undefined)
+    rest: [since, joined, earliest].filter((field) => field !== undefined)
   })
 })
 

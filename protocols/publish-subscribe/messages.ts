@@ -64,10 +64,12 @@ export interface Repair {
   since?: number | undefined
   /** The same moment in the requester's steady time. It takes precedence. */
   joined?: number | undefined
+  /** Allows an answer beyond the range, from this number on. It is below `from` if the requester has guessed its start. */
+  earliest?: number | undefined
 }
 
 /** Ends the answer to a repair. Packets that are still missing will not be sent. */
-export interface Skip extends Omit<Repair, 'since' | 'joined'> {
+export interface Skip extends Omit<Repair, 'since' | 'joined' | 'earliest'> {
   /** How many possibly relevant packets the publisher no longer has. */
   lost: number
 }

@@ -97,6 +97,7 @@ export function createPublishSubscribe(config: Config, components: Components): 
     }),
     limits: {
       failureTimeout: limits.failureTimeout,
+      resumeTimeout: limits.resumeTimeout,
       directFanout: limits.directFanout,
       messageBytes: limits.messageBytes,
       subscriptions: limits.subscriptions,

@@ -46,6 +46,9 @@ export interface ReconnectionsOptions extends ChannelResumerOptions {
   emit(event: ReconnectionEvent): void
 }
 
+/** Outlasts the backoff of a request that failed before the first connection. */
+const FIRST_CONTACT_MS = 10_000
+
 /** What membership knows about a peer. */
 export interface PeerStanding {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left'
@@ -76,6 +79,8 @@ export class Reconnections {
   standingOf: (peer: string) => PeerStanding | undefined = () => undefined
   readonly #options: ReconnectionsOptions
   readonly #contacts = new BoundedMap<string, Contact>(MAX_PEERS)
+  /** Until when each peer that only relays have shown is given time to connect. */
+  readonly #relayed = new BoundedMap<string, number>(MAX_PEERS)
   readonly #absent = new Map<string, Reconnection>()
   /** The peers that are absent or have a suspended channel, with the time of their first review. */
   readonly #watched = new Map<string, number>()
@@ -150,8 +155,9 @@ export class Reconnections {
     return clock.monotonic() - this.returnedAt(peer) > limits.failureTimeout
   }
 
-  /** Whether this node waits for the peer, or has only just stopped waiting because it is back. */
+  /** Whether this node waits for the peer, or has only just stopped waiting because it is back. See also `heardOf`. */
   isInOutage(peer: string): boolean {
+    if (!this.#isStopped && this.#options.clock.monotonic() < (this.#relayed.get(peer) ?? 0)) return true
     return this.canResume(peer) && !this.isSteady(peer)
   }
 
@@ -180,9 +186,19 @@ export class Reconnections {
   /** Records whether the peer's current process can resume. */
   met(peer: string, canResume: boolean): void {
     if (!this.isEnabled) return
-    if (canResume) this.#contacts.touch(peer, this.#contacts.get(peer) ?? newContact(this.#options.clock.monotonic()))
+    const { clock } = this.#options
+    if (this.#relayed.has(peer) && !this.#contacts.has(peer))
+      this.#relayed.set(peer, canResume ? clock.monotonic() + FIRST_CONTACT_MS : 0)
+    if (canResume) this.#contacts.touch(peer, this.#contacts.get(peer) ?? newContact(clock.monotonic()))
     else if (this.#contacts.delete(peer)) this.gone(peer, 'restarted')
     this.changed(peer)
+  }
+
+  /** A relay has brought a message of the peer. An outage may begin before the first connection with it. */
+  heardOf(peer: string): void {
+    const { host, clock, limits } = this.#options
+    if (!this.isEnabled || this.#contacts.has(peer) || host.isConnected(peer)) return
+    this.#relayed.touch(peer, clock.monotonic() + limits.resumeTimeout + DIAL_MS)
   }
 
   heard(peer: string, now: number): void {

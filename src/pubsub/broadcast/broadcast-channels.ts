@@ -1,9 +1,11 @@
 /** Joins and leaves the broadcast channels that local subscriptions need. */
 
-import { channelName } from '../../../protocols/publish-subscribe/constants.ts'
+import { CHANNELS, channelName } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Timer } from '../../base/ports.ts'
 import { CHANNELS_KEY } from '../interest/interest-view.ts'
 import type { WayContext } from '../way.ts'
+
+const ALL_CHANNELS = Array.from({ length: CHANNELS }, (_, channel) => channel)
 
 interface Joined {
   since: number
@@ -22,6 +24,8 @@ export class BroadcastChannels {
   readonly #c: WayContext
   readonly #needed = new Map<number, number>()
   readonly #joined = new Map<number, Joined>()
+  /** The number of at-most-once subscriptions that start with a wildcard. */
+  #wildcards = 0
   #announced = ''
   #timer: Timer | undefined
   #stopped = false
@@ -48,12 +52,25 @@ export class BroadcastChannels {
     this.review()
   }
 
+  countWildcard(change: 1 | -1): void {
+    this.#wildcards += change
+    this.review()
+  }
+
+  /**
+   * Only a gap in a channel reveals what an unknown publisher sent during an outage. The channels that are joined for a
+   * wildcard are not announced, so publishers that know this node keep using links.
+   */
+  get #needsAll(): boolean {
+    return this.#wildcards > 0 && this.#c.view.partial && this.#c.limits.resumeTimeout > 0
+  }
+
   /** Joins needed channels, announces settled ones and leaves idle ones. There are at most 64. */
   review(): void {
     if (this.#stopped) return
     const now = this.#c.clock.monotonic()
     if (this.#c.view.members > this.#c.limits.directFanout || this.#c.view.partial) {
-      for (const channel of this.#needed.keys()) {
+      for (const channel of this.#needsAll ? ALL_CHANNELS : this.#needed.keys()) {
         if (this.#joined.has(channel)) continue
         this.#joined.set(channel, { since: now, settled: false, idle: undefined })
         this.#c.broadcast.join(channelName(channel))
@@ -78,7 +95,7 @@ export class BroadcastChannels {
     }
     joined.idle ??= now
     joined.settled = false
-    if (now - joined.idle < 2 * settle) return
+    if (this.#needsAll || now - joined.idle < 2 * settle) return
     this.#joined.delete(channel)
     this.#c.broadcast.leave(channelName(channel))
   }

@@ -28,6 +28,7 @@ import type { Publication } from '../common/publication.ts'
 import { atMostOnceReaders, type ReaderLists } from '../core/explain.ts'
 import type { AbsentBacklog, Route } from '../core/route.ts'
 import type { WayContext, WaySender } from '../way.ts'
+import { BroadcastBackfill } from './broadcast-backfill.ts'
 import { BroadcastCatchUp } from './broadcast-catch-up.ts'
 import { BroadcastWindow } from './broadcast-window.ts'
 import { CompactSupport } from './compact-support.ts'
@@ -36,6 +37,8 @@ import { PacketHistory, type RetainedPacket } from './packet-history.ts'
 
 /** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
 const TAIL_PROBES = 3
+/** The interval of the probes for subscribers outside the view. Each one reaches the whole mesh, so they are rare. */
+const OUTAGE_PROBE_MS = 15_000
 
 /** Further packets count as delivered once the earlier ones are. */
 const MAX_TRAVELLING = 4_096
@@ -95,6 +98,7 @@ export class BroadcastPublisher implements WaySender<Route> {
   readonly #compact: CompactSupport
   readonly #channels = new Map<number, ChannelState>()
   readonly #history: PacketHistory
+  readonly #backfill: BroadcastBackfill
   readonly #packetClock = new PacketClock()
   /** For each peer, the number of packets sent before its current incarnation joined. */
   readonly #before = new Map<string, number>()
@@ -113,6 +117,10 @@ export class BroadcastPublisher implements WaySender<Route> {
     this.catchUp = new BroadcastCatchUp(context, this.#history, {
       isGossiped: (packet, peer) =>
         this.#isIntended(packet, peer) && union(packet.intended, (route) => route.gossiped).includes(peer),
+      send: (peer, packet) => this.#resend(peer, [packet])
+    })
+    this.#backfill = new BroadcastBackfill(context, this.#history, {
+      isIntended: (packet, peer) => this.#isIntended(packet, peer),
       send: (peer, packet) => this.#resend(peer, [packet])
     })
     context.membership.set(REPAIR_SINCE_KEY, REPAIR_JOINED_VERSION)
@@ -249,11 +257,26 @@ export class BroadcastPublisher implements WaySender<Route> {
     this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.tailPackets, draft.routes)
   }
 
+  /** Whether subscribers outside the view may ask for the packets of an outage. */
+  get #servesUnknown(): boolean {
+    return this.#c.view.partial && this.#c.limits.resumeTimeout > 0
+  }
+
+  /** This node cannot see the outage of an unknown subscriber, so its probes outlast the longest one. */
+  #probeDelay(sent: number, routes: Set<Route>): number | undefined {
+    const { tail, resumeTimeout } = this.#c.limits
+    const quick = [...routes].some((route) => route.gossiped.length > 0) ? TAIL_PROBES : 0
+    if (sent < quick) return tail * 4 ** sent
+    const isDue = this.#servesUnknown && (sent - quick - 1) * OUTAGE_PROBE_MS < resumeTimeout
+    return isDue ? OUTAGE_PROBE_MS : undefined
+  }
+
   /** Sends empty packets at growing intervals, so that receivers notice the loss of the last one. */
   #scheduleProbe(channel: number, state: ChannelState, tailPackets: number, routes: Set<Route>): void {
     state.tailPackets = tailPackets
-    if (tailPackets >= TAIL_PROBES || ![...routes].some((route) => route.gossiped.length > 0)) return
-    state.tail = this.#c.clock.after(this.#c.limits.tail * 4 ** tailPackets, () => {
+    const delay = this.#probeDelay(tailPackets, routes)
+    if (delay === undefined) return
+    state.tail = this.#c.clock.after(delay, () => {
       if (state.draft !== undefined) return
       state.tailPackets++
       state.draft = { batch: new BatchWriter(), routes, causalNumbers: [] }
@@ -276,8 +299,10 @@ export class BroadcastPublisher implements WaySender<Route> {
   async #send(channel: number, number: number, time: number, sealed: Uint8Array, draft: Draft): Promise<void> {
     const { broadcast, stats } = this.#c
     const name = channelName(channel)
-    const fitsBroadcast = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
-    const broadcastAt = fitsBroadcast ? time : undefined
+    const isSmall = sealed.length <= MAX_GOSSIP_BYTES
+    const fitsBroadcast = isSmall && broadcast.subscribers(name).length > 0
+    // A node that is cut off has no neighbours, but still owes the packet to the whole channel.
+    const broadcastAt = fitsBroadcast || (isSmall && this.#servesUnknown) ? time : undefined
     const sentAt = this.#c.clock.monotonic()
     const packet: RetainedPacket = {
       channel,
@@ -376,6 +401,10 @@ export class BroadcastPublisher implements WaySender<Route> {
     const { outbound, peerClocks } = this.#c
     // Link credit bounds the cost of repair requests. A blocked peer will ask again.
     if (repair.epoch !== this.#epoch || !outbound.ready([peer])) return
+    if (repair.earliest !== undefined) {
+      this.#backfill.answer(peer, repair)
+      return
+    }
     const { channel, from, to, joined, since = Number.POSITIVE_INFINITY } = repair
     const retained = (): RetainedPacket[] =>
       Array.from({ length: to - from + 1 }, (_, i) => this.#history.get(channel, from + i) ?? []).flat()

@@ -10,6 +10,7 @@ import {
   REPAIR_SINCE_KEY
 } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Repair, SignedPacket, Skip } from '../../../protocols/publish-subscribe/messages.ts'
+import { RESUME_FEATURE } from '../../../protocols/resumption/constants.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Timer, Verdict } from '../../base/ports.ts'
 import type { ArrivalRefusalReason } from '../../security/sealed/core/refusal.ts'
@@ -69,15 +70,32 @@ export class BroadcastReceiver {
    * With a partial view, a subscription can be ready before the publisher knows it. The publisher would then skip a packet
    * that a later one has overtaken, so the repair asks for every broadcast since this node joined the channel.
    */
-  #since({ publisher, channel, joinedAt }: Slot): Pick<Repair, 'since' | 'joined'> {
-    const { view, membership, clock, steady, limits } = this.#c
-    const version = membership.member(publisher)?.entries.get(REPAIR_SINCE_KEY)?.value
+  #since({ publisher, channel, joinedAt, stream }: Slot): Pick<Repair, 'since' | 'joined' | 'earliest'> {
+    const { view, membership, clock, steady, limits, outbound } = this.#c
+    const canBackfill = this.#needsBackfill && outbound.support([publisher], RESUME_FEATURE)
+    const version = canBackfill
+      ? REPAIR_JOINED_VERSION
+      : membership.member(publisher)?.entries.get(REPAIR_SINCE_KEY)?.value
     if (joinedAt === undefined || !view.partial || version === undefined) return {}
     const since = Math.floor(Math.max(joinedAt, this.replayGuard.earliest))
     if (typeof version !== 'number' || version < REPAIR_JOINED_VERSION) return { since }
-    const age = Math.min(this.#channels.joinedFor(channel) ?? 0, limits.recency.validity + limits.recency.skew)
+    const maxAge = limits.recency.validity + Math.max(limits.recency.skew, limits.resumeTimeout)
+    const age = Math.min(this.#channels.joinedFor(channel) ?? 0, maxAge)
     const joined = Math.max(clock.monotonic() - age, this.#evictedAt.get(publisher) ?? 0)
-    return { since, joined: steady.fromMonotonic(joined) }
+    return { since, joined: steady.fromMonotonic(joined), ...(canBackfill && { earliest: stream.earliest }) }
+  }
+
+  /** Whether a publisher may not have known this node during an outage. */
+  get #needsBackfill(): boolean {
+    return this.#c.view.partial && this.#c.limits.resumeTimeout > 0
+  }
+
+  /** A plain repair would skip the packets of an outage, so the attempts only connect until the hello has arrived. */
+  #repair(slot: Slot, from: number, to: number): void {
+    const { outbound, rendezvous } = this.#c
+    const { publisher, epoch, channel } = slot
+    if (this.#needsBackfill && !outbound.hasHello(publisher)) rendezvous.connect(publisher)
+    else outbound.signal(publisher, FRAME.repair, encodeRepair({ from, to, epoch, channel, ...this.#since(slot) }))
   }
 
   /** The publisher has finished a repair. */
@@ -136,6 +154,7 @@ export class BroadcastReceiver {
       this.#refetch(packet, joinedFor)
       return 'unproven'
     }
+    if (this.#needsBackfill) this.#c.links.reconnections?.heardOf(publisher)
     this.#accept(packet, joinedFor)
     return 'genuine'
   }
@@ -207,7 +226,9 @@ export class BroadcastReceiver {
     }
     let slot = publisher.channels.get(channel)
     if (slot === undefined) {
-      const stream = new ChannelStream<SignedPacket>(this.#c.limits.stream)
+      const { limits } = this.#c
+      const mayHaveMissed = this.#needsBackfill && (joinedFor ?? 0) > limits.settle
+      const stream = new ChannelStream<SignedPacket>(limits.stream, mayHaveMissed)
       slot = { publisher: name, epoch, channel, stream, timer: undefined, joinedAt: undefined }
       publisher.channels.set(channel, slot)
     }
@@ -217,22 +238,22 @@ export class BroadcastReceiver {
 
   #handle(slot: Slot, input: StreamInput<SignedPacket>): void {
     const { clock, stats, outbound, emit, transit, links } = this.#c
-    const { publisher, epoch, channel } = slot
+    const { publisher, channel } = slot
     const effects: StreamEffect<SignedPacket>[] = []
     slot.stream.handle(input, clock.monotonic(), effects)
     for (const effect of effects) {
       if (effect.kind === 'deliver') this.#packet(effect.packet)
       else if (effect.kind === 'duplicate') stats.duplicates++
       else if (effect.kind === 'synced') outbound.acknowledge(publisher, effect.token, 0)
-      else if (effect.kind === 'repair') {
-        outbound.signal(publisher, FRAME.repair, encodeRepair({ ...effect, epoch, channel, ...this.#since(slot) }))
-      } else if (effect.kind === 'lost') {
+      else if (effect.kind === 'repair') this.#repair(slot, effect.from, effect.to)
+      else if (effect.kind === 'lost') {
         stats.lost += effect.packets
         this.#fallback().lost(publisher, channel)
         emit({ kind: 'lost', publisher, channel, packets: effect.packets })
       } else {
         slot.timer?.cancel()
         const expire = (): void => {
+          if (this.#needsBackfill) links.reconnections?.hasten(publisher)
           // An absent publisher still has the missing packets.
           if (this.#c.view.isAbsent(publisher)) slot.timer = clock.after(this.#c.limits.tail, expire)
           else this.#handle(slot, { kind: 'timer' })

@@ -13,7 +13,7 @@ export interface RetainedPacket {
   intended: ReadonlySet<Route>
   /** The causal sequence numbers of its messages, in ascending order. */
   causalNumbers: readonly number[]
-  /** The time in the packet, or undefined if it was sent only over links. */
+  /** The time in the packet, or undefined if it was meant only for links. */
   broadcastAt: number | undefined
   /** Monotonic ms. */
   sentAt: number
@@ -27,6 +27,8 @@ export class PacketHistory {
   readonly #packets = new Map<string, RetainedPacket>()
   /** By `order`, which is contiguous. `offset` is the size of all earlier packets. */
   readonly #ordered = new Map<number, { packet: RetainedPacket; offset: number }>()
+  /** When each channel's last evicted packet was sent. */
+  readonly #evicted = new Map<number, number>()
   #totalBytes = 0
   #first = 1
   /** The `order` of the newest packet. */
@@ -42,7 +44,8 @@ export class PacketHistory {
     this.#ordered.set(this.last, { packet: retained, offset: this.#totalBytes })
     this.#totalBytes += retained.sealed.length
     while (this.#shareFrom(this.#first) > 1) {
-      const { channel, number } = this.at(this.#first)!
+      const { channel, number, sentAt } = this.at(this.#first)!
+      this.#evicted.set(channel, sentAt)
       this.#packets.delete(`${channel}/${number}`)
       this.#ordered.delete(this.#first++)
     }
@@ -68,6 +71,11 @@ export class PacketHistory {
     let order = this.last + 1
     while (order > this.#first && this.at(order - 1)!.sentAt >= time) order--
     return order
+  }
+
+  /** Whether a packet of the channel from that monotonic time on has been evicted. */
+  hasEvictedSince(channel: number, time: number): boolean {
+    return (this.#evicted.get(channel) ?? Number.NEGATIVE_INFINITY) >= time
   }
 
   /** Oldest first. */

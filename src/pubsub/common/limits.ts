@@ -25,6 +25,8 @@ export interface PubSubLimits {
   stall: number
   /** The silence after which membership declares a peer dead, in ms. Default 5,000. */
   failureTimeout: number
+  /** The longest outage that subscriptions continue through, in ms. 0, the default without a node, disables that. */
+  resumeTimeout: number
   /** Delay between joining and announcing a channel, in ms. Default 3,000: three gossipsub heartbeats. */
   settle: number
   /** Idle time before an empty packet is sent to reveal the loss of the last one, in ms. Default 250. */
@@ -88,6 +90,7 @@ export const DEFAULT_LIMITS: PubSubLimits = {
   grace: 100,
   stall: 5_000,
   failureTimeout: 5_000,
+  resumeTimeout: 0,
   settle: 3_000,
   tail: 250,
   history: { packets: 16_384, bytes: 8 * 2 ** 20 },

@@ -133,6 +133,11 @@ export class PublisherLinks {
     return false
   }
 
+  /** Whether `support` can tell yet. Opens the link. */
+  hasHello(peer: string): boolean {
+    return this.#peer(peer)?.link.reader !== undefined
+  }
+
   /** Whether all of the peers have announced the hello feature. */
   support(peers: readonly string[], feature: string): boolean {
     return peers.every((name) => {

@@ -41,6 +41,7 @@ export class PinnedPublishers {
   readonly #meetings = new Map<string, Meeting>()
   /** When each pinned publisher was declared dead, in monotonic ms, oldest first. */
   readonly #dead = new Map<string, number>()
+  readonly #dialling = new Set<string>()
   readonly #stopped = new AbortController()
   #timer: Timer | undefined
 
@@ -73,19 +74,23 @@ export class PinnedPublishers {
     const isPinned = this.#publishers.has(peer) && this.#c.host.isConnected(peer)
     if (isPinned || this.#meetings.has(peer) || this.#meetings.size >= MAX_PUBLISHERS) return
     this.meet(peer, pattern)
-    if (!this.#c.host.isConnected(peer)) void this.#dial(peer)
+    void this.connect(peer)
   }
 
-  async #dial(peer: string): Promise<void> {
+  async connect(peer: string): Promise<void> {
     const { host, membership, directory } = this.#c
     const { signal } = this.#stopped
+    if (host.isConnected(peer) || this.#dialling.has(peer)) return
+    this.#dialling.add(peer)
     try {
       const location = membership.member(peer) === undefined ? await directory.locate(peer, { signal }) : undefined
       if (location !== undefined) host.learn(peer, location.addresses)
       await host.dial(peer, { signal, detour: true })
     } catch (error) {
-      // The meeting times out, and the next broadcast starts another.
+      // The next broadcast or repair tries again.
       if (!(error instanceof MeshError)) throw error
+    } finally {
+      this.#dialling.delete(peer)
     }
   }
 

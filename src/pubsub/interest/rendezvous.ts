@@ -167,6 +167,11 @@ export class Rendezvous implements LinkHandler {
     if (listed !== undefined) this.#publishers.discovered(publisher, listed.pattern)
   }
 
+  /** Dials a publisher that may be outside the view, without pinning it. */
+  connect(publisher: string): void {
+    void this.#publishers.connect(publisher)
+  }
+
   /** Pins the topic's listed subscribers, and returns whether its publications must wait for them. */
   holds(topic: string): boolean {
     if (this.#join !== 'over' && this.#awaitJoin()) return true

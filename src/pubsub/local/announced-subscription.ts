@@ -10,6 +10,7 @@ import type { Subscribed, SubscribeRequest, WayContext } from '../way.ts'
 export interface Channels {
   need(channel: number): void
   release(channel: number): void
+  countWildcard(change: 1 | -1): void
 }
 
 export interface AnnouncedKind<S extends OpenSubscription & Offered> {
@@ -34,6 +35,7 @@ export function openAnnounced<S extends OpenSubscription & Offered>(
     index.remove(subscription)
     routes.invalidate()
     if (channel !== undefined) channels.release(channel)
+    else if (delivery === 'at-most-once') channels.countWildcard(-1)
     if (isAnnounced) announcer.remove(interest)
     request.closed(subscription)
   }
@@ -41,6 +43,7 @@ export function openAnnounced<S extends OpenSubscription & Offered>(
   index.add(subscription)
   routes.invalidate()
   if (channel !== undefined) channels.need(channel)
+  else if (delivery === 'at-most-once') channels.countWildcard(1)
   const announce = async (): Promise<void> => {
     subscription.signal.throwIfAborted()
     isAnnounced = true

@@ -37,6 +37,7 @@ const MAX_SYNCS = 64
  */
 export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>> {
   readonly #limits: StreamLimits
+  readonly #mayHaveMissed: boolean
   readonly #held = new Map<number, { packet: P; bytes: number }>()
   #syncs: { number: number; token: number }[] = []
   #heldBytes = 0
@@ -51,7 +52,9 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   #repairAttempts = 0
   #timing = false
 
-  constructor(limits: StreamLimits) {
+  /** `mayHaveMissed` says that the node has listened for so long that an unrepaired initial gap counts as loss. */
+  constructor(limits: StreamLimits, mayHaveMissed = false) {
+    this.#mayHaveMissed = mayHaveMissed
     this.#limits = limits
   }
 
@@ -66,6 +69,11 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   /** Whether a repair of the current gap has been requested. */
   get hasAsked(): boolean {
     return this.#repairAttempts > 0
+  }
+
+  /** The lowest number that the stream would still deliver. */
+  get earliest(): number {
+    return this.#next === this.#guessed ? 1 : this.#next
   }
 
   /** Whether the packet is a duplicate, whose signature need not be verified. */
@@ -86,6 +94,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     if (number === this.#next) {
       sink.push({ kind: 'deliver', packet, number })
       this.#next = number + 1
+      if (this.#mayHaveMissed) this.#opening = false
       this.#advance(sink)
       return
     }
@@ -116,10 +125,14 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     this.#heldBytes += bytes
     const { held } = this.#limits
     if (this.#held.size > held.packets || this.#heldBytes > held.bytes) {
-      const lowest = this.#lowest()
-      this.#skipTo(lowest, lowest - this.#next, sink)
-      this.#advance(sink)
+      this.#giveUp(this.#lowest(), sink)
     } else this.#await(sink)
+  }
+
+  #giveUp(end: number, sink: Sink<StreamEffect<P>>): void {
+    if (this.#mayHaveMissed) this.#opening = false
+    this.#skipTo(end, end - this.#next, sink)
+    this.#advance(sink)
   }
 
   #lowest(): number {
@@ -198,8 +211,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     const { repairDelay, repairs, repair } = this.#limits
     const end = Math.min(this.#held.size > 0 ? this.#lowest() : this.#horizon(), this.#horizon())
     if (this.#repairAttempts >= repairs) {
-      this.#skipTo(end, end - this.#next, sink)
-      this.#advance(sink)
+      this.#giveUp(end, sink)
     } else {
       sink.push({ kind: 'repair', from: this.#next, to: Math.min(end - 1, this.#next + repair - 1) })
       this.#repairAttempts++
