@@ -25,6 +25,8 @@ const SETTLE_MS = 10_000
 const FOLLOW_MS = 2_000
 /** Dead peers remembered, so that a healed partition can be told from a new member. */
 const MAX_GONE = 1_024
+/** About one active view. */
+const MAX_FORMER_NEIGHBOURS = 8
 
 export class OverlayDriver {
   readonly broadcast: OverlayBroadcast
@@ -33,6 +35,7 @@ export class OverlayDriver {
   readonly #neighbours: NeighbourManager
   readonly #pruner: ConnectionPruner
   readonly #gone = new BoundedSet<string>(MAX_GONE)
+  readonly #formerNeighbours = new BoundedSet<string>(MAX_FORMER_NEIGHBOURS)
   /** The peer and overlay pairs already reported by `overlay-mixed`. */
   readonly #mixed = new Set<string>()
   #options: 'auto' | OverlayOptions
@@ -63,7 +66,10 @@ export class OverlayDriver {
       ...components,
       addressesOf: (peer) => membership.member(peer)?.record.addresses,
       up: (peer) => this.#plumtree.neighbourUp(peer, this.#fanout),
-      down: (peer) => this.#plumtree.neighbourDown(peer),
+      down: (peer) => {
+        this.#formerNeighbours.add(peer)
+        this.#plumtree.neighbourDown(peer)
+      },
       parting: (peer, parting) => membership.parting(peer, parting)
     })
     this.#pruner = new ConnectionPruner({ ...components, neighbours: this.#neighbours })
@@ -119,7 +125,7 @@ export class OverlayDriver {
   }
 
   #tick(lag = 0): void {
-    const { clock } = this.#components
+    const { clock, links } = this.#components
     const delay = clock.align?.(TICK_MS) ?? TICK_MS
     const due = clock.monotonic() + delay
     this.#timer = clock.after(delay, () => this.#tick(Math.max(0, clock.monotonic() - due)))
@@ -128,6 +134,8 @@ export class OverlayDriver {
     this.#neighbours.handle({ kind: 'members', members: this.#members() })
     if (this.#neighbours.peers.length === 0 && this.#components.clock.monotonic() >= this.#joinAt) this.#join()
     this.#neighbours.handle({ kind: 'tick', lag })
+    // Each side of a partition replaces its lost neighbours, so nothing else would dial them soon after it has healed.
+    for (const peer of this.#formerNeighbours) links.reconnections.hasten(peer)
     if (this.type !== 'full-mesh') this.#pruner.review()
   }
 

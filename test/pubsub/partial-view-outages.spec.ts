@@ -179,3 +179,19 @@ for (const seed of [1, 2, 3]) {
     })
   })
 }
+
+describe('at-most-once subscriptions in a large mesh that splits in half [slow]', () => {
+  for (const [name, options] of Object.entries({ crowded: CROWDED, sparse: SPARSE })) {
+    for (const seed of numbers(12)) {
+      it(`continue soon after it has healed (${name}, seed ${seed})`, async () => {
+        await using mesh = await meshOf(seed, options)
+        const topic = await topicOn(mesh)
+        cutOff(mesh, 0, 1, 2, NODES - 1)
+        await topic.publish(seed % 2 === 0 ? 20 : 55, 1_000)
+        mesh.heal()
+        await topic.publish(6, 1_000)
+        topic.assertComplete()
+      })
+    }
+  }
+})
