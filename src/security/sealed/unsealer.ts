@@ -42,6 +42,8 @@ export class Unsealer {
   readonly #waiter: KeyWaiter
   /** Messages being opened, with their publishers. */
   readonly #opening = new Map<Promise<unknown>, string>()
+  /** The messages that have been reported because their keys did not arrive. */
+  readonly #unreachable = new WeakSet<WireMessage>()
 
   constructor(components: UnsealerComponents) {
     this.#components = components
@@ -100,7 +102,7 @@ export class Unsealer {
     author: Author,
     { backlogSince, mayDeliver }: OpenOptions = {}
   ): Promise<MeshError | undefined> {
-    const { policy, refused } = this.#components
+    const { policy } = this.#components
     try {
       const isProtected = message.declaredSecurity?.proof !== undefined
       const unverified = isProtected ? await this.#open(message, reader, author, backlogSince) : undefined
@@ -115,7 +117,7 @@ export class Unsealer {
     } catch (error) {
       const refusal =
         error instanceof MeshError ? error : new MeshError('ERR_MALFORMED', 'unreadable', { cause: error })
-      refused(author.peer, reasonOf(refusal))
+      this.#report(message, author, refusal)
       return refusal
     }
   }
@@ -162,8 +164,16 @@ export class Unsealer {
     }
     const late = lateError(author.peer)
     // The key may still arrive, so no failed request would report this loss.
-    if (isInterrupted?.(author.peer)) this.#components.refused(author.peer, reasonOf(late))
+    this.#report(message, author, late)
     return late
+  }
+
+  #report(message: WireMessage, { peer }: Author, refusal: MeshError): void {
+    if (refusal.code === 'ERR_PEER_UNREACHABLE') {
+      if (this.#unreachable.has(message)) return
+      this.#unreachable.add(message)
+    }
+    this.#components.refused(peer, reasonOf(refusal))
   }
 }
 

@@ -29,6 +29,30 @@ describe('Unsealer', () => {
     assert.ok(time.now < 6_000, `${time.now} ms`)
   })
 
+  for (const outcome of ['arrives', 'never arrives']) {
+    it(`reports a message once if it is dropped and its key then ${outcome}`, async () => {
+      const time = new VirtualTime()
+      const key = Promise.withResolvers<undefined>()
+      const refused: string[] = []
+      const unsealing = new Unsealer({
+        clock: time.clock(),
+        opener: { open: () => key.promise, reveal: assert.fail as never },
+        policy: { demands: () => 0 } as never,
+        refused: (peer) => refused.push(peer),
+        silentFor: () => 0,
+        retention: 0
+      })
+      const message = { type: 'news', declaredSecurity: { proof: new Uint8Array(1) } } as unknown as WireMessage
+      const author = { peer: 'host', agent: 'shop' }
+      await time.run(unsealing.openWithinBudget(message, 'clerk', author), 100_000)
+      const late = await unsealing.openDuringOutage(message, 'clerk', author, {}, () => true)
+      if (outcome === 'arrives') key.resolve(undefined)
+      else key.reject(late)
+      await new Promise(setImmediate)
+      assert.deepEqual(refused, ['host'])
+    })
+  }
+
   it('opens messages with cached keys even after the wait budget is spent', async () => {
     const time = new VirtualTime()
     let silent = true
