@@ -11,7 +11,7 @@ export const SECOND_RELEASE = 'baa66d687e66999639bcd2668d379596f1683e0e'
 export const RELEASE_0_2 = 'e5577e1b862c0d5146826aa225b15dd18a5aae33'
 /** The last release that stores only the values of steps, and not their errors. */
 export const RELEASE_0_3 = '4290d05de3e325f6a3de7adf5256bf1bf3bc8321'
-const RELEASE_0_4 = '9435899f9d077cac434063b4f0a4435e05697622'
+export const RELEASE_0_4 = '9435899f9d077cac434063b4f0a4435e05697622'
 export const RELEASES: readonly string[] = [RELEASED_COMMIT, SECOND_RELEASE, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4]
 /** Benchmarks compare the working tree with this release. */
 export const LATEST_RELEASE: string = RELEASES.at(-1)!
