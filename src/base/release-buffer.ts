@@ -8,8 +8,8 @@ const MIN_BYTES = 4_097
 const HEADER_BYTES = 12
 const BOTH_HEADERS_BYTES = HEADER_BYTES + RECORD_HEADER_BYTES
 
-/** The buffers in which a record header follows the Yamux header. */
-const withBothHeaders = new WeakSet<ArrayBufferLike>()
+/** Marks a buffer in which a record header follows the Yamux header. A `WeakSet` would slow every garbage collection. */
+const HAS_BOTH_HEADERS = Symbol('hasBothHeaders')
 
 /**
  * Detaches the buffer, leaving the view empty. The caller must be its last user. A view into a larger buffer is
@@ -20,7 +20,7 @@ const withBothHeaders = new WeakSet<ArrayBufferLike>()
  */
 export function releaseBuffer({ buffer, byteOffset, byteLength }: Uint8Array): void {
   if (byteLength < MIN_BYTES || byteOffset + byteLength < buffer.byteLength) return
-  if (byteOffset > HEADER_BYTES && (byteOffset > BOTH_HEADERS_BYTES || !withBothHeaders.has(buffer))) return
+  if (byteOffset > HEADER_BYTES && (byteOffset > BOTH_HEADERS_BYTES || !(HAS_BOTH_HEADERS in buffer))) return
   if (buffer instanceof ArrayBuffer) buffer.transfer(0)
 }
 
@@ -29,7 +29,8 @@ export function partOf(chunk: Uint8Array, from: number, to: number): Uint8Array 
   const { buffer, byteOffset, length } = chunk
   const part = new Uint8Array(buffer, byteOffset + from, to - from)
   if (length < MIN_BYTES || byteOffset > HEADER_BYTES) return part
-  if (byteOffset === HEADER_BYTES && from === RECORD_HEADER_BYTES) withBothHeaders.add(buffer)
+  if (byteOffset === HEADER_BYTES && from === RECORD_HEADER_BYTES)
+    (buffer as { [HAS_BOTH_HEADERS]?: true })[HAS_BOTH_HEADERS] = true
   // It could be taken for the header of the next range.
   return byteOffset + to <= BOTH_HEADERS_BYTES ? part.slice() : part
 }

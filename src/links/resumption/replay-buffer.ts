@@ -26,6 +26,8 @@ export class ReplayBuffer {
   readonly #blocks: Block[] = []
   /** Acknowledged blocks of the full size, for reuse. */
   readonly #spare: Block[] = []
+  /** The lowest length of `#spare` since the last `trim`. */
+  #unusedSpares = 0
 
   /** The unacknowledged data bytes. */
   get size(): number {
@@ -48,6 +50,7 @@ export class ReplayBuffer {
     if (last !== undefined && last.used + needed <= last.bytes.length) return last
     const size = Math.max(needed, MIN_BLOCK_BYTES, Math.min(BLOCK_BYTES, 2 * (last?.bytes.length ?? 0)))
     const block = (size <= BLOCK_BYTES && this.#spare.pop()) || allocate(size)
+    this.#unusedSpares = Math.min(this.#unusedSpares, this.#spare.length)
     block.used = 0
     block.start = this.written
     this.#blocks.push(block)
@@ -77,9 +80,10 @@ export class ReplayBuffer {
     return { record, end: position + data.length }
   }
 
-  /** Frees the memory that holds no unacknowledged data. */
+  /** Frees the memory that holds no unacknowledged data, except the spare blocks in use since the last call. */
   trim(): void {
-    this.#spare.length = 0
+    this.#spare.splice(0, this.#unusedSpares)
+    this.#unusedSpares = this.#spare.length
     if (this.size === 0) this.#blocks.length = 0
   }
 
