@@ -4,7 +4,7 @@ import type { Assignee } from '../../consensus/total-order/sequence-reader.ts'
 import { randomId } from '../common/random-id.ts'
 import type { WayContext } from '../way.ts'
 import { memberKey, type QueueGroup, type QueueMember } from './core/queue-group.ts'
-import type { UnreadPublication } from './core/unread-publications.ts'
+import type { LogPosition, UnreadPublication } from './core/unread-publications.ts'
 
 /**
  * All members read the publication from a log, each at its own time and with its own view of the group. They can agree
@@ -31,19 +31,28 @@ export class OrderedAssignment {
   /** A peer that is gone counts as having answered with no subscribers. */
   readonly #acknowledged = (_: string, subscribers: number): void => {
     this.#isRead = subscribers > 0
-    if (this.#isRead && this.#copy !== undefined) this.#group().wasRead(this.#copy)
+    if (this.#isRead && this.#copy !== undefined)
+      this.#group().wasRead(this.#member!, this.#copy, this.#c.clock.monotonic())
   }
 
-  /** `isRecorded` is false if the entry that members read may lack `assignee`, so that no acknowledgement is due. */
-  committed(topic: string, bytes: Uint8Array, isRecorded: boolean): void {
+  /** `position` is undefined if the entry that members read may lack `assignee`, so that no acknowledgement is due. */
+  committed(topic: string, bytes: Uint8Array, position: LogPosition | undefined): void {
     const member = this.#member
     const now = this.#c.clock.monotonic()
     if (member === undefined) this.#group().push(topic, bytes, now)
-    else if (this.#isRead || !isRecorded) this.cancel()
+    else if (position === undefined) this.cancel()
     else {
       const removed = (): void => this.cancel()
-      this.#copy = { member: memberKey(member.peer, member.member), topic, bytes, committedAt: now, removed }
-      this.#group().keepUnread(member, this.#copy, now)
+      this.#copy = {
+        ...position,
+        member: memberKey(member.peer, member.member),
+        topic,
+        bytes,
+        committedAt: now,
+        removed
+      }
+      if (this.#isRead) this.#group().wasRead(member, this.#copy, now)
+      else this.#group().keepUnread(member, this.#copy, now)
     }
   }
 

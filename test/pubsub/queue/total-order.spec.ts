@@ -76,6 +76,19 @@ for (const delivery of ['at-most-once', 'at-least-once']) {
       assert.deepEqual(sorted((await Promise.all(members)).flatMap(({ seen }) => seen)), range(COUNT))
     })
 
+    it('moves or reports the publications of a member that begins to read late [slow]', async () => {
+      await using mesh = await start()
+      const members = [await join(mesh, 1, delivery)]
+      const joinWithoutVoter = async () => {
+        mesh.partition([0], [2])
+        members.push(await join(mesh, 2, delivery))
+      }
+      const dropped = await publish(mesh, { 5: joinWithoutVoter, 20: () => mesh.heal() })
+      const seen = members.flatMap((member) => member.seen)
+      assert.deepEqual([new Set(seen).size, seen.length], [COUNT - dropped, COUNT - dropped])
+      assert.equal(dropped > 0, delivery === 'at-most-once')
+    })
+
     const exits = {
       closes: [(_, { subscription }) => subscription.close(), { pause: 10, sign: true, encrypt: true }],
       'loses power [slow]': [(mesh) => mesh.crash(1, { silent: true }), { rest: 60_000 }]

@@ -306,7 +306,9 @@ export class QueueGroup implements Consumer {
     else this.#reclaimUnread(member, [copy], now)
   }
 
-  wasRead(copy: UnreadPublication): void {
+  /** A member reads in log order, so it has missed the earlier copies, for example because it began to read after them. */
+  wasRead(member: QueueMember, copy: UnreadPublication, now: number): void {
+    this.#reclaimUnread(member, this.#unread.before(copy), now)
     this.#unread.delete(copy)
   }
 

@@ -2,7 +2,13 @@
 
 import type { QueueGroupLimits } from '../../core/queue-types.ts'
 
-export interface UnreadPublication {
+export interface LogPosition {
+  /** The consensus group. */
+  readonly log: string
+  readonly index: number
+}
+
+export interface UnreadPublication extends LogPosition {
   /** The key of the member that the log entry names. */
   readonly member: string
   readonly topic: string
@@ -16,6 +22,7 @@ export interface UnreadPublication {
 export class UnreadPublications {
   readonly #limits: QueueGroupLimits
   readonly #copies = new Set<UnreadPublication>()
+  readonly #byMember = new Map<string, Set<UnreadPublication>>()
   #bytes = 0
 
   constructor(limits: QueueGroupLimits) {
@@ -27,16 +34,31 @@ export class UnreadPublications {
   }
 
   of(member: string): UnreadPublication[] {
-    return [...this.#copies].filter((copy) => copy.member === member)
+    return [...(this.#byMember.get(member) ?? [])]
+  }
+
+  /** The member's copies that precede this one in its log. Any that were added after it may be left out. */
+  before({ member, log, index }: UnreadPublication): UnreadPublication[] {
+    const earlier: UnreadPublication[] = []
+    for (const copy of this.#byMember.get(member) ?? []) {
+      if (copy.log !== log) continue
+      if (copy.index >= index) break
+      earlier.push(copy)
+    }
+    return earlier
   }
 
   add(copy: UnreadPublication): void {
     this.#copies.add(copy)
+    this.#byMember.set(copy.member, (this.#byMember.get(copy.member) ?? new Set()).add(copy))
     this.#bytes += copy.bytes.length
   }
 
   delete(copy: UnreadPublication): void {
     if (!this.#copies.delete(copy)) return
+    const ofMember = this.#byMember.get(copy.member)!
+    ofMember.delete(copy)
+    if (ofMember.size === 0) this.#byMember.delete(copy.member)
     this.#bytes -= copy.bytes.length
     copy.removed()
   }

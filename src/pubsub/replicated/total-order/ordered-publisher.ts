@@ -70,11 +70,12 @@ export class OrderedPublisher {
         const data = dataOf({ topic, bytes, publisher: self, token, assignees })
         this.proposed++
         try {
-          const { value } = await client.propose('sequences', { ...identity, data }, wait)
+          const { value, index } = await client.propose('sequences', { ...identity, data }, wait)
           const number = numberIn(value)
           const numbered = assignments.length > 0 ? ordering.number(bytes, number) : bytes
           const recorded = 'again' in Object(value) ? 0 : assignees.length
-          for (const [i, assignment] of assignments.entries()) assignment.committed(topic, numbered, i < recorded)
+          for (const [i, assignment] of assignments.entries())
+            assignment.committed(topic, numbered, i < recorded ? { log: group, index } : undefined)
           return number
         } catch (error) {
           for (const assignment of assignments) assignment.cancel()
