@@ -1,7 +1,7 @@
 /** DNS resolution for multiaddrs. */
 
 import dns, { type LookupAddress } from 'node:dns'
-import type { Transport } from '@libp2p/interface'
+import type { Connection, Transport } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { untilAborted } from '../errors.ts'
 
@@ -16,10 +16,19 @@ interface DnsName {
   readonly family: number
 }
 
+/** A transport that sends the name to the server. It dials the address as given, with the resolved `ip` as an option. */
+export interface VirtualHostTransport extends Transport {
+  /** A proxy resolves the name itself, and this host may be unable to. */
+  usesProxy(address: Multiaddr): boolean
+}
+
+export type VirtualHostDialOptions = Parameters<Transport['dial']>[1] & { readonly ip?: string }
+
 /** Resolves the DNS names in multiaddrs for all transports. Concurrent lookups are shared, and nothing is cached. */
 export class NameResolver {
   readonly #checkDial: (host: string, ip: string) => void
   readonly #inFlight = new Map<string, Promise<LookupAddress[]>>()
+  #virtualHosts: VirtualHostTransport | undefined
 
   /** `checkDial` throws if the address must not be dialled. */
   constructor(checkDial: (host: string, ip: string) => void) {
@@ -27,13 +36,16 @@ export class NameResolver {
   }
 
   /** Makes the transport try each permitted address of a name until a handshake succeeds. */
-  attach(transport: Transport): Transport {
-    const dial = transport.dial.bind(transport)
+  attach(transport: Transport | VirtualHostTransport): Transport {
+    const dial: (address: Multiaddr, options: VirtualHostDialOptions) => Promise<Connection> =
+      transport.dial.bind(transport)
+    const keepsName = 'usesProxy' in transport
+    if (keepsName) this.#virtualHosts = transport
     transport.dial = async (address, options) => {
       const name = nameOf(address)
-      if (name === undefined) return dial(address, options)
+      if (name === undefined || (keepsName && transport.usesProxy(address))) return dial(address, options)
       const records = await this.#lookUp(name, options.signal)
-      if (usesTls(address)) {
+      if (usesTls(address) && !keepsName) {
         // The transport needs the name and picks an address itself, so all of them must be permitted.
         for (const record of records) this.#checkDial(name.host, record.address)
         return dial(address, options)
@@ -42,6 +54,7 @@ export class NameResolver {
       for (const record of dialOrder(records)) {
         try {
           this.#checkDial(name.host, record.address)
+          if (keepsName) return await dial(address, { ...options, ip: record.address })
           return await dial(withIp(address, record), options)
         } catch (error) {
           errors.push(error)
@@ -59,6 +72,7 @@ export class NameResolver {
       const address = multiaddr(target)
       const name = nameOf(address)
       if (name === undefined || usesTls(address) || target.includes('/p2p/')) return [target]
+      if (this.#virtualHosts?.dialFilter([address]).length) return [target]
       const records = await this.#lookUp(name, AbortSignal.timeout(EXPAND_TIMEOUT_MS))
       // One record per IP family is a single host.
       if (new Set(records.map(({ family }) => family)).size === records.length) return [target]
