@@ -315,7 +315,7 @@ export type {
 } from './jobs/types.ts'
 export type { LinkEvent } from './links/link-table.ts'
 export type { GoneReason, ReconnectionEvent } from './links/resumption/reconnections.ts'
-export type { DuplicateIdentityEvent } from './membership/types.ts'
+export type { DuplicateIdentityEvent, PeersForgottenEvent } from './membership/types.ts'
 export type { LinkFormat } from './messaging/outgoing/data-formats.ts'
 export type {
   /** @deprecated Use `PublishResult`. */

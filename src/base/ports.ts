@@ -345,8 +345,26 @@ export interface Network {
   gate?: Gatekeeper
   /** Omitted in simulations. */
   admission?: Admission
+  rejoining?: Rejoining
   broadcast: Broadcast
   routing: ContentRouting
+}
+
+/** A peer from an earlier run, with the tag that it announced then. Each address ends in its peer ID. */
+export interface FormerPeer {
+  readonly peer: string
+  readonly tag: string | undefined
+  readonly addresses: readonly string[]
+}
+
+export type RejoinOutcome = 'connected' | 'moved' | 'unreachable'
+
+/** Dials former peers without merging two meshes. See protocols/rejoin. */
+export interface Rejoining {
+  /** The tag that this node answers with. */
+  tag: string
+  /** The host reports the connection only if the peer still has its tag. Has its own timeout, and never rejects. */
+  dial(target: FormerPeer, signal: AbortSignal): Promise<RejoinOutcome>
 }
 
 /**

@@ -176,6 +176,13 @@ export class MembershipDriver implements Membership, Pinning {
     return { peers: this.#machine.announced.exchanged, attempts }
   }
 
+  /** The configured bootstrap addresses, if one of them leads to a peer that has exchanged views with this node. */
+  joinedThrough(): string[] | undefined {
+    const { targets } = this.#diagnostics
+    const isJoined = targets?.keys().some((target) => this.hasExchanged(this.#diagnostics.peerAt(target)))
+    return isJoined ? [...targets!.values()] : undefined
+  }
+
   subscribe(listener: (event: MembershipEvent) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)

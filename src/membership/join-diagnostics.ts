@@ -26,6 +26,12 @@ export class JoinDiagnostics {
     this.#outcomes.touch(target, outcome)
   }
 
+  /** The peer that a bootstrap target has led to or names. Otherwise the result matches no peer. */
+  peerAt(target: string): string {
+    const outcome = this.#outcomes.get(target)
+    return outcome !== undefined && 'reached' in outcome ? outcome.reached : target.split('/p2p/').at(-1)!
+  }
+
   /** Returns one sentence for each bootstrap target and each member that could not be dialled. */
   explain(own: readonly string[], members: readonly Member[], isConnected: (peer: string) => boolean): string[] {
     const unreachable = members.flatMap(({ record: { peer, name } }) => {
@@ -50,7 +56,7 @@ export class JoinDiagnostics {
     if (own.some((address) => address === target || address.startsWith(`${target}/p2p/`)))
       return "this node's own address"
     const outcome = this.#outcomes.get(target)
-    const peer = outcome !== undefined && 'reached' in outcome ? outcome.reached : target.split('/p2p/').at(-1)
+    const peer = this.peerAt(target)
     if (members.some(({ record }) => record.peer === peer)) return 'joined'
     if (outcome === undefined) return 'no handshake yet; if this lasts, check firewalls and privateNetwork'
     if ('reason' in outcome) return outcome.reason

@@ -75,6 +75,13 @@ export interface DuplicateIdentityEvent {
   message: string
 }
 
+/** A restarted node has discarded its remembered peers, because they may belong to another mesh. */
+export interface PeersForgottenEvent {
+  kind: 'peers-forgotten'
+  reason: 'restored' | 'bootstrap-changed' | 'other-mesh'
+  message: string
+}
+
 export interface MembershipInit {
   host: Host
   links: Links

@@ -37,8 +37,12 @@ import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-stream
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
 import { completeLifecyclePhases } from './patches/shutdown.ts'
+import { withoutProxyObservations, withRelayPaths } from './patches/websocket-addresses.ts'
+import { RejoinDialer } from './rejoin-dialer.ts'
 import { defaultRelay, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
+import { isPlainWebSocket, withoutPath } from './websocket/address.ts'
+import { webSocketTransport } from './websocket/transport.ts'
 
 export interface NetworkOptions {
   identity: Identity
@@ -98,7 +102,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const services = {
     memoryPeerStore: memoryPeerStore(systemClock),
     // Identify runs once per connection. Gossipsub, the DHT and the relay client ignore a peer for which it timed out.
-    identify: identify({ runOnLimitedConnection: true, timeout: limits.dialTimeout }),
+    identify: withoutProxyObservations(identify({ runOnLimitedConnection: true, timeout: limits.dialTimeout })),
     ping: ping(),
     own: own.service,
     pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
@@ -109,6 +113,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     dhtLimiterCheck,
     listenCheck: listenCheck(modules.transports?.length ? options.listen : []),
     admission: (components: object) => new CertificateAdmission(components, gate, limits.dialTimeout),
+    // After admission, so that its check runs first: admission would hold its stream.
+    rejoining: (components: object) => new RejoinDialer(components, gate.gater, limits.dialTimeout),
     detours: (components: DetourComponents) => new DetourConnector(components)
   }
   const libp2p = await createLibp2p({
@@ -150,6 +156,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   answerRequestsOnce(libp2p.services.gossip)
   const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours, names)
   const { admission } = libp2p.services
+  libp2p.services.rejoining.attach(libp2p)
   admission.attach(libp2p)
   host.refusalBy = (peer) => admission.refusalBy(peer)
   host.forbids = (peer, ip) => !gate.permitsAddress(ip, peer) || admission.forbids(peer)
@@ -165,6 +172,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     libp2p,
     gate,
     admission,
+    rejoining: libp2p.services.rejoining,
     peerId: options.identity.peerId,
     multiaddrs: () => libp2p.getMultiaddrs(),
     host,
@@ -184,11 +192,15 @@ async function transportsOf(
   const transports: TransportFactory[] = []
   if (tcp) transports.push(coalescingTcp({ shared: nat, onServer: (server) => gate.guardServer(server) }))
   if (quic) transports.push(await loadQuic(limits))
-  transports.push(relayTransport(limits, listen.length === 0 || nat))
+  transports.push(withRelayPaths(relayTransport(limits, listen.length === 0 || nat)))
   for (const create of checkedFactories('transports', 'dial', modules?.transports)) {
     transports.push(privateNetwork === undefined ? create : (components) => requireProtection(create(components)))
   }
-  return transports.map(withAddressTimeout(limits.addressDialTimeout))
+  // A WebSocket applies the address timeout itself, to the first of its several round trips.
+  return [
+    ...transports.map(withAddressTimeout(limits.addressDialTimeout)),
+    await webSocketTransport(listen, { gate, limits })
+  ]
 }
 
 /** Imported on demand, because most nodes have no pre-shared key. */
@@ -212,7 +224,7 @@ async function loadQuic(limits: HostLimits): Promise<TransportFactory> {
 
 function directFirst(a: Address, b: Address): -1 | 0 | 1 {
   return (
-    circuitRelayAddressesLast(a.multiaddr, b.multiaddr) ||
+    circuitRelayAddressesLast(withoutPath(a.multiaddr), withoutPath(b.multiaddr)) ||
     loopbackAddressLast(a.multiaddr, b.multiaddr) ||
     publicAddressesFirst(a.multiaddr, b.multiaddr) ||
     (Math.sign(rankOf(transportOf(`${a.multiaddr}`)) - rankOf(transportOf(`${b.multiaddr}`))) as -1 | 0 | 1)
@@ -241,6 +253,7 @@ function checkListen(address: string, quic: boolean): void {
   } catch (cause) {
     throw refuse('it is not a valid multiaddr', cause)
   }
+  if (isPlainWebSocket(parsed)) return
   const parts = parsed.getComponents().map(({ name }) => name)
   const known = quic
     ? /^((ip4|ip6|dns4|dns6|dns) tcp|(ip4|ip6) udp quic-v1)( p2p)?$/

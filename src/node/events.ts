@@ -11,7 +11,7 @@ import type { TaskEvent } from '../gateways/tasks/types.ts'
 import type { GossipEvent } from '../gossip/types.ts'
 import type { JobEvent } from '../jobs/events.ts'
 import type { LinkEvent } from '../links/link-table.ts'
-import type { DuplicateIdentityEvent } from '../membership/types.ts'
+import type { DuplicateIdentityEvent, PeersForgottenEvent } from '../membership/types.ts'
 import type { OverlayEvent } from '../overlay/types.ts'
 import type { PipelineEvent } from '../pipeline/port.ts'
 import type { PubSubEvent } from '../pubsub/common/types.ts'
@@ -49,6 +49,7 @@ export type NodeEventBody =
   | DeliveryEvent
   | ProtectionEvent
   | DuplicateIdentityEvent
+  | PeersForgottenEvent
   | WriteFailedEvent
   | JobEvent
   | LinkEvent

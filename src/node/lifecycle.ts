@@ -3,8 +3,10 @@
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { operationOf } from '../../protocols/jobs/operations.ts'
 import { CallChannel } from '../consensus/paged/call-channel.ts'
+import { latestRestore } from '../consensus/replica/store/restore-marker.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { Departures } from '../membership/departures.ts'
+import { Rejoiner } from '../membership/rejoiner.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
 import { isAgentChange } from './events.ts'
 import { NodeJoinGate } from './join-gate.ts'
@@ -22,6 +24,7 @@ export class Lifecycle {
   readonly #services: Services
   readonly #readiness: ReadinessTracker
   #control: AsyncDisposable | undefined
+  #rejoiner: Rejoiner | undefined
   #closing = false
 
   constructor(services: Services) {
@@ -36,6 +39,7 @@ export class Lifecycle {
     const services = this.#services
     await services.roles?.start()
     await services.persistence.open()
+    await services.roles?.open()
     if (node !== undefined) await this.#openControl(node)
     await services.keys.open()
     await services.delivery.load()
@@ -44,6 +48,7 @@ export class Lifecycle {
     await services.datagrams?.start()
     await services.host.start()
     services.overlay.start()
+    if (services.store.durable) await this.#startRejoiner()
     if (!this.#closing) await services.membership.start()
     if (this.#closing) throw new MeshError('ERR_STOPPED', 'The node was stopped during start-up.')
     await services.consensus.start()
@@ -54,6 +59,15 @@ export class Lifecycle {
     services.events.endBacklog()
     this.#readiness.started()
     services.monitoring.reporter.phase = 'ready'
+  }
+
+  async #startRejoiner(): Promise<void> {
+    const { config, platform, persistence, host, membership, clock, store, emit } = this.#services
+    const { rejoining } = platform.network
+    const restore = await latestRestore(persistence.marks).catch(() => 'unreadable')
+    if (rejoining === undefined || this.#closing) return
+    this.#rejoiner = new Rejoiner({ host, rejoining, membership, clock, rng: platform.rng, store, emit })
+    await this.#rejoiner.start(config, restore)
   }
 
   /** The node works without its control socket, so a failure does not fail the start. */
@@ -78,6 +92,7 @@ export class Lifecycle {
       emit,
       gate: services.platform.network.gate,
       store: services.store,
+      revocations: services.roles?.lists,
       requestTimeout: (name, type) =>
         limits.requestTimeout + services.router.maxDurationOf({ name, operation: operationOf('handle', type) }),
       decoding: services.decoding,
@@ -175,6 +190,7 @@ export class Lifecycle {
     const services = this.#services
     this.#closing = true
     this.#readiness.stopping()
+    this.#rejoiner?.stop()
     services.authority.stop()
     const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
     services.handling.stop(stopped)

@@ -29,6 +29,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
 
   'peer-joined': 'info',
   'peer-left': 'info',
+  'peers-forgotten': 'info',
   'peer-reconnecting': 'info',
   'peer-reconnected': 'info',
   reachability: 'info',
@@ -47,6 +48,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'job-limit-changed': 'info',
   'schedule-replaced': 'info',
   'certificate-reloaded': 'info',
+  'revocation-list-applied': 'info',
   'authority-changed': 'info',
   'key-revoked': 'info',
   'mcp-list-problem': 'warn',
@@ -230,14 +232,17 @@ export function messageOf(event: NodeEvent): string {
       return `control-plane: ${event.message}`
     case 'certificate-reloaded':
       return `${event.key} was reloaded and applies to ${event.key === 'security.certificate' ? 'all' : 'new'} connections`
+    case 'revocation-list-applied':
+      return `A revocation list of ${event.authority} from ${event.source} is in force (revoked certificates: ${event.entries})`
     case 'certificate-refused':
       return `${event.message}; the previous certificate stays in use`
     case 'authority-type-ignored':
     case 'certificate-invalid':
     case 'admission-refused':
+    case 'revocation-list-refused':
       return event.message
     case 'certificate-expiring':
-      return `${event.key} ${event.until > event.at ? 'expires' : 'expired'} on ${new Date(event.until).toUTCString()}; renew it`
+      return `${event.key} ${event.until > event.at ? 'expires' : 'expired'} on ${new Date(event.until).toUTCString()}; ${event.key === 'host.cert' ? 'it renews once the issuer can be reached' : 'renew it'}`
     default:
       return genericMessage(event)
   }

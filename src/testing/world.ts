@@ -13,6 +13,7 @@ import { type HostEnvironment, SimulatedHost } from './host.ts'
 import { addressOf, createIdentity, type Identity } from './identity.ts'
 import { DEFAULT_CONDITIONS, type LinkConditions, Medium, type NetworkConditions, pairOf } from './medium.ts'
 import { seededRng } from './random.ts'
+import { SimulatedRejoining } from './rejoining.ts'
 import { type StoppableClock, VirtualTime } from './time.ts'
 import { Trace } from './trace.ts'
 
@@ -53,6 +54,7 @@ export class World {
   readonly #environment: HostEnvironment & { connections: Map<string, SimulatedConnection> }
   readonly #broadcasts: Broadcasts = new Map()
   readonly #tables: Tables = new Map()
+  readonly #rejoinings = new Map<string, SimulatedRejoining>()
   readonly #sockets: Sockets = new Map()
   readonly #hostsByLabel = new Map<
     string,
@@ -92,7 +94,7 @@ export class World {
     const disk = this.#diskOf(label)?.attach(clock)
     const marks = disk?.folder('groups')
     return {
-      network: { host, broadcast, routing },
+      network: { host, broadcast, routing, rejoining: new SimulatedRejoining(host, this.#rejoinings) },
       datagrams,
       clock,
       rng,

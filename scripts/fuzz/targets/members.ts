@@ -11,6 +11,7 @@ import * as plumtree from '../../../protocols/plumtree/codec.ts'
 import * as rates from '../../../protocols/rate-limits/codec.ts'
 import { Kind as RATES } from '../../../protocols/rate-limits/constants.ts'
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
+import { decodePeerRecord, encodePeerRecord } from '../../../src/membership/core/rejoin/peer-record.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const peer = '12D3KooWPeer'
@@ -85,6 +86,18 @@ const tokens: readonly RateMessage[] = [
 ]
 
 export const members: readonly Target[] = [
+  target({
+    name: 'remembered peers',
+    read: decodePeerRecord,
+    write: encodePeerRecord,
+    values: [
+      {
+        tag: 'a',
+        origin: { restore: '', file: '', seeds: [peer] },
+        peers: [{ peer, tag: 'b', addresses: [`/p2p/${peer}`], since: 1, seenAt: 2 }]
+      }
+    ]
+  }),
   target({
     name: 'overlay',
     read: framed(overlay.decodeMessage),

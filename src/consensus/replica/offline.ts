@@ -1,3 +1,4 @@
+import { PEERS_KEY } from '../../membership/core/rejoin/peer-record.ts'
 import { FileDisk } from '../../storage/file-disk.ts'
 import { FolderFiles } from '../../storage/folder/folder-files.ts'
 import { lockFolder } from '../../storage/folder/folder-lock.ts'
@@ -18,7 +19,13 @@ export async function withRecoveryPlan(
   const folder = FolderFiles.in(new FileDisk(dataDir))
   const { store, marks, close } = await openFolder({ folder, peer: self, rng: systemRng, markRestored })
   try {
-    await use(await planRecovery(store, marks, group, self, states))
+    const plan = await planRecovery(store, marks, group, self, states)
+    const confirm = async (): Promise<void> => {
+      // The folder may be a volume snapshot in a drill. Reaching its former peers would fence the real voters.
+      await store.write([{ key: PEERS_KEY, value: undefined }])
+      await plan.confirm()
+    }
+    await use({ ...plan, confirm })
   } finally {
     await close()
   }

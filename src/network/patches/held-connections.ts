@@ -25,38 +25,53 @@ export interface ConnectionCheck {
   released(connection: Connection, isOpen: boolean): void
 }
 
+const checksOf = new WeakMap<Upgrader, ConnectionCheck[]>()
+
 /**
  * No service and no dial sees a held connection, so nothing can be sent on it. libp2p's gater cannot do this, because
  * it runs before streams can be opened. Returns false if the installed libp2p lacks the hooks.
+ *
+ * The latest check runs first, and an earlier one sees a connection only after that has passed. All are released together.
  */
 export function holdConnections(components: object, checker: ConnectionCheck): boolean {
   const { upgrader } = components as { upgrader: Upgrader }
   const { events, _performUpgrade: upgrade } = upgrader
   if (typeof events?.safeDispatchEvent !== 'function' || typeof upgrade !== 'function') return false
-  const hidden = new WeakSet<Connection>()
+  if (checksOf.get(upgrader)?.unshift(checker) !== undefined) return true
+  const checks = [checker]
+  checksOf.set(upgrader, checks)
+  /** The first check that holds each connection. */
+  const hidden = new WeakMap<Connection, ConnectionCheck>()
   upgrader.events = {
     safeDispatchEvent(name, init) {
-      if (name === 'connection:open' && checker.holds(init.detail)) hidden.add(init.detail)
+      const first = name === 'connection:open' ? checks.find((each) => each.holds(init.detail)) : undefined
+      if (first !== undefined) hidden.set(init.detail, first)
       return hidden.has(init.detail) || events.safeDispatchEvent(name, init)
     }
   }
   upgrader._performUpgrade = async (wire, direction, options) => {
     const connection = await upgrade.call(upgrader, wire, direction, options)
-    if (!hidden.has(connection)) return connection
+    const first = hidden.get(connection)
+    if (first === undefined) return connection
+    const holders: ConnectionCheck[] = []
     const unlimit = limitStreams(connection)
     try {
-      await checker.check(connection, options.signal)
+      for (const each of checks.slice(checks.indexOf(first))) {
+        if (each !== first && !each.holds(connection)) continue
+        holders.push(each)
+        await each.check(connection, options.signal)
+      }
       if (connection.status !== 'open') throw new MeshError('ERR_LINK_CLOSED', 'the peer closed the connection')
     } catch (error) {
       connection.abort(error as Error)
-      checker.released(connection, false)
+      for (const each of holders) each.released(connection, false)
       throw error
     } finally {
       unlimit()
     }
     hidden.delete(connection)
     events.safeDispatchEvent('connection:open', { detail: connection })
-    checker.released(connection, true)
+    for (const each of holders) each.released(connection, true)
     return connection
   }
   return true

@@ -1,0 +1,3 @@
+/** Exports of the rejoin check. */
+
+export * from './constants.ts'
