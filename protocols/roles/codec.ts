@@ -2,12 +2,22 @@
 
 import { codecOf, frameCodecOf } from '../envelope/control/field-codecs.ts'
 import { malformed, struct } from '../envelope/control/fields.ts'
-import { Kind, MAX_BUNDLE_BYTES, PROOF_CONTEXT, REASONS } from './constants.ts'
-import type { AdmissionReason, Bundle, Chain, RoleProof, RolesMessage } from './messages.ts'
-import { BUNDLE, FRAMES } from './messages.ts'
+import {
+  Kind,
+  ListKind,
+  MAX_BUNDLE_BYTES,
+  MAX_LIST_BYTES,
+  MAX_LIST_FRAME_BYTES,
+  PROOF_CONTEXT,
+  REASONS
+} from './constants.ts'
+import type { AdmissionReason, Bundle, Chain, ListMessage, RoleProof, RolesMessage, StoredList } from './messages.ts'
+import { BUNDLE, FRAMES, LIST_FRAMES, STORED_LIST } from './messages.ts'
 
 const bundles = codecOf('bundle of role proofs', struct(BUNDLE), { maxBytes: MAX_BUNDLE_BYTES })
 const frames = frameCodecOf('roles', Kind, FRAMES, { maxBytes: MAX_BUNDLE_BYTES })
+const listFrames = frameCodecOf('revocation lists', ListKind, LIST_FRAMES, { maxBytes: MAX_LIST_FRAME_BYTES })
+const storedLists = codecOf('stored revocation list', STORED_LIST, { maxBytes: MAX_LIST_BYTES + MAX_LIST_FRAME_BYTES })
 
 /** The bytes that both keys of a proof sign. */
 export function proofInput({ peer, chainId, issued }: Pick<RoleProof, 'peer' | 'chainId' | 'issued'>): Uint8Array {
@@ -46,3 +56,19 @@ export function decodeRolesMessage(kind: number, body: Uint8Array): RolesMessage
   if (kind !== Kind.ask && kind !== Kind.proofs) throw malformed('roles frame', `a known kind, not ${kind}`)
   return frames.decode(kind, body)
 }
+
+export function encodeListMessage(message: ListMessage): Uint8Array {
+  return Uint8Array.from(listFrames.encode(message))
+}
+
+export function decodeListMessage(kind: number, body: Uint8Array): ListMessage {
+  if (kind < ListKind.offer || kind > ListKind.part)
+    throw malformed('revocation list frame', `a known kind, not ${kind}`)
+  return listFrames.decode(kind, body)
+}
+
+export function encodeStoredList(list: StoredList): Uint8Array {
+  return new Uint8Array(storedLists.encode(list))
+}
+
+export const decodeStoredList = storedLists.decode

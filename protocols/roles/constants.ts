@@ -33,3 +33,22 @@ export const MAX_BUNDLE_BYTES = 49_152
 /** Rate limits per peer: proofs that it requests, and renewals that it sends. */
 export const ASKED = { burst: 4_096, perSecond: 256 } as const
 export const RENEWED = { burst: 8, perSecond: 1 } as const
+
+/** Protocol id of the exchange of revocation lists. Uses links. */
+export const LISTS = '/phoenix/revocation-lists/1.0.0'
+/** The membership entry whose value is a digest of the node's revocation lists. */
+export const LISTS_ENTRY = 'crl'
+
+export const ListKind = { offer: 0x10, fetch: 0x11, part: 0x12 } as const
+
+/** The lists that a node holds, and the replaced ones that it offers to a peer. */
+export const MAX_LISTS = 128
+export const MAX_RETURNED_LISTS = 8
+/** The DER bytes of a list, which fit about 80,000 entries, and of each of its parts but the last. */
+export const MAX_LIST_BYTES = 4_194_304
+export const LIST_PART_BYTES = 32_768
+export const MAX_LIST_FRAME_BYTES = 57_344
+/** RFC 5280 allows a list number 20 bytes. */
+export const MAX_NUMBER_DIGITS = 64
+/** The rate limit of a peer's frames about lists. */
+export const LIST_CALLS = { burst: 2_048, perSecond: 64 } as const

@@ -3,11 +3,16 @@
 import * as f from '../envelope/control/fields.ts'
 import {
   CHAIN_ID_BYTES,
+  LIST_PART_BYTES,
   MAX_CHAIN_BYTES,
   MAX_CHAIN_LENGTH,
   MAX_KNOWN_CHAINS,
+  MAX_LIST_BYTES,
+  MAX_LISTS,
+  MAX_NUMBER_DIGITS,
   MAX_PEER_BYTES,
   MAX_PROOFS,
+  MAX_RETURNED_LISTS,
   MAX_SIGNATURE_BYTES,
   type REASONS
 } from './constants.ts'
@@ -52,3 +57,41 @@ export const FRAMES = {
 }
 
 export type RolesMessage = Readonly<f.Tagged<'kind', typeof FRAMES>>
+
+/** SHA-256 in hexadecimal. */
+const digest = f.text(64)
+/** Hexadecimal without leading zeros, or empty if the list has none. */
+const listNumber = f.text(MAX_NUMBER_DIGITS)
+
+const SUMMARY = f.struct({
+  id: digest,
+  /** Equal for the lists of one authority and scope. */
+  series: digest,
+  number: listNumber,
+  /** The number of the list that a delta list extends. */
+  base: listNumber,
+  /** Unix time in ms. */
+  issued: f.count,
+  entries: f.count,
+  bytes: f.integer(1, MAX_LIST_BYTES)
+})
+
+/** What a node needs in order to decide whether to fetch a revocation list. */
+export type ListSummary = Readonly<f.Infer<typeof SUMMARY>>
+
+/** The certificate of the authority that has signed a list, followed by its issuers. */
+const signer = f.list(f.copiedBytes(MAX_CHAIN_BYTES), MAX_CHAIN_LENGTH)
+
+export const LIST_FRAMES = {
+  /** `returned` has lists that one from the receiver has replaced, although it lacks some of their entries. */
+  offer: f.struct({ id: f.count, held: f.list(SUMMARY, MAX_LISTS), returned: f.list(SUMMARY, MAX_RETURNED_LISTS) }),
+  fetch: f.struct({ id: f.count, list: digest, offset: f.count }),
+  /** Only the first part has `signer`. `data` is empty if the sender no longer has the list. */
+  part: f.struct({ id: f.count, signer, data: f.copiedBytes(LIST_PART_BYTES) })
+}
+
+export type ListMessage = Readonly<f.Tagged<'kind', typeof LIST_FRAMES>>
+
+export const STORED_LIST = f.struct({ der: f.copiedBytes(MAX_LIST_BYTES), signer })
+
+export type StoredList = Readonly<f.Infer<typeof STORED_LIST>>

@@ -23,7 +23,7 @@ import type { AgentChange } from '../routing/events.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
 import type { Store } from '../storage/types.ts'
-import type { CertificateEvent } from '../system/tls/certificates.ts'
+import type { CertificateEvent, SharedRevocations } from '../system/tls/certificates.ts'
 import type { Metric } from '../telemetry/metric.ts'
 import type { A2aEvent } from './a2a/events.ts'
 import type { McpEvent } from './mcp/events.ts'
@@ -55,6 +55,8 @@ export interface GatewayComponents {
   readonly name: string
   readonly clock: Clock
   readonly store: Store
+  /** The mesh's revocation lists, which apply in addition to a gateway's own `crl`. */
+  readonly revocations?: SharedRevocations | undefined
   /** The timeout of a request that sets none, in ms. It includes the `maxDuration` that the handler announces. */
   requestTimeout(agent: string, type: string): number
   /** Bounds the decoded size of everything that a gateway reads. */

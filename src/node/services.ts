@@ -329,6 +329,7 @@ export class Services {
     }
     host.onConnect = (peer) => {
       links.reachable(peer)
+      this.roles?.lists.connected(peer)
       if (keys.connected(peer)) membership.connected(peer)
     }
     host.onDisconnect = (peer) => {

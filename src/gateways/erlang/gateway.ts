@@ -67,7 +67,13 @@ export class ErlangGateway implements Gateway {
     this.#refusals = new RefusalReporter(components, 'erlang')
     this.#presence = new PresenceCache(components, (agent) => this.#gone(agent))
     if (config.tls) {
-      this.#certificates = new TlsCertificates(config.tls, 'transports.erlang.tls', clock, components.emit)
+      this.#certificates = new TlsCertificates(
+        config.tls,
+        'transports.erlang.tls',
+        clock,
+        components.emit,
+        components.revocations
+      )
       await this.#certificates.start()
     }
     const host = await listenAddressFor(config.name, config.tls)

@@ -51,7 +51,7 @@ export class Http2Gateway implements Gateway {
     const { config, messageBytes: maxBytes, handshakeTimeout, rng } = this.#options
     const { clock, emit, gate, hosts, decoding: limit } = components
     const watch = async (at: string, { cert, key, ca, crl }: Credentials): Promise<TlsCertificates> => {
-      const certificates = new TlsCertificates({ cert, key, ca, crl }, at, clock, emit)
+      const certificates = new TlsCertificates({ cert, key, ca, crl }, at, clock, emit, components.revocations)
       this.#certificates.push(certificates)
       await certificates.start()
       return certificates

@@ -1,7 +1,6 @@
 /** Loads the node's own certificate and its trusted authorities, and keeps them current. */
 
 import { createPrivateKey, type X509Certificate } from 'node:crypto'
-import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_CHAIN_BYTES, MAX_CHAIN_LENGTH } from '../../../protocols/roles/constants.ts'
 import type { AdmissionRefusal, Clock } from '../../base/ports.ts'
 import { certificatesIn } from '../../system/pem.ts'
@@ -10,96 +9,158 @@ import { credentialError, type SecureOptions } from '../../system/tls/credential
 import { certifiedName } from '../../system/tls/names.ts'
 import type { RevocationLists } from '../../system/tls/revocations.ts'
 import { isSupportedKey, SUPPORTED_KEYS } from '../../system/tls/signatures.ts'
-import { TrustStore, type Validity, validityOf } from '../../system/tls/trust-store.ts'
+import { type RevocationCheck, TrustStore, type Validity, validityOf } from '../../system/tls/trust-store.ts'
 import { canBeRole } from '../authorization/core/names.ts'
 import type { HostKey } from '../keys/host-key.ts'
-import { chainIdOf, createProof, ProofVerifier, type ProvenGrant, refusalAt } from './proofs.ts'
-import type { CertificateOptions, RoleEvent } from './types.ts'
+import { chainIdOf, createProof, type ProvenGrant, refusalAt } from './proofs.ts'
+import type { CertificateOptions, RoleEvent, SuppliedCredentials } from './types.ts'
 
-const AT = 'security.certificate'
+/** What each lapse means for a host that joined by ticket. */
+const HOST_LAPSES: Readonly<Partial<Record<AdmissionRefusal['reason'], string>>> = {
+  revoked: 'this host was removed from the mesh; start it with a new ticket to join again',
+  expired: 'it renews once the issuer can be reached',
+  premature: "the host has no role until then; check its clock and the issuer's"
+}
+
+/** The content of `ca` and `crl`. */
+export interface Trust {
+  readonly store: TrustStore
+  readonly anchors: readonly X509Certificate[]
+  /** In DER. */
+  readonly lists: readonly Uint8Array[]
+}
 
 export interface OwnCertificateComponents {
   readonly self: string
   readonly identity: HostKey
   readonly clock: Clock
   readonly clockSkew: number
+  readonly revokes: RevocationCheck
   emit(event: CertificateEvent | RoleEvent): void
 }
 
 export class OwnCertificate {
-  /** Called after a reload, and when the certificate expires. */
+  /** Called after a reload, and when the certificate lapses or becomes valid. */
   onChange: () => void = () => {}
   /** The current proof. It is shown even if it has lapsed, so that peers can say why they refuse it. */
-  grant!: ProvenGrant
-  /** Undefined without `ca`. Replaced whenever the authorities or revocation lists change. */
-  verifier: ProofVerifier | undefined
+  grant: ProvenGrant | undefined
+  /** Undefined without `ca`. Replaced whenever `ca` or `crl` changes. */
+  trust: Trust | undefined
+  /** Why the node has no role. */
+  lapse: AdmissionRefusal | undefined
   readonly #components: OwnCertificateComponents
-  readonly #files: TlsCertificates
+  /** Whether the credentials come from `use`. */
+  readonly #isSupplied: boolean
+  #source: TlsCertificates | undefined
   /** The text of the authorities and revocation lists in use. */
   #trusted = ''
-  #hasLapsed = false
+  #validity: Validity | undefined
+  #isStopped = false
 
-  constructor({ cert, key, ca, crl }: CertificateOptions, components: OwnCertificateComponents) {
+  constructor(options: CertificateOptions | undefined, components: OwnCertificateComponents) {
     this.#components = components
-    this.#files = new TlsCertificates({ cert, key, ca, crl }, AT, components.clock, components.emit)
-    this.#files.adopt = (secure, revocations) => this.#adopt(secure, revocations)
-    this.#files.onChange = () => this.onChange()
+    this.#isSupplied = options === undefined
+    this.#source = options && this.#sourceOf(options)
   }
 
   get role(): string | undefined {
-    return this.#hasLapsed ? undefined : this.grant?.role
+    return this.lapse === undefined ? this.grant?.role : undefined
   }
 
   get periods(): TlsCertificates['periods'] {
-    return this.#files.periods
+    return this.#source?.periods ?? []
   }
 
-  /** Rejects with `ERR_CONFIG` if peers with the same authorities would refuse the certificate. */
-  start(): Promise<void> {
-    return this.#files.start()
+  get #at(): string {
+    return this.#isSupplied ? 'host' : 'security.certificate'
+  }
+
+  /** Rejects with `ERR_CONFIG` if peers with the same files would refuse the certificate. */
+  async start(): Promise<void> {
+    if (!this.#isSupplied) await this.#source!.start()
+  }
+
+  /** Rejects with `ERR_CONFIG` for unusable credentials, and then keeps the former ones. */
+  async use(credentials: SuppliedCredentials): Promise<void> {
+    const source = this.#sourceOf(credentials)
+    await source.start()
+    this.#source?.stop()
+    this.#source = source
+    if (this.#isStopped) source.stop()
+    else this.onChange()
   }
 
   stop(): void {
-    this.#files.stop()
+    this.#isStopped = true
+    this.#source?.stop()
   }
 
-  expire(now: number): void {
-    if (this.#hasLapsed || now < this.grant.until) return
-    this.#lapse(refusalAt(now, { from: 0, until: this.grant.until }, 0)!)
-    this.onChange()
+  /** Compares the validity period with the clock. */
+  tick(now: number): void {
+    if (this.#validity === undefined || this.lapse?.reason === 'revoked') return
+    const refusal = refusalAt(now, this.#validity, this.#components.clockSkew)
+    // A clock that is set back does not take a role away.
+    if (refusal?.reason !== 'premature' && this.#setLapse(refusal)) this.onChange()
+  }
+
+  /** Call when `revokes` has changed. */
+  recheck(now: number): void {
+    const checked = this.grant && this.trust?.store.validate(this.grant.chain, now)
+    if (checked === undefined) return
+    const refusal = 'reason' in checked ? checked : refusalAt(now, checked, this.#components.clockSkew)
+    if (this.#setLapse(refusal)) this.onChange()
+  }
+
+  #sourceOf({ cert, key, ca, crl }: CertificateOptions): TlsCertificates {
+    const source = new TlsCertificates({ cert, key, ca, crl }, this.#at, this.#components.clock, this.#components.emit)
+    source.adopt = (secure, revocations) => this.#adopt(secure, revocations)
+    source.onChange = () => this.onChange()
+    return source
   }
 
   #adopt({ cert, key, ca, crl }: SecureOptions, revocations: RevocationLists | undefined): Validity {
-    const { self, identity, clock, clockSkew } = this.#components
+    const { self, identity, clock, clockSkew, revokes } = this.#components
     const now = clock.now()
-    const certificates = parse(cert!, 'cert')
+    const certificates = parse(cert!, `${this.#at}.cert`)
     const chain = certificates.map(({ raw }) => raw)
-    const name = nameOf(certificates)
-    const trust = ca === undefined ? undefined : new TrustStore(parse(ca, 'ca'), revocations)
-    const checked = trust?.validate(chain, now) ?? validityOf(certificates)
+    const name = nameOf(certificates, this.#at)
+    const anchors = ca === undefined ? [] : parse(ca, `${this.#at}.ca`)
+    const store = ca === undefined ? undefined : new TrustStore(anchors, revocations, revokes)
+    const checked = store?.validate(chain, now) ?? validityOf(certificates)
     const refusal = 'reason' in checked ? checked : refusalAt(now, checked, clockSkew)
     const isRenewed = this.grant === undefined || Buffer.compare(chainIdOf(chain), this.grant.proof.chainId) !== 0
-    // New lists must take effect even if they revoke this node, or if its unchanged certificate has expired.
-    const isLapse = !isRenewed && (refusal?.reason === 'revoked' || refusal?.reason === 'expired')
-    if (refusal !== undefined && !isLapse) throw unusable('cert', refusal.detail)
+    if (refusal !== undefined && !this.#tolerates(refusal, isRenewed))
+      throw credentialError(`${this.#at}.cert`, refusal.detail)
 
     const validity = 'reason' in checked ? validityOf(certificates) : checked
     const issued = Math.max(Math.floor(now), (this.grant?.issued ?? 0) + 1)
-    const proof = isRenewed ? createProof(self, identity, chain, createPrivateKey(key!), issued) : this.grant.proof
+    const proof = isRenewed ? createProof(self, identity, chain, createPrivateKey(key!), issued) : this.grant!.proof
     this.grant = { role: canBeRole(name) ? name : undefined, issued: proof.issued, until: validity.until, proof, chain }
     const trusted = `${ca}${crl}`
-    if (trusted !== this.#trusted) this.verifier = trust && new ProofVerifier(trust, clockSkew)
+    if (trusted !== this.#trusted) this.trust = store && { store, anchors, lists: revocations?.ders ?? [] }
     this.#trusted = trusted
-    if (refusal === undefined) this.#hasLapsed = false
-    else if (!this.#hasLapsed) this.#lapse(refusal)
+    this.#validity = validity
+    this.#setLapse(refusal)
     return validity
   }
 
-  #lapse({ reason, detail }: AdmissionRefusal): void {
-    this.#hasLapsed = true
-    const key = `${AT}.cert`
-    const message = `${key} ${detail}. This node has no role, and peers refuse it, until the certificate is replaced.`
+  /** New lists must take effect even if they revoke this node, or if its unchanged certificate has expired. */
+  #tolerates({ reason }: AdmissionRefusal, isRenewed: boolean): boolean {
+    return this.#isSupplied ? reason in HOST_LAPSES : !isRenewed && (reason === 'revoked' || reason === 'expired')
+  }
+
+  /** Returns whether anything has changed. */
+  #setLapse(refusal: AdmissionRefusal | undefined): boolean {
+    if (refusal?.reason === this.lapse?.reason) return false
+    this.lapse = refusal
+    if (refusal === undefined) return true
+    const { reason, detail } = refusal
+    const key = `${this.#at}.cert`
+    const message = this.#isSupplied
+      ? `This host's certificate ${detail}: ${HOST_LAPSES[reason]}.`
+      : `${key} ${detail}. This node has no role, and peers refuse it, until the certificate is replaced.`
     this.#components.emit({ kind: 'certificate-invalid', key, reason, message })
+    return true
   }
 }
 
@@ -110,19 +171,16 @@ function parse(pem: string, option: string): X509Certificate[] {
   } catch {
     // Reported below.
   }
-  throw unusable(option, 'is not a list of PEM certificates')
+  throw credentialError(option, 'is not a list of PEM certificates')
 }
 
 /** Also checks what peers need in order to read the chain. */
-function nameOf(chain: readonly X509Certificate[]): string {
+function nameOf(chain: readonly X509Certificate[], at: string): string {
   if (chain.length > MAX_CHAIN_LENGTH || chain.reduce((sum, { raw }) => sum + raw.length, 0) > MAX_CHAIN_BYTES)
-    throw unusable('cert', `has more than ${MAX_CHAIN_LENGTH} certificates or ${MAX_CHAIN_BYTES} bytes`)
-  if (!isSupportedKey(chain[0]!.publicKey)) throw unusable('key', `is not ${SUPPORTED_KEYS}`)
+    throw credentialError(`${at}.cert`, `has more than ${MAX_CHAIN_LENGTH} certificates or ${MAX_CHAIN_BYTES} bytes`)
+  if (!isSupportedKey(chain[0]!.publicKey)) throw credentialError(`${at}.key`, `is not ${SUPPORTED_KEYS}`)
   const name = certifiedName(chain[0]!)
-  if (name === undefined) throw unusable('cert', 'has no subject alternative name, such as a DNS name or URI')
+  if (name === undefined)
+    throw credentialError(`${at}.cert`, 'has no subject alternative name, such as a DNS name or URI')
   return name
-}
-
-function unusable(option: string, problem: string): MeshError {
-  return credentialError(`${AT}.${option}`, problem)
 }

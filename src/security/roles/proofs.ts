@@ -62,6 +62,12 @@ export class ProofVerifier {
     return this.#chains.has(chainKey(chainId))
   }
 
+  /** Call when the lists have changed. A new list may also end a suspension, so no refusal stays cached. */
+  forget(isAffected: (chain: Chain) => boolean): void {
+    for (const [key, { chain, result }] of this.#chains)
+      if ('reason' in result || isAffected(chain)) this.#chains.delete(key)
+  }
+
   /** `chain` must have the proof's chain id, and can be omitted if it is cached. `known` is the peer's current grant. */
   verify(proof: RoleProof, chain: Chain | undefined, now: number, known?: ProvenGrant): ProvenGrant | AdmissionRefusal {
     const validated = this.#validate(proof.chainId, chain, now)

@@ -9,17 +9,21 @@ import type { Admission, AdmissionRefusal, Timer } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { MembershipEvent } from '../../membership/core/types.ts'
 import type { Membership } from '../../membership/types.ts'
+import type { Store } from '../../storage/types.ts'
 import type { CertificateEvent } from '../../system/tls/certificates.ts'
+import type { RevocationList } from '../../system/tls/crl-reader.ts'
 import type { FeatureContext } from '../../telemetry/feature-context.ts'
 import type { FetchingRoleSource } from '../authorization/authorizer.ts'
 import { isPeerId } from '../authorization/core/names.ts'
 import type { HostKey } from '../keys/host-key.ts'
 import { type RoleChange, RoleTable } from './core/role-table.ts'
 import { ProofExchange } from './exchange.ts'
-import { OwnCertificate } from './own-certificate.ts'
+import { ListFiles, listFilesOf } from './lists/list-files.ts'
+import { MeshLists } from './lists/mesh-lists.ts'
+import { OwnCertificate, type Trust } from './own-certificate.ts'
 import { ProofFinder } from './proof-finder.ts'
-import { chainIdOf, type ProofVerifier, type ProvenGrant } from './proofs.ts'
-import type { CertificateOptions, RoleEvent } from './types.ts'
+import { chainIdOf, ProofVerifier, type ProvenGrant } from './proofs.ts'
+import type { CertificateOptions, RoleEvent, SuppliedCredentials } from './types.ts'
 
 /** Peers whose proofs are kept, which includes departed ones, because their stored publications are still read. */
 const MAX_PEERS = 8_192
@@ -29,6 +33,7 @@ const MAX_IDLE_CHAINS = 64
 const TICK_MS = 1_000
 
 const MISSING: AdmissionRefusal = { reason: 'missing', detail: 'is missing' }
+const EARLY: AdmissionRefusal = { reason: 'untrusted', detail: 'cannot be checked before this node has joined' }
 const COPIED: AdmissionRefusal = { reason: 'invalid', detail: 'comes with a proof for another peer ID' }
 
 export interface RolesComponents extends FeatureContext<CertificateEvent | RoleEvent> {
@@ -37,6 +42,7 @@ export interface RolesComponents extends FeatureContext<CertificateEvent | RoleE
   links: Links
   membership: Membership
   clockSkew: number
+  store: () => Store
   /** Called when a decision that depended on a role may have changed. */
   changed(): void
 }
@@ -44,11 +50,15 @@ export interface RolesComponents extends FeatureContext<CertificateEvent | RoleE
 export class Roles implements FetchingRoleSource {
   /** Whether this node checks the certificates of its peers. */
   readonly checksPeers: boolean
+  /** Called for each correctly signed list that a peer sends, even an outdated one. A newer one is in force by then. */
+  onList: (list: RevocationList) => void = () => {}
+  readonly lists: MeshLists
   readonly #isStrict: boolean
   readonly #components: RolesComponents
   readonly #own: OwnCertificate
   readonly #table: RoleTable<ProvenGrant>
   readonly #exchange: ProofExchange
+  readonly #files: ListFiles
   readonly #finder: ProofFinder
   /** The role of every valid certificate that this node has seen. */
   readonly #names = new BoundedSet<string>(MAX_PEERS)
@@ -58,18 +68,27 @@ export class Roles implements FetchingRoleSource {
   readonly #shown = new Map<string, number>()
   /** Members that announce a later proof than the table has. */
   readonly #announced = new Map<string, number>()
+  #trusted: Trust | undefined
   #verifier: ProofVerifier | undefined
   #ownRole: string | undefined
   #ownIssued = 0
   #hasChanged = false
   #timer: Timer | undefined
 
-  constructor(options: CertificateOptions, components: RolesComponents) {
+  /** Without `options`, the credentials come from `use`. */
+  constructor(options: CertificateOptions | undefined, components: RolesComponents) {
     const { host, clock, rng, links, membership, admission } = components
     this.#components = components
-    this.checksPeers = options.ca !== undefined
-    this.#isStrict = this.checksPeers && options.transitional !== true
-    this.#own = new OwnCertificate(options, { ...components, self: host.peer })
+    this.checksPeers = options === undefined || options.ca !== undefined
+    this.#isStrict = this.checksPeers && options?.transitional !== true
+    this.lists = new MeshLists({
+      ...components,
+      isCertified: (peer) => this.isCertified(peer),
+      received: (list) => this.onList(list)
+    })
+    this.#files = new ListFiles(listFilesOf(options ?? {}), this.lists)
+    this.lists.subscribe(() => this.#listsChanged())
+    this.#own = new OwnCertificate(options, { ...components, self: host.peer, revokes: this.lists.revokes })
     this.#own.onChange = () => this.#ownChanged()
     this.#table = new RoleTable(
       MAX_PEERS,
@@ -86,6 +105,7 @@ export class Roles implements FetchingRoleSource {
     const sources = (): string[] => [...this.#shown.keys()].filter((peer) => host.isConnected(peer))
     this.#finder = new ProofFinder({ host, clock, rng, exchange: this.#exchange, sources })
     admission.present = (peer) => {
+      if (this.#own.grant === undefined) return encodeBundle({ chains: [], proofs: [] })
       const { proof, chain, issued } = this.#own.grant
       this.#shown.set(peer, issued)
       return encodeBundle({ chains: [chain], proofs: [proof] })
@@ -103,7 +123,42 @@ export class Roles implements FetchingRoleSource {
     this.#tickLater()
   }
 
+  /** Puts the stored revocation lists in force. Call it once the store is open, and before the host starts. */
+  async open(): Promise<void> {
+    if (!this.checksPeers) return
+    await this.lists.open()
+    await this.#files.poll()
+  }
+
+  /**
+   * Supplies or renews the credentials, once the store is open. An expired, revoked or early certificate gives no role.
+   * Rejects with `ERR_CONFIG` for any other fault.
+   */
+  async use(credentials: SuppliedCredentials): Promise<void> {
+    await this.open()
+    await this.#own.use(credentials)
+  }
+
+  /**
+   * Applies, stores and spreads a revocation list, unless it is outdated. Rejects with `ERR_UNTRUSTED` or `ERR_LIMIT`.
+   * After `ERR_STORAGE` the list is in force, and the write is retried.
+   */
+  addList(der: Uint8Array): Promise<void> {
+    return this.lists.add(der)
+  }
+
+  /** The peer's certificate chain, while it is valid. */
+  chainOf(peer: string): Chain | undefined {
+    return this.#table.grantOf(peer)?.chain
+  }
+
+  /** Why this node's own certificate gives it no role. */
+  get lapse(): AdmissionRefusal | undefined {
+    return this.#own.lapse
+  }
+
   stop(): void {
+    this.lists.stop()
     this.#timer?.cancel()
     this.#own.stop()
     this.#exchange.stop()
@@ -172,7 +227,8 @@ export class Roles implements FetchingRoleSource {
   }
 
   #verify(proof: RoleProof, chain: Chain | undefined): ProvenGrant | AdmissionRefusal {
-    return this.#verifier!.verify(proof, chain, this.#components.clock.now(), this.#table.grantOf(proof.peer))
+    if (chain !== undefined && !this.#verifier?.has(proof.chainId)) this.lists.learn(chain.slice(1))
+    return this.#verifier?.verify(proof, chain, this.#components.clock.now(), this.#table.grantOf(proof.peer)) ?? EARLY
   }
 
   /** An unacceptable proof changes nothing, so a peer that renews too early keeps its former role until that ends. */
@@ -239,19 +295,22 @@ export class Roles implements FetchingRoleSource {
   // ---- this node ---------------------------------------------------------------------------------------------------
 
   #ownChanged(): void {
-    const { role, grant, verifier } = this.#own
+    const { role, grant, trust } = this.#own
+    if (grant === undefined) return
     if (role !== this.#ownRole) this.#hasChanged = true
     this.#ownRole = role
     this.#noteName(role)
     if (grant.issued !== this.#ownIssued) this.#components.membership.set(ROLE_ENTRY, grant.issued)
     this.#ownIssued = grant.issued
     this.#sendRenewals()
-    if (verifier !== this.#verifier) this.#trust(verifier!)
+    if (trust !== this.#trusted) this.#trust(trust!)
+    this.lists.learn(grant.chain.slice(1))
     this.#reportChanges()
   }
 
   #sendRenewals(): void {
     const { grant } = this.#own
+    if (grant === undefined) return
     for (const [peer, issued] of this.#shown) {
       if (issued === grant.issued || !this.#components.host.isConnected(peer)) continue
       this.#shown.set(peer, grant.issued)
@@ -259,7 +318,9 @@ export class Roles implements FetchingRoleSource {
     }
   }
 
-  #trust(verifier: ProofVerifier): void {
+  #trust(trust: Trust): void {
+    const verifier = new ProofVerifier(trust.store, this.#components.clockSkew)
+    this.#trusted = trust
     this.#verifier = verifier
     this.#finder.reset()
     let idleChains = 0
@@ -268,6 +329,19 @@ export class Roles implements FetchingRoleSource {
       const result = this.#verify(proof, chain)
       return 'reason' in result ? result.reason : result
     })
+    this.lists.trust(trust)
+  }
+
+  /** Validates only the chains that a list names again, so that the other peers are not disturbed. */
+  #listsChanged(): void {
+    const isAffected = this.lists.chainFilter()
+    this.#verifier?.forget(isAffected)
+    this.#table.recheck((grant) => {
+      const result = isAffected(grant.chain) ? this.#verify(grant.proof, grant.chain) : grant
+      return 'reason' in result ? result.reason : result
+    })
+    this.#own.recheck(this.#components.clock.now())
+    this.#reportChanges()
   }
 
   #tickLater(): void {
@@ -279,7 +353,9 @@ export class Roles implements FetchingRoleSource {
 
   #tick(): void {
     const { clock, admission } = this.#components
-    this.#own.expire(clock.now())
+    this.#own.tick(clock.now())
+    this.lists.tick()
+    void this.#files.poll()
     this.#table.expire(clock.now())
     this.#reportChanges()
     for (const peer of this.#shown.keys()) if (!admission.isLinked(peer)) this.#shown.delete(peer)

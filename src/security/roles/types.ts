@@ -10,13 +10,42 @@ export interface CertificateOptions {
   key: string
   /** The trusted authorities. Peers without a valid certificate from one of them are refused. */
   ca?: string | undefined
-  /** Revocation lists, one for each authority that issues certificates to nodes. */
+  /** Revocation lists, one for each authority that issues certificates to nodes. Default: `ca.crl` beside `ca`, if it exists. */
   crl?: string | undefined
   /** Admits peers without a valid certificate, but gives them no role. Default false. */
   transitional?: boolean | undefined
 }
 
+/** The credentials of a host that joined by ticket, as PEM texts. */
+export interface SuppliedCredentials {
+  cert: string
+  key: string
+  ca: string
+}
+
+export interface ListDescription {
+  /** The subject of the list's signer. */
+  authority: string
+  /** Unix time in ms. */
+  issued: number
+  entries: number
+}
+
+/** What `phoenix doctor` reports about a node's revocation lists. */
+export interface ListStatus {
+  lists: ListDescription[]
+  /** Why lists in files are not passed on. */
+  problems: string[]
+  /** The names of the members that take no lists from peers, and of those that hold other lists than this node. */
+  unable: string[]
+  differing: string[]
+}
+
 export type RoleEvent =
+  /** A newer revocation list is in force. `source` is a peer ID, a file, an option or `issuer`. */
+  | { kind: 'revocation-list-applied'; authority: string; issued: number; entries: number; source: string }
+  /** A revocation list is neither stored nor passed on. */
+  | { kind: 'revocation-list-refused'; source: string; message: string }
   /** A peer refused this node's certificate, or its lack of one. The node keeps trying. */
   | { kind: 'admission-refused'; peer: string; reason: AdmissionReason; message: string }
   /** This node's own certificate has expired or is revoked. The node has no role until the files are replaced. */

@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../base/ports.ts'
 import { certificatesIn, looksLikePath } from '../pem.ts'
 import { type Credentials, credentialError, type SecureOptions, secureOptions } from './credentials.ts'
 import type { RevocationLists } from './revocations.ts'
-import type { Validity } from './trust-store.ts'
+import type { RevocationCheck, Validity } from './trust-store.ts'
 
 /** `key` is the configuration path of the certificate or revocation list. */
 export type CertificateEvent =
@@ -22,6 +22,13 @@ export type CertificateEvent =
   | { kind: 'certificate-expiring'; key: string; until: number }
   /** A peer was disconnected or rejected because its certificate is revoked. */
   | { kind: 'certificate-revoked'; key: string; peer: string; serial: string }
+
+/** The revocation lists that the node shares with its mesh. */
+export interface SharedRevocations {
+  readonly revokes: RevocationCheck
+  /** The listener is called when the lists have changed. Returns a function that unsubscribes. */
+  subscribe(listener: () => void): () => void
+}
 
 const POLL_MS = 1_000
 const DAY_MS = 86_400_000
@@ -57,8 +64,18 @@ export class TlsCertificates {
   readonly #warned = new Map<string, number>()
   #timer: Timer | undefined
   #stopped = false
+  readonly #shared: SharedRevocations | undefined
+  readonly #unsubscribe: (() => void) | undefined
 
-  constructor(credentials: Credentials, at: string, clock: Clock, emit: (event: CertificateEvent) => void) {
+  constructor(
+    credentials: Credentials,
+    at: string,
+    clock: Clock,
+    emit: (event: CertificateEvent) => void,
+    shared?: SharedRevocations
+  ) {
+    this.#shared = shared
+    this.#unsubscribe = shared?.subscribe(() => this.#closeRevoked())
     this.#credentials = credentials
     this.#at = at
     this.#clock = clock
@@ -90,11 +107,11 @@ export class TlsCertificates {
   }
 
   /**
-   * Call after each handshake, so that a later revocation closes the socket. Returns false if the peer was revoked
-   * during the handshake; the caller must then close the socket.
+   * Call after each handshake, so that a later revocation closes the socket. Returns false if the peer is revoked
+   * by a list that the handshake did not use; the caller must then close the socket.
    */
   admit(socket: TLSSocket): boolean {
-    const certificate = this.#revocations && socket.getPeerX509Certificate()
+    const certificate = (this.#revocations ?? this.#shared) && socket.getPeerX509Certificate()
     if (certificate === undefined) return true
     if (this.#isRevoked(socket, certificate)) return false
     this.#connected.set(socket, certificate)
@@ -104,6 +121,7 @@ export class TlsCertificates {
 
   stop(): void {
     this.#stopped = true
+    this.#unsubscribe?.()
     this.#timer?.cancel()
   }
 
@@ -138,6 +156,10 @@ export class TlsCertificates {
     this.#warned.clear()
     this.onChange(this.secure)
     this.#emit({ kind: 'certificate-reloaded', key: this.#at })
+    this.#closeRevoked()
+  }
+
+  #closeRevoked(): void {
     for (const [socket, certificate] of this.#connected) if (this.#isRevoked(socket, certificate)) socket.destroy()
   }
 
@@ -169,7 +191,7 @@ export class TlsCertificates {
     const revocations = secure.crl && new (await import('./revocations.ts')).RevocationLists(secure.crl)
     if (revocations?.flaws.every(Boolean))
       throw credentialError(`${this.#at}.crl`, `${revocations.flaws[0]}. Add the authority's complete revocation list.`)
-    const authorities = revocations === undefined ? [] : authoritiesIn(secure.ca ?? '')
+    const authorities = (revocations ?? this.#shared) === undefined ? [] : authoritiesIn(secure.ca ?? '')
     this.#validity = this.adopt(secure, revocations)
     this.#authorities = authorities
     this.#revocations = revocations
@@ -188,7 +210,9 @@ export class TlsCertificates {
     // A server may not get the intermediates that its client sent from Node.js, and then knows only those in `ca`.
     const issuers = [...this.#authorities]
     for (let sent = certificate.issuerCertificate; sent !== undefined; sent = sent.issuerCertificate) issuers.push(sent)
-    if (this.#revocations?.hasInChain(certificate, issuers) !== true) return false
+    const revokes: RevocationCheck = (one) =>
+      this.#revocations?.has(one) === true || this.#shared?.revokes(one) === true
+    if (!isChainRevoked(certificate, issuers, revokes)) return false
     const peer = `${socket.remoteAddress}:${socket.remotePort}`
     this.#emit({ kind: 'certificate-revoked', key: this.#at, peer, serial: certificate.serialNumber })
     return true
@@ -205,17 +229,30 @@ export class TlsCertificates {
     }
   }
 
-  /** A fingerprint that changes with the files' content, permissions or symlink targets. */
   async #stamps(): Promise<string> {
     const files = Object.values(this.#credentials).filter((text) => text !== undefined && !text.includes('-----BEGIN '))
-    const stamps = files.map((file) =>
-      stat(file).then(
-        ({ ino, ctimeMs, size }) => `${ino} ${ctimeMs} ${size}`,
-        () => 'none'
-      )
-    )
-    return (await Promise.all(stamps)).join()
+    return (await Promise.all(files.map(stampOf))).join()
   }
+}
+
+/** A fingerprint that changes with the file's content, permissions or symlink target. `'none'` if it is missing. */
+export function stampOf(file: string): Promise<string> {
+  return stat(file).then(
+    ({ ino, ctimeMs, size }) => `${ino} ${ctimeMs} ${size}`,
+    () => 'none'
+  )
+}
+
+/** Whether the certificate or an authority above it is revoked. `issuers` holds the candidates. */
+function isChainRevoked(
+  certificate: X509Certificate,
+  issuers: readonly X509Certificate[],
+  revokes: RevocationCheck
+): boolean {
+  if (revokes(certificate)) return true
+  const parents = issuers.filter((issuer) => certificate.checkIssued(issuer))
+  const rest = issuers.filter((issuer) => !parents.includes(issuer))
+  return parents.length > 0 && parents.every((parent) => isChainRevoked(parent, rest, revokes))
 }
 
 function textsOf({ cert, key, ca, crl }: SecureOptions): Credentials {

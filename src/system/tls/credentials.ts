@@ -20,6 +20,10 @@ export type SecureOptions = SecureContextOptions & { cert?: string; key?: string
 
 const LIST = /-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g
 
+export function listsIn(pem: string): string[] {
+  return pem.match(LIST) ?? []
+}
+
 /**
  * Allows TLS 1.3, and TLS 1.2 with forward-secret suites. Rejects with `ERR_CONFIG` naming the invalid option under the
  * configuration path `at`.
@@ -37,7 +41,7 @@ export async function secureOptions(credentials: Credentials, at: string): Promi
     if (given !== undefined) options[name] = await readPem(given, `${at}.${name}`)
   }
   if (credentials.crl !== undefined) {
-    options.crl = (await readPem(credentials.crl, `${at}.crl`)).match(LIST) ?? []
+    options.crl = listsIn(await readPem(credentials.crl, `${at}.crl`))
   }
   check(options, at)
   return options

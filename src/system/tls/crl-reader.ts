@@ -19,18 +19,34 @@ const INTEGER = 0x02
 const SEQUENCE = 0x30
 const EXTENSIONS = 0xa0
 const TIMES: readonly unknown[] = [0x17, 0x18]
+const NUMBER = '2.5.29.20'
 const DELTA_INDICATOR = '2.5.29.27'
 const SCOPE = '2.5.29.28'
 /** Issuer alternative name, list number, issuing distribution point and authority key identifier. */
-const UNDERSTOOD = new Set(['2.5.29.18', '2.5.29.20', SCOPE, '2.5.29.35'])
+const UNDERSTOOD = new Set(['2.5.29.18', NUMBER, SCOPE, '2.5.29.35'])
 /** The encoded identifiers of the entry extensions, and the encoded reason `removeFromCRL`. */
 const ENTRY = { reason: '551d15', invalidityDate: '551d18', issuer: '551d1d', removed: '0a0108' }
 /** The extensions of most entries: a reason other than `removeFromCRL`. */
 const ONLY_A_REASON = /^300a0603551d1504030a010[^8]$/
 
-export interface RevocationList {
+/** Bounds what the ASN.1 library parses of a list whose signature has not been verified. */
+const MAX_HEADER_BYTES = 4_096
+
+export interface ListSignature {
   /** The `nameKey` of the authority. */
   readonly issuer: string
+  readonly signed: Buffer
+  readonly signature: Buffer
+  readonly scheme: SignatureScheme | undefined
+}
+
+export interface RevocationList extends ListSignature {
+  readonly der: Buffer
+  /** The list's number and a delta list's base, in hexadecimal without leading zeros. Empty if there is none. */
+  readonly number: string
+  readonly base: string
+  /** The encoded issuer, followed by the value of each extension that narrows the list or may do so. */
+  readonly coverage: Buffer
   /** Unix time in ms. */
   readonly from: number
   readonly until: number
@@ -39,9 +55,6 @@ export interface RevocationList {
   readonly scope: IssuingDistributionPoint
   /** Why the list vouches for no certificate, after the words "The list …". Its entries still revoke. */
   readonly flaw: string | undefined
-  readonly signed: Buffer
-  readonly signature: Buffer
-  readonly scheme: SignatureScheme | undefined
 }
 
 /** The offsets of a DER element and of its content. A view for each part of each entry would double the time of a scan. */
@@ -50,6 +63,32 @@ interface Element {
   readonly at: number
   readonly start: number
   readonly end: number
+}
+
+/** Reads only what verifies a list, at a cost that does not depend on its length. Throws `ERR_CONFIG`. */
+export function readSignature(der: Uint8Array): ListSignature {
+  const bytes = Buffer.from(der.buffer, der.byteOffset, der.length)
+  try {
+    const [list] = childrenOf(bytes, { start: 0, end: bytes.length }, 1)
+    const [signed, algorithm, signature] = childrenOf(bytes, list, 3)
+    const fields = childrenOf(bytes, signed, 3)
+    const issuer = fields[fields[0]!.tag === INTEGER ? 2 : 1]!
+    if (signature!.end !== bytes.length || issuer.end + bytes.length - signed!.end > MAX_HEADER_BYTES)
+      throw new RangeError('The list is padded.')
+    return signatureOf(bytes, [issuer, signed, algorithm, signature])
+  } catch (cause) {
+    throw malformedList(cause)
+  }
+}
+
+function signatureOf(bytes: Buffer, [issuer, signed, algorithm, signature]: (Element | undefined)[]): ListSignature {
+  return {
+    issuer: nameKey(AsnConvert.parse(bytes.subarray(issuer!.at, issuer!.end), Name)),
+    signed: bytes.subarray(signed!.at, signed!.end),
+    // The first byte of a bit string counts its unused bits.
+    signature: bytes.subarray(signature!.start + 1, signature!.end),
+    scheme: schemeOf(AsnConvert.parse(bytes.subarray(algorithm!.at, algorithm!.end), AlgorithmIdentifier))
+  }
 }
 
 /** Throws `ERR_CONFIG` if the list is malformed. */
@@ -69,25 +108,40 @@ export function readRevocationList(der: Uint8Array): RevocationList {
     const extensions = tagged === undefined ? [] : parse(childrenOf(bytes, tagged)[0]!, Extensions)
     const point = extensions.find(({ extnID }) => extnID === SCOPE)
     const scope = point ? AsnConvert.parse(point.extnValue, IssuingDistributionPoint) : new IssuingDistributionPoint()
-    const name = nameKey(parse(issuer!, Name))
-    const { serials, flaw } = scanEntries(bytes, childrenOf(bytes, entries), name)
+    const header = signatureOf(bytes, [issuer, signed, algorithm, signature])
+    const { serials, flaw } = scanEntries(bytes, childrenOf(bytes, entries), header.issuer)
     return {
-      issuer: name,
+      ...header,
+      der: bytes,
+      number: numberIn(extensions, NUMBER),
+      base: numberIn(extensions, DELTA_INDICATOR),
+      coverage: Buffer.concat([bytes.subarray(issuer!.at, issuer!.end), ...narrowingValues(extensions)]),
       from: timeOf(thisUpdate!),
       until: nextUpdate === undefined ? Number.POSITIVE_INFINITY : timeOf(nextUpdate),
       serials,
       scope,
-      flaw: flawOf(extensions, scope) ?? flaw,
-      signed: bytes.subarray(signed!.at, signed!.end),
-      // The first byte of a bit string counts its unused bits.
-      signature: bytes.subarray(signature!.start + 1, signature!.end),
-      scheme: schemeOf(parse(algorithm!, AlgorithmIdentifier))
+      flaw: flawOf(extensions, scope) ?? flaw
     }
   } catch (cause) {
-    throw new MeshError('ERR_CONFIG', 'A certificate revocation list in crl is not valid DER. Generate it again.', {
-      cause
-    })
+    throw malformedList(cause)
   }
+}
+
+function malformedList(cause: unknown): MeshError {
+  const message = 'A certificate revocation list in crl is not valid DER. Generate it again.'
+  return new MeshError('ERR_CONFIG', message, { cause })
+}
+
+/** The content of the integer follows its tag and its one-byte length. */
+function numberIn(extensions: Readonly<Extensions>, id: string): string {
+  const value = extensions.find(({ extnID }) => extnID === id)?.extnValue
+  return value === undefined ? '' : serialKey(Buffer.from(value.buffer).toString('hex', 2)) || '0'
+}
+
+function narrowingValues(extensions: Readonly<Extensions>): Buffer[] {
+  return Array.from(extensions)
+    .filter(({ extnID: id, critical }) => id === SCOPE || (critical && id !== DELTA_INDICATOR && !UNDERSTOOD.has(id)))
+    .map(({ extnValue }) => Buffer.from(extnValue.buffer))
 }
 
 function flawOf(extensions: Readonly<Extensions>, scope: IssuingDistributionPoint): string | undefined {
@@ -134,9 +188,13 @@ export function serialKey(hex: string): string {
 }
 
 /** Throws a `RangeError` for a length that is indefinite or exceeds the parent. */
-function childrenOf(bytes: Buffer, parent: Pick<Element, 'start' | 'end'> = { start: 0, end: 0 }): Element[] {
+function childrenOf(
+  bytes: Buffer,
+  parent: Pick<Element, 'start' | 'end'> = { start: 0, end: 0 },
+  max = Number.POSITIVE_INFINITY
+): Element[] {
   const children: Element[] = []
-  for (let at = parent.start; at < parent.end; ) {
+  for (let at = parent.start; at < parent.end && children.length < max; ) {
     const first = bytes.readUInt8(at + 1)
     const isLong = first >= 0x80
     const start = at + 2 + (isLong ? first - 0x80 : 0)

@@ -1,17 +1,24 @@
 import { constants, type KeyObject, verify, type X509Certificate } from 'node:crypto'
 import { type Certificate, KeyUsageFlags } from '@peculiar/asn1-x509'
-import { type RevocationList, readRevocationList, serialKey } from './crl-reader.ts'
+import { type ListSignature, type RevocationList, readRevocationList, serialKey } from './crl-reader.ts'
 import { gapIn } from './crl-scope.ts'
 import { nameKey, parseCertificate, permitsUsage } from './der.ts'
 
 const PEM_LABELS = /-----[^-]+-----/g
+
+/** The `nameKey` of each authority, or false if it may not sign lists. */
+const listIssuers = new WeakMap<X509Certificate, string | false>()
 
 /** Parsed certificate revocation lists (CRLs). */
 export class RevocationLists {
   readonly #lists: readonly RevocationList[]
 
   constructor(lists: readonly string[]) {
-    this.#lists = lists.map((list) => readRevocationList(Buffer.from(list.replace(PEM_LABELS, ''), 'base64')))
+    this.#lists = lists.map((list) => readRevocationList(derOf(list)))
+  }
+
+  get ders(): Uint8Array[] {
+    return this.#lists.map(({ der }) => der)
   }
 
   /** The `flaw` of each list, in the order given. */
@@ -34,10 +41,8 @@ export class RevocationLists {
    * `gap` says why they do not cover the certificate. Any of them can revoke it.
    */
   statusOf(certificate: X509Certificate, issuer: X509Certificate): 'good' | 'revoked' | 'unlisted' | { gap: string } {
-    const authority = parseCertificate(issuer)
-    const name = nameKey(authority.tbsCertificate.subject)
-    const lists = this.#lists.filter((list) => list.issuer === name && isSignedBy(list, issuer.publicKey))
-    if (lists.length === 0 || !permitsUsage(authority, KeyUsageFlags.cRLSign)) return 'unlisted'
+    const lists = this.#lists.filter((list) => isListOf(list, issuer) && isSignedBy(list, issuer.publicKey))
+    if (lists.length === 0) return 'unlisted'
     const parsed = parseCertificate(certificate)
     if (lists.some((list) => includes(list, parsed))) return 'revoked'
     const scopes = lists.filter(({ flaw }) => flaw === undefined).map(({ scope }) => scope)
@@ -55,21 +60,35 @@ export class RevocationLists {
       return true
     }
   }
-
-  /** Like `has`, but also true if an authority above the certificate is revoked. `issuers` holds the candidates. */
-  hasInChain(certificate: X509Certificate, issuers: readonly X509Certificate[]): boolean {
-    if (this.has(certificate)) return true
-    const parents = issuers.filter((issuer) => certificate.checkIssued(issuer))
-    const rest = issuers.filter((issuer) => !parents.includes(issuer))
-    return parents.length > 0 && parents.every((parent) => this.hasInChain(parent, rest))
-  }
 }
 
 function includes({ serials }: RevocationList, { tbsCertificate }: Certificate): boolean {
   return serials.has(serialKey(Buffer.from(tbsCertificate.serialNumber).toString('hex')))
 }
 
-function isSignedBy({ scheme, signed, signature }: RevocationList, key: KeyObject): boolean {
+export function derOf(pem: string): Buffer {
+  return Buffer.from(pem.replace(PEM_LABELS, ''), 'base64')
+}
+
+/** The certificate's `serialKey`. Node.js gives a negative number's magnitude, and a list has its two's complement. */
+export function serialOf(certificate: X509Certificate): string {
+  const { serialNumber } = certificate
+  if (!serialNumber.startsWith('-')) return serialKey(serialNumber.toLowerCase())
+  const value = -BigInt(`0x${serialNumber.slice(1)}`)
+  const bytes = Math.floor((~value).toString(2).length / 8) + 1
+  return BigInt.asUintN(8 * bytes, value).toString(16)
+}
+
+/** Whether the list names the authority, and the authority may sign lists. */
+export function isListOf({ issuer }: ListSignature, authority: X509Certificate): boolean {
+  if (!listIssuers.has(authority)) {
+    const parsed = parseCertificate(authority)
+    listIssuers.set(authority, permitsUsage(parsed, KeyUsageFlags.cRLSign) && nameKey(parsed.tbsCertificate.subject))
+  }
+  return listIssuers.get(authority) === issuer
+}
+
+export function isSignedBy({ scheme, signed, signature }: ListSignature, key: KeyObject): boolean {
   if (scheme === undefined) return false
   const padding = scheme.isPss ? { padding: constants.RSA_PKCS1_PSS_PADDING } : {}
   try {

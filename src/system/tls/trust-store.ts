@@ -36,6 +36,12 @@ export interface ChainProblem {
   readonly detail: string
 }
 
+/** An authority's certificate, followed by its issuers up to an anchor. */
+export type AuthorityPath = readonly [X509Certificate, ...X509Certificate[]]
+
+/** Whether a list from outside the `crl` option revokes the certificate. Such lists need not cover anything. */
+export type RevocationCheck = (certificate: X509Certificate) => boolean
+
 /** Key usage, subject alternative name, basic constraints, certificate policies and extended key usage. */
 const UNDERSTOOD = new Set(['2.5.29.15', '2.5.29.17', '2.5.29.19', '2.5.29.32', '2.5.29.37'])
 /** Name and policy constraints. Ignoring one would widen an authority's powers, even if it is not marked critical. */
@@ -46,8 +52,14 @@ const CLIENT_USAGES: readonly unknown[] = [id_kp_clientAuth, '2.5.29.37.0']
 export class TrustStore {
   readonly #anchors: readonly X509Certificate[]
   readonly #revocations: RevocationLists | undefined
+  readonly #revokes: RevocationCheck
 
-  constructor(anchors: readonly X509Certificate[], revocations: RevocationLists | undefined) {
+  constructor(
+    anchors: readonly X509Certificate[],
+    revocations: RevocationLists | undefined,
+    revokes: RevocationCheck = () => false
+  ) {
+    this.#revokes = revokes
     this.#anchors = anchors
     this.#revocations = revocations
   }
@@ -79,7 +91,7 @@ export class TrustStore {
       const problem = problemOf(certificate, depth, depth === path.length - 1)
       if (problem !== undefined) return { reason: 'invalid', detail: subject + problem }
       const issuer = path[depth + 1]
-      const status = issuer && this.#revocations?.statusOf(certificate, issuer)
+      const status = issuer && this.#statusOf(certificate, issuer)
       if (status === 'revoked' || (issuer === undefined && this.#isRevoked(certificate, this.#anchors)))
         return { reason: 'revoked', detail: `${subject}is revoked` }
       if (status === 'unlisted' && depth === 0)
@@ -95,14 +107,17 @@ export class TrustStore {
     return { name, key: leaf.publicKey, ...validityOf(path) }
   }
 
+  #statusOf(certificate: X509Certificate, issuer: X509Certificate): ReturnType<RevocationLists['statusOf']> {
+    return this.#revokes(certificate) ? 'revoked' : (this.#revocations?.statusOf(certificate, issuer) ?? 'good')
+  }
+
   /** An intermediate that is itself an anchor can be revoked by the anchors above it, which are among `others`. */
   #isRevoked(anchor: X509Certificate, others: readonly X509Certificate[]): boolean {
-    const revocations = this.#revocations
-    if (revocations === undefined || isIssuedBy(anchor, anchor)) return false
+    if (this.#anchors.length === 1 || isIssuedBy(anchor, anchor)) return false
     const issuers = others.filter((other) => isIssuedBy(anchor, other))
     const rest = others.filter((other) => !issuers.includes(other))
     const revokes = (issuer: X509Certificate): boolean =>
-      revocations.statusOf(anchor, issuer) === 'revoked' || this.#isRevoked(issuer, rest)
+      this.#statusOf(anchor, issuer) === 'revoked' || this.#isRevoked(issuer, rest)
     return issuers.length > 0 && issuers.every(revokes)
   }
 }
@@ -117,7 +132,7 @@ export function validityOf(certificates: readonly X509Certificate[]): Validity {
   }
 }
 
-function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
@@ -144,6 +159,6 @@ function problemOf(certificate: X509Certificate, depth: number, isAnchor: boolea
   return depth - 1 > (constraints.pathLenConstraint ?? depth) ? 'may not have so many authorities below it' : undefined
 }
 
-function subjectOf({ subject = '' }: X509Certificate): string {
+export function subjectOf({ subject = '' }: X509Certificate): string {
   return subject.replaceAll('\n', ', ')
 }

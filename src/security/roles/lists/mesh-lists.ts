@@ -1,0 +1,277 @@
+/** Takes revocation lists from files, the issuer and peers, puts the newest ones in force, and passes them on. */
+
+import { X509Certificate } from 'node:crypto'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { LISTS_ENTRY, MAX_LIST_BYTES, MAX_LISTS, MAX_RETURNED_LISTS } from '../../../../protocols/roles/constants.ts'
+import type { Chain } from '../../../../protocols/roles/messages.ts'
+import { BoundedMap, BoundedSet } from '../../../base/core/collections/bounded-map.ts'
+import type { Links } from '../../../links/types.ts'
+import type { Membership } from '../../../membership/types.ts'
+import type { Store } from '../../../storage/types.ts'
+import type { SharedRevocations } from '../../../system/tls/certificates.ts'
+import type { RevocationList } from '../../../system/tls/crl-reader.ts'
+import { type AuthorityPath, type RevocationCheck, subjectOf } from '../../../system/tls/trust-store.ts'
+import type { FeatureContext } from '../../../telemetry/feature-context.ts'
+import type { DownloadOutcome, OfferedList } from '../core/list-downloads.ts'
+import { isNews, replaces } from '../core/list-order.ts'
+import type { Trust } from '../own-certificate.ts'
+import type { ListDescription, ListStatus, RoleEvent } from '../types.ts'
+import { Authorities } from './authorities.ts'
+import { ListExchange } from './list-exchange.ts'
+import { ListStore } from './list-store.ts'
+import { digestOf, hasExtraEntries, type SignedList, verifyList } from './signed-list.ts'
+
+const CRL_OPTION = 'security.certificate.crl'
+/** How long a replaced list is offered to the peer that sent its replacement. */
+const RETURN_MS = 60_000
+const MAX_COMPARED = 1_024
+const DIGEST_DIGITS = 16
+
+/** Each completes the sentence "A revocation list from … ". */
+const PROBLEMS = {
+  unsigned: 'cannot be read, or is not signed by a trusted authority',
+  full: `exceeds ${MAX_LIST_BYTES} bytes or the room for lists, so it does not spread; name it in crl on every node`,
+  older: 'is older than the one in force, which lacks some of its entries; issue a list with a higher number'
+} as const
+
+type Problem = keyof typeof PROBLEMS
+
+export interface MeshListsComponents extends Pick<FeatureContext<RoleEvent>, 'host' | 'clock' | 'rng' | 'emit'> {
+  links: Links
+  membership: Pick<Membership, 'members' | 'set'>
+  store: () => Store
+  isCertified(peer: string): boolean
+  /** Called for each correctly signed list from a peer. */
+  received(list: RevocationList): void
+}
+
+/** These lists only revoke. Whether every certificate needs a list is decided by the `crl` option alone. */
+export class MeshLists implements SharedRevocations {
+  readonly revokes: RevocationCheck = (certificate) => this.#store.revokes(certificate)
+  readonly #components: MeshListsComponents
+  readonly #store: ListStore
+  readonly #exchange: ListExchange
+  readonly #authorities = new Authorities(this.revokes)
+  readonly #listeners = new Set<() => void>()
+  /** By file or option: the lists whose signer is not known yet, and what was last found wrong. */
+  readonly #unsigned = new Map<string, readonly Uint8Array[]>()
+  readonly #problems = new Map<string, string>()
+  /** The peer that sent each list. */
+  readonly #senders = new WeakMap<SignedList, string>()
+  readonly #returns = new BoundedMap<SignedList, { peer: string; until: number }>(MAX_RETURNED_LISTS)
+  /** The ids of the lists that peers need not return. */
+  readonly #seen = new BoundedSet<string>(8 * MAX_LISTS)
+  /** Both digests at the last comparison with each member. */
+  readonly #compared = new BoundedMap<string, string>(MAX_COMPARED)
+  /** The stored lists whose signers are trusted now. */
+  #held: readonly SignedList[] = []
+  #digest: string | undefined
+  #opening: Promise<void> | undefined
+  #state: 'new' | 'open' | 'stopped' = 'new'
+
+  constructor(components: MeshListsComponents) {
+    this.#components = components
+    this.#store = new ListStore(components.store, components.clock)
+    this.#exchange = new ListExchange({
+      ...components,
+      listsFor: (peer) => ({
+        held: this.#held,
+        returned: [...this.#returns].flatMap(([list, to]) => (to.peer === peer ? [list] : []))
+      }),
+      wants: (list) => (list.isReturned ? !this.#seen.has(list.id) : isNews(list, this.#store.all)),
+      trusts: (signer) => {
+        this.learn(signer)
+        return signer.length > 0 && this.#authorities.matching(signer[0]!).length > 0
+      },
+      fetched: (peer, offered, der, signer) => this.#fetched(peer, offered, der, signer)
+    })
+  }
+
+  /** Loads the stored lists, once. */
+  open(): Promise<void> {
+    return (this.#opening ??= this.#store.open().then(() => {
+      if (this.#state === 'stopped') return
+      this.#state = 'open'
+      this.#components.links.register(this.#exchange)
+      this.#authoritiesChanged()
+      for (const listener of this.#listeners) listener()
+    }))
+  }
+
+  stop(): void {
+    this.#state = 'stopped'
+    this.#exchange.stop()
+    this.#store.stop()
+  }
+
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Returns a test of whether a list names a certificate of a chain, or an authority in `ca`. Use it at once. */
+  chainFilter(): (chain: Chain) => boolean {
+    if (this.#authorities.anchors.some(this.revokes)) return () => true
+    const results = new Map<Chain, boolean>()
+    return (chain) => {
+      if (!results.has(chain))
+        results.set(
+          chain,
+          chain.some((der) => this.revokes(new X509Certificate(der)))
+        )
+      return results.get(chain)!
+    }
+  }
+
+  status(): ListStatus {
+    const members = this.#members()
+    return {
+      lists: this.#held.map(describe),
+      problems: [...this.#problems.values()],
+      unable: members.filter(({ digest }) => digest === undefined).map(({ name }) => name),
+      differing: members.filter(({ digest }) => digest !== undefined && digest !== this.#digest).map(({ name }) => name)
+    }
+  }
+
+  // ---- this node ---------------------------------------------------------------------------------------------------
+
+  /** Call at the start, and when `ca` or `crl` has changed. */
+  trust({ anchors, lists }: Pick<Trust, 'anchors' | 'lists'>): void {
+    this.#authorities.reset(anchors)
+    this.#unsigned.set(CRL_OPTION, lists)
+    this.#problems.delete(CRL_OPTION)
+    this.#authoritiesChanged()
+  }
+
+  /** Notes intermediate authorities, because a list in a file comes without its signer's certificate. */
+  learn(issuers: Chain): void {
+    if (this.#authorities.learn(issuers)) this.#authoritiesChanged()
+  }
+
+  /** Takes the current content of a file. */
+  supply(source: string, ders: readonly Uint8Array[]): void {
+    this.#unsigned.set(source, ders)
+    if (this.#state !== 'open') return
+    const lists = ders.map((der) => verifyList(der, this.#authorities.all))
+    this.#unsigned.set(
+      source,
+      ders.filter((_, i) => lists[i] === undefined)
+    )
+    const problems = lists.map((list): Problem | undefined => {
+      // The option is in force without a known signer, whose certificate may come with a peer.
+      if (list === undefined) return source === CRL_OPTION ? undefined : 'unsigned'
+      this.#seen.add(list.id)
+      return this.#take(list, source)
+    })
+    const problem = problems.find(Boolean)
+    if (problem === undefined) this.#problems.delete(source)
+    else this.#problems.set(source, this.#refuse(source, problem))
+  }
+
+  async add(der: Uint8Array): Promise<void> {
+    await this.open()
+    const list = verifyList(der, this.#authorities.all)
+    if (list === undefined) throw new MeshError('ERR_UNTRUSTED', `The revocation list ${PROBLEMS.unsigned}.`)
+    if (this.#take(list, 'issuer') === 'full') throw new MeshError('ERR_LIMIT', `The revocation list ${PROBLEMS.full}.`)
+    await this.#store.flush()
+  }
+
+  #authoritiesChanged(): void {
+    if (this.#state !== 'open') return
+    for (const { signer } of this.#store.all) this.#authorities.learn(signer.map(({ raw }) => raw))
+    for (const [source, ders] of this.#unsigned) if (ders.length > 0) this.supply(source, ders)
+    this.#exchange.downloads.reconsider()
+    this.#announce()
+  }
+
+  readonly #isTrusted = ([signer]: AuthorityPath): boolean => this.#authorities.matching(signer).length > 0
+
+  #take(list: SignedList, source: string): Problem | undefined {
+    const before = this.#store.all
+    if (!isNews(list, before)) {
+      const newer = before.find((other) => replaces(other, list))
+      return newer !== undefined && this.#returnIfLonger(list, newer) ? 'older' : undefined
+    }
+    if (!this.#store.add(list, this.#isTrusted)) return 'full'
+    if (list.entries > 0 || before.length > 0)
+      this.#components.emit({ kind: 'revocation-list-applied', ...describe(list), source })
+    for (const listener of this.#listeners) listener()
+    this.#announce()
+    for (const older of before) if (replaces(list, older)) this.#returnIfLonger(older, list)
+    return undefined
+  }
+
+  #refuse(source: string, problem: Problem): string {
+    const message = `A revocation list from ${source} ${PROBLEMS[problem]}.`
+    this.#components.emit({ kind: 'revocation-list-refused', source, message })
+    return message
+  }
+
+  // ---- peers -------------------------------------------------------------------------------------------------------
+
+  connected(peer: string): void {
+    if (this.#held.length > 0) void this.#exchange.offer(peer)
+  }
+
+  /** Call it once a second. Anti-entropy with a random member carries lists past nodes that cannot forward them. */
+  tick(): void {
+    if (this.#state !== 'open') return
+    const { clock, rng } = this.#components
+    for (const [list, { until }] of this.#returns) if (until < clock.monotonic()) this.#returns.delete(list)
+    const members = this.#members().filter(({ digest }) => digest !== undefined)
+    if (members.every(({ digest }) => digest === this.#digest)) return
+    const { peer, digest } = members[Math.floor(rng.random() * members.length)]!
+    const pair = `${this.#digest} ${digest}`
+    if (digest === this.#digest || this.#compared.get(peer) === pair) return
+    void this.#exchange.offer(peer).then((isAnswered) => isAnswered && this.#compared.touch(peer, pair))
+  }
+
+  #members(): { peer: string; name: string; digest: string | undefined }[] {
+    return Array.from(this.#components.membership.members(), ({ record: { peer, name }, entries }) => {
+      const value = entries.get(LISTS_ENTRY)?.value
+      return { peer, name, digest: typeof value === 'string' ? value : undefined }
+    })
+  }
+
+  #announce(): void {
+    const { host, membership } = this.#components
+    this.#held = this.#store.all.filter(({ signer }) => this.#isTrusted(signer))
+    const digest = digestOf(...this.#held.map(({ id }) => id).sort()).slice(0, DIGEST_DIGITS)
+    if (digest !== this.#digest) membership.set(LISTS_ENTRY, digest)
+    this.#digest = digest
+    for (const peer of host.connected()) void this.#exchange.offer(peer)
+  }
+
+  #fetched(peer: string, offered: OfferedList, der: Uint8Array, signer: Chain): DownloadOutcome {
+    const list = verifyList(der, this.#authorities.matching(signer[0]!))
+    if (list?.id !== offered.id) {
+      this.#refuse(peer, 'unsigned')
+      return 'forged'
+    }
+    // A summary that overstates a genuine list must not have it fetched again and again.
+    const isUseful = offered.isReturned || isNews(list, this.#store.all)
+    this.#seen.add(list.id)
+    this.#senders.set(list, peer)
+    const isFull = this.#take(list, peer) === 'full'
+    if (isFull) this.#refuse(peer, 'full')
+    this.#components.received(list.content)
+    return isUseful && !isFull ? 'done' : 'unusable'
+  }
+
+  /**
+   * An issuer that was restored from a backup may have lost entries. The older list travels back along the path of the
+   * newer one, so that the issuer can merge them.
+   */
+  #returnIfLonger(older: SignedList, newer: SignedList): boolean {
+    if (!hasExtraEntries(older, newer)) return false
+    const peer = this.#senders.get(newer)
+    if (peer === undefined) return true
+    this.#returns.set(older, { peer, until: this.#components.clock.monotonic() + RETURN_MS })
+    void this.#exchange.offer(peer)
+    return true
+  }
+}
+
+function describe({ signer, issued, entries }: SignedList): ListDescription {
+  return { authority: subjectOf(signer[0]), issued, entries }
+}
