@@ -1,5 +1,6 @@
 import { parseText } from '../../protocols/envelope/json/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { trimList } from '../base/comma-list.ts'
 import { bootstrapFile } from '../membership/bootstrap.ts'
 import type { Node } from '../node/node.ts'
 import { isLocked } from '../storage/folder/folder-lock.ts'
@@ -37,11 +38,8 @@ export async function openSession(cli: Cli, flags: SessionFlags): Promise<Sessio
   const data = await dataOf(cli, flags)
   const running = await connect(cli, data)
   if (running !== undefined) return running
-  const bootstrap = (cli.env.PHOENIX_BOOTSTRAP ?? '')
-    .split(',')
-    .map((item) => item.trim())
-    .filter((item) => item !== '')
-  if (bootstrap.length > 0 && flags.data === undefined) return join(cli, bootstrap, flags.joinTimeout)
+  const bootstrap = trimList(cli.env.PHOENIX_BOOTSTRAP ?? '')
+  if (bootstrap !== '' && flags.data === undefined) return join(cli, [bootstrap], flags.joinTimeout)
   await refuseSilentNode(data)
   const message = `no node is running on the data folder ${data}. ${START_ADVICE} To use another node, pass --data or --bootstrap.`
   throw new MeshError('ERR_STOPPED', message, { details: { data } })

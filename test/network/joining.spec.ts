@@ -84,7 +84,7 @@ describe('joining a mesh', () => {
   })
 
   it('rejects mistyped addresses', () => {
-    for (const bootstrap of ['seed:70000', 'seed:', ':4001', '1.2.3.400:1', '127.0.0.1', 'tcp://seed:1', 'a:1,b:2']) {
+    for (const bootstrap of ['seed:70000', 'seed:', ':4001', '1.2.3.400:1', '127.0.0.1', 'tcp://seed:1', 'a:1;b:2']) {
       assert.throws(() => resolveConfig({ bootstrap }), { code: 'ERR_CONFIG', details: { key: 'bootstrap' } })
     }
     for (const address of ['0.0.0.0:1', '[::]:1', 'seed:0', '/dns/seed', 'seed']) {

@@ -57,9 +57,11 @@ export async function startNode(cli: Cli, flags: StartFlags, command?: CommandSe
 /** Adds the node configuration flags that `start` and `doctor` share. */
 export function withNodeFlags(command: Command): Command {
   return withJson(command)
-    .option('--listen <address>', 'where to listen, as host:port or a multiaddr; repeatable', collect)
+    .option('--listen <address>', 'where to listen, as host:port, a ws:// URL or a multiaddr; repeatable', collect)
     .option('--announce <address>', 'where peers can dial this node, if not at --listen; repeatable', collect)
-    .option('--bootstrap <address>', 'a peer to join through, or a file of addresses; repeatable', collect)
+    .option('--bootstrap <address>', 'peers to join through, as a,b,c or a file of addresses; repeatable', collect)
+    .option('--create-mesh', 'start a mesh that admits only hosts with a ticket from phoenix invite')
+    .option('--join <ticket>', 'join such a mesh; later starts with the same folder need no ticket')
     .option('--http <host:port>', 'serve HTTP clients, for example on 127.0.0.1:8080')
     .option('--data <folder>', 'the folder for the identity, stored data and control socket (./data)')
     .option('--no-data', 'use no disk: a new identity at each start, and no control socket')
@@ -91,11 +93,14 @@ async function run(
   const logLevel = config.logLevel ?? (config.debug ? 'debug' : 'info')
   enableCollectorPacing()
   let loading = true
-  await using node = await createLoadingNode({ ...options, logger, logLevel, start: true }, () => loading)
+  await using node = await createLoadingNode({ ...options, logger, logLevel, start: false }, () => loading)
   const interrupted = new Promise<void>((resolve) => {
     if (cli.signal.aborted) resolve()
     cli.signal.addEventListener('abort', () => resolve(), { once: true })
   })
+  // A new host may wait a minute for the issuer.
+  await Promise.race([node.start(), ...(config.join === undefined ? [] : [interrupted])])
+  if (node.state === 'starting') return
   // A coordinated agent may wait for the control plane indefinitely.
   const registered = agents === undefined ? NO_AGENTS : registerAgents(node, agents)
   const { names, running } = await Promise.race([registered, interrupted.then(() => NO_AGENTS)])
@@ -163,6 +168,8 @@ function printConfig(output: Output, { origins }: Settings): void {
 
 const EXAMPLES = `
 Examples:
+  $ phoenix start --create-mesh --listen 0.0.0.0:4001
+  $ phoenix start --name laptop --join TICKET
   $ phoenix start --listen /ip4/0.0.0.0/tcp/4001 --name first
   $ phoenix start --bootstrap /ip4/192.0.2.5/tcp/4001/p2p/12D3KooW… --agents ./agents.ts
   $ PHOENIX_LIMITS_MESSAGE_BYTES=1048576 phoenix start --print-config

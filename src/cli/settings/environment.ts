@@ -1,5 +1,6 @@
 /** Reads node settings from `PHOENIX_*` environment variables. */
 
+import { trimList } from '../../base/comma-list.ts'
 import { parseBoolean, parseNumber } from '../../base/units.ts'
 import { isSecret } from '../../node/config/config.ts'
 import { node } from '../../node/config/schema.ts'
@@ -71,5 +72,6 @@ function listOf(key: string, text: string): unknown {
     .split(',')
     .map((value) => value.trim())
     .filter((value) => value !== '')
-  return key === 'bootstrap' && values.length === 1 ? values[0] : values
+  // The schema tells a list of addresses from the path of a file, which may have a comma.
+  return key === 'bootstrap' && values.length > 0 ? trimList(text) : values
 }

@@ -1,6 +1,7 @@
 /** Merges settings from flags, variables and files by precedence, and records the source of each value. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { splitEntries } from '../../base/comma-list.ts'
 import { configProblems, isSecret, type NodeConfig, type NodeOptions, resolveConfig } from '../../node/config/config.ts'
 import { node } from '../../node/config/schema.ts'
 import { mapValues } from '../../node/config/shape.ts'
@@ -32,9 +33,12 @@ export const shownKey = (key: string): string => key.replaceAll(DOT, '.')
 /** Keys that the CLI accepts in addition to `NodeOptions`. */
 const COMMAND_KEYS = ['agents']
 
+/** Lists of peer IDs and subnets, whose strings may hold several items as in a variable. */
+const PEER_LISTS = /^(controlPlane\.voters|relay\.peers|security\.connections\.(allow|deny|unlimited))$/
+
 /** A blank value here is validated like any other, so that a secret that failed to expand cannot open the node. */
 const ACCESS_CONTROL =
-  /^(privateNetwork|authority|relay\.peers|security\.connections\.allow|security\.certificate$)|\.oauth(\.(issuer|audience|claim|scopes|realm))?$|\b(tokens?|cookie|tls|mutual|ca|cert|key|crl)(File)?\b/
+  /^(join$|privateNetwork|authority|relay\.peers|security\.connections\.allow|security\.certificate$)|\.oauth(\.(issuer|audience|claim|scopes|realm))?$|\b(tokens?|cookie|tls|mutual|ca|cert|key|crl)(File)?\b/
 
 /** Templates leave an empty variable, or a key without a value, for a setting that was not given. */
 export function isUnset(key: string, value: unknown): boolean {
@@ -57,7 +61,7 @@ export function resolveLayers(layers: readonly Layer[]): Settings {
   const agents = agentsPath(given.get('agents'))
   const tree: Record<string, unknown> = Object.create(null)
   for (const [key, { value }] of given) {
-    if (!COMMAND_KEYS.includes(key)) setPath(tree, key, value)
+    if (!COMMAND_KEYS.includes(key)) setPath(tree, key, PEER_LISTS.test(key) ? splitSetting(value) : value)
   }
   if (typeof tree.dataDir === 'string') tree.dataDir = expandHome(tree.dataDir)
   const options = mapValues(node, tree, readSetting) as NodeOptions
@@ -84,6 +88,10 @@ export function leaves(tree: object, prefix = ''): Map<string, unknown> {
     else found.set(key, value)
   }
   return found
+}
+
+function splitSetting(value: unknown): unknown {
+  return typeof value === 'string' || Array.isArray(value) ? splitEntries([value].flat()) : value
 }
 
 /** Uses null-prototype objects, so that `__proto__` is an ordinary key. */

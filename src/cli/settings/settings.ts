@@ -1,5 +1,6 @@
 /** Merges flags, environment variables and the configuration file into a command's node options. */
 
+import { splitEntries } from '../../base/comma-list.ts'
 import type { NodeOptions } from '../../node/config/config.ts'
 import { configPathOf } from './document.ts'
 import { environmentLayer } from './environment.ts'
@@ -17,7 +18,7 @@ export interface CommandSettings {
 
 /** Settings that two nodes cannot share. The rest of a file, such as the network key and access rules, suits both. */
 const SINGLE_NODE =
-  /^(name|dataDir|agents|listen|announce|mcp|a2a|transports\.(http2|erlang|datagram)|observability\.(listen|token|tokenFile))(\.|$)/
+  /^(name|dataDir|createMesh|agents|listen|announce|mcp|a2a|transports\.(http2|erlang|datagram)|observability\.(listen|token|tokenFile))(\.|$)/
 
 /**
  * Reads a node's settings. Precedence: flags, environment, file, defaults. `unknown` lists unrecognised variables,
@@ -63,6 +64,7 @@ export async function readJoinOptions(bootstrap: string[], env: NodeJS.ProcessEn
     source
   }))
   const { options } = resolveLayers([flagLayer({ bootstrap }), ...shared])
-  const needsQuic = options.privateNetwork === undefined && bootstrap.every((address) => address.includes('/quic-v1'))
+  const needsQuic =
+    options.privateNetwork === undefined && splitEntries(bootstrap).every((address) => address.includes('/quic-v1'))
   return needsQuic ? { ...options, transports: { quic: true } } : options
 }

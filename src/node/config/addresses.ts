@@ -2,29 +2,43 @@
 
 import { isMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
+import { splitEntries, splitList } from '../../base/comma-list.ts'
 import { expandHostPort } from '../../network/dialing/host-port.ts'
 import type { Libp2pModules } from '../../network/modules.ts'
+import { targetOf } from '../../network/websocket/address.ts'
 import { listenable, parses } from './transports.ts'
 
 const ADDRESS = 'must be a multiaddr or host:port, such as /ip4/127.0.0.1/tcp/4001 or 127.0.0.1:4001'
+const WEBSOCKET = 'must be a URL such as wss://mesh.example.com/phoenix, without credentials, a query or a fragment'
+const LISTEN = 'must be a TCP or QUIC address, such as 0.0.0.0:4001 or /ip4/0.0.0.0/udp/4001/quic-v1, or a ws:// URL'
+const LISTEN_TLS = 'cannot use TLS: listen on ws:// behind a reverse proxy, and put the wss:// address in announce'
 const LIST = 'must be a list of multiaddrs or host:port addresses'
 const BOOTSTRAP = 'must be host:port, a list of multiaddrs or the path of a file of them'
 
-/** Accepts `host:port`, or a multiaddr as a string or object, and returns a multiaddr string. */
+/** Accepts `host:port`, a WebSocket URL, or a multiaddr as a string or object, and returns a multiaddr string. */
 const address = v.pipe(
   v.custom<string | { toString(): string }>((input) => typeof input === 'string' || isMultiaddr(input), ADDRESS),
   v.transform((given) => expandHostPort(String(given))),
-  v.check(parses, ADDRESS)
+  v.check(parses, ({ input }) => (/^(ws|http)s?:\//i.test(input) ? WEBSOCKET : ADDRESS))
 )
 
-export const listen = v.array(address, LIST)
+/** A list in which each string may hold several items, separated by commas. */
+function commaList(item: v.GenericSchema<unknown, string>, message: string): v.GenericSchema<unknown, string[]> {
+  return v.pipe(
+    v.array(v.unknown(), message),
+    v.transform((given) => splitEntries(given)),
+    v.array(item, message)
+  )
+}
+
+export const listen = commaList(address, LIST)
 
 interface ListenOptions {
   listen?: string[] | undefined
   libp2p?: Libp2pModules | undefined
 }
 
-/** Requires TCP or QUIC listen addresses, unless the application has added a transport. */
+/** Requires TCP, QUIC or WebSocket listen addresses, unless the application has added a transport. */
 export function supportedListen<Options extends ListenOptions>(): v.RawCheckAction<Options> {
   return v.rawCheck<Options>(({ dataset, addIssue }) => {
     if (!dataset.typed || dataset.value.libp2p?.transports?.length) return
@@ -33,7 +47,7 @@ export function supportedListen<Options extends ListenOptions>(): v.RawCheckActi
       if (!parses(value) || listenable(value) !== undefined) continue
       addIssue({
         input: value,
-        message: 'must be a TCP or QUIC address, such as 0.0.0.0:4001 or /ip4/0.0.0.0/udp/4001/quic-v1',
+        message: targetOf(multiaddr(value)) === undefined ? LISTEN : LISTEN_TLS,
         path: [
           { type: 'object', origin: 'value', input: { listen }, key: 'listen', value: listen },
           { type: 'array', origin: 'value', input: listen, key: index, value }
@@ -43,7 +57,7 @@ export function supportedListen<Options extends ListenOptions>(): v.RawCheckActi
   })
 }
 
-export const announce = v.array(
+export const announce = commaList(
   v.pipe(
     address,
     v.check((text) => !parses(text) || isDialable(text), 'must have a specific host and port, and no peer ID')
@@ -59,10 +73,14 @@ const ADDRESS_LIKE = [
   /^\d+(\.\d+){3}$/
 ]
 
-/** A single string is an address if it looks like one, and otherwise the path of an address file. */
+/** A single string is a list if it starts with an address, and otherwise the path of an address file. */
 export const bootstrap = v.lazy((given) => {
-  if (typeof given !== 'string') return v.array(address, BOOTSTRAP)
-  if (parses(given) || ADDRESS_LIKE.some((pattern) => pattern.test(given)))
+  if (typeof given !== 'string') return commaList(address, BOOTSTRAP)
+  const [first = '', ...rest] = splitList(given)
+  // A mistyped first address, such as a name without a port, must not turn the list into a path.
+  const isList = isAddressLike(first) || (!/[/\\]/.test(first) && rest.some(isAddressLike))
+  if (first !== given && isList) return v.pipe(v.string(), v.transform(splitList), v.array(address))
+  if (isAddressLike(given))
     return v.pipe(
       address,
       v.transform((one) => [one])
@@ -73,6 +91,10 @@ export const bootstrap = v.lazy((given) => {
     v.transform((file) => ({ file }))
   )
 })
+
+function isAddressLike(text: string): boolean {
+  return parses(text) || ADDRESS_LIKE.some((pattern) => pattern.test(text))
+}
 
 function isDialable(text: string): boolean {
   const [host, port, ...rest] = multiaddr(text).getComponents()

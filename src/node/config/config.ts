@@ -5,6 +5,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
 import type { Endpoint } from '../../../protocols/datagram/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { hasTicket } from '../../../protocols/invitations/constants.ts'
 import { keyOf, rejectedValueSuffix } from '../../base/config-schema.ts'
 import type { LimitOptions, Limits } from '../../base/limits.ts'
 import type { Duration, Size } from '../../base/units.ts'
@@ -40,24 +41,35 @@ export interface NodeOptions {
    */
   dataDir?: string | undefined
   /**
-   * Addresses to listen on, such as `'0.0.0.0:4001'` (TCP) or `'/ip4/0.0.0.0/udp/4001/quic-v1'`. With an empty
-   * list, the node only dials.
+   * Addresses to listen on, such as `'0.0.0.0:4001'` (TCP), `'ws://0.0.0.0:4002'` or `'/ip4/0.0.0.0/udp/4001/quic-v1'`.
+   * A string may hold several, separated by commas. With an empty list, the node only dials.
    *
    * Default `['/ip4/127.0.0.1/tcp/0']`, a free port on loopback, because a node without `authority` rules serves every
    * peer that can connect.
    */
   listen?: readonly (string | Multiaddr)[] | undefined
   /**
-   * The addresses at which peers can dial this node, as `host:port` or multiaddrs. Set this behind a port mapping.
-   * Default: the listen addresses.
+   * The addresses at which peers can dial this node, as `host:port`, WebSocket URLs or multiaddrs. Set this behind a port
+   * mapping or a reverse proxy. Default: the listen addresses.
    */
   announce?: readonly (string | Multiaddr)[] | undefined
   /**
-   * The nodes to join through, as `host:port` or multiaddrs, or the path of a file with one per line. The file may have
-   * `#` comments and is reread on each attempt. End each address in `/p2p/<PeerId>`, or any node at that address is
-   * trusted. Omit this option on the first node.
+   * The nodes to join through, as `host:port`, WebSocket URLs or multiaddrs, or the path of a file with one per line.
+   * The file may have `#` comments and is reread on each attempt. End each address in `/p2p/<PeerId>`, or any node at
+   * that address is trusted. Omit this option on the first node.
    */
   bootstrap?: string | readonly (string | Multiaddr)[] | undefined
+  /**
+   * Makes this node the issuer of a new mesh, which admits only hosts with a ticket from `node.hosts.invite()`. It needs
+   * `dataDir`, and changes nothing if that folder has a mesh. `listen` then defaults to port 4001 of all interfaces.
+   */
+  createMesh?: boolean | undefined
+  /**
+   * A ticket from `phoenix invite`. The node gets a certificate of its own, listens on all interfaces and traverses NAT.
+   * With `dataDir`, later starts need no ticket. The start rejects with `ERR_UNTRUSTED` if the ticket is refused, and
+   * with `ERR_PEER_UNREACHABLE` if the issuer stays away for a minute.
+   */
+  join?: string | undefined
   /** The node's region, 1 to 128 characters. Routing prefers nearby instances. */
   region?: string | undefined
   /** The node's zone within its region, 1 to 128 characters. */
@@ -235,6 +247,9 @@ export interface NodeConfig {
   readonly bootstrap: readonly string[]
   /** A file of bootstrap addresses, reread on each attempt to join. */
   readonly bootstrapFile: string | undefined
+  readonly createMesh?: boolean | undefined
+  /** Left out of `node.config`. */
+  readonly join?: string | undefined
   readonly region: string | undefined
   readonly zone: string | undefined
   readonly start: boolean
@@ -313,7 +328,7 @@ const BRIDGE_SECRET_KEY = /^mcp\.servers\..*\.(args|env|headers|url|serverUrl|ht
 
 /** Whether the value must be kept out of logs and error messages. */
 export function isSecret(key: string, value: unknown): boolean {
-  if (BRIDGE_SECRET_KEY.test(key)) return true
+  if (BRIDGE_SECRET_KEY.test(key) || key === 'join' || (typeof value === 'string' && hasTicket(value))) return true
   return /\b(passphrase|tokens?|cookie)\b/.test(key) || (typeof value === 'string' && SECRET_TEXT.test(value))
 }
 

@@ -7,6 +7,7 @@ import { flag, MAX_TIMER, whole } from '../../base/config-schema.ts'
 import { erlang } from '../../gateways/erlang/config.ts'
 import { http2 } from '../../gateways/http2/config.ts'
 import { defaultHostLimits } from '../../network/limits.ts'
+import { isPlainWebSocket } from '../../network/websocket/address.ts'
 import { peer } from './peer.ts'
 
 const TCP = '/ip4/127.0.0.1/tcp/0'
@@ -91,8 +92,9 @@ export const relay = v.strictObject(
 )
 
 /** The transport that can listen on the address, if any. */
-export function listenable(address: string): 'tcp' | 'quic' | undefined {
+export function listenable(address: string): 'tcp' | 'quic' | 'ws' | undefined {
   if (!parses(address)) return undefined
+  if (isPlainWebSocket(multiaddr(address))) return 'ws'
   const names = multiaddr(address)
     .getComponents()
     .map(({ name }) => name)
