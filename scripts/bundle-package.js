@@ -44,11 +44,16 @@ const embeddedPage = {
   }
 }
 
-/** gRPC loads this parser only for its debugging and load-reporting services, whose `.proto` files are not bundled. */
-const withoutProtoLoader = {
-  name: 'without-proto-loader',
-  resolveId: (id) => (id === '@grpc/proto-loader' ? '\0proto-loader' : null),
-  load: (id) => (id === '\0proto-loader' ? "throw new Error('phoenix-mesh does not bundle @grpc/proto-loader')" : null)
+/**
+ * gRPC loads its parser only for its debugging and load-reporting services, whose `.proto` files are not bundled. `ws`
+ * works without its two native modules.
+ */
+const OMITTED = ['@grpc/proto-loader', 'bufferutil', 'utf-8-validate']
+const withoutOmitted = {
+  name: 'without-omitted',
+  resolveId: (id) => (OMITTED.includes(id) ? `\0${id}` : null),
+  load: (id) =>
+    OMITTED.includes(id.slice(1)) ? `throw new Error('phoenix-mesh does not bundle ${id.slice(1)}')` : null
 }
 
 /** Sends a dynamic import of native code through the loader. */
@@ -118,7 +123,7 @@ const options = {
   transform: { target: 'node22.15' },
   checks: { eval: false },
   preserveEntrySignatures: 'allow-extension',
-  plugins: [externals, embeddedPage, withoutProtoLoader, nativeImports, withoutRequire, compact]
+  plugins: [externals, embeddedPage, withoutOmitted, nativeImports, withoutRequire, compact]
 }
 const output = {
   dir: 'dist',

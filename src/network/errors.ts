@@ -12,6 +12,9 @@ export function unreachable(peer: string, cause: unknown): MeshError {
   })
 }
 
+/** A dial error whose message is already an explanation. It has no code, so it never proves that a peer is gone. */
+export class DialFailure extends Error {}
+
 /** With different pre-shared keys, both sides can wait for the rest of a garbled message. */
 export const DIAL_TIMED_OUT = 'no handshake in time; check firewalls and privateNetwork'
 
@@ -32,7 +35,8 @@ const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
 
 function dialFailure(cause: unknown): string {
   if (cause instanceof AggregateError) return [...new Set(cause.errors.map(dialFailure))].sort().join('; ')
-  // The WebSocket transport rejects with an event that has no details.
+  if (cause instanceof DialFailure) return cause.message
+  // An added WebSocket transport rejects with an event that has no details.
   if (cause instanceof Event) return 'the connection failed'
   const known = DIAL_FAILURES.find(([pattern]) => pattern.test(String(cause)))
   return known === undefined ? textOf(cause) : `${known[1]} (${textOf(cause)})`

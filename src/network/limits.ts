@@ -16,6 +16,8 @@ export interface HostLimits {
   quicIdleTimeout: number
   /** Silence after which a QUIC connection sends a keep-alive. Default 15 s. */
   quicKeepAlive: number
+  /** Interval of WebSocket pings. Default 15 s, because proxies close connections after 30 to 60 s of silence. */
+  webSocketKeepAlive: number
   /**
    * Timeout for a dial across all addresses, including the handshake, and for an inbound handshake. Default 20 s:
    * libp2p's 10 s aborts many handshakes on CPU-starved hosts.
@@ -49,6 +51,7 @@ export const defaultHostLimits: HostLimits = {
   windowBudgetBytes: DEFAULT_WINDOW_BUDGET_BYTES,
   quicIdleTimeout: 30_000,
   quicKeepAlive: 15_000,
+  webSocketKeepAlive: 15_000,
   dialTimeout: 20_000,
   addressDialTimeout: 3_000,
   failureTimeout: 5_000,

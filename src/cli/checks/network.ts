@@ -8,12 +8,18 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { plural } from '../../base/plural.ts'
 import type { Reachability } from '../../base/ports.ts'
 import { bootstrapFile } from '../../membership/bootstrap.ts'
+import { targetOf } from '../../network/websocket/address.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
 import { askRunningNode } from './running-node.ts'
 import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
 
 /** Per bootstrap peer. */
 const DIAL_TIMEOUT_MS = 5_000
+/** A proxy, TLS and the HTTP upgrade add round trips. */
+const WEBSOCKET_TIMEOUT_MS = 10_000
+const REMEDY = 'check that the node is running, its port is open, and its PeerId matches the one after /p2p/'
+const WEBSOCKET_REMEDY =
+  "check the URL, this host's HTTPS_PROXY and NO_PROXY, and the reverse proxy in front of the node"
 
 interface Endpoint {
   readonly host: string
@@ -123,7 +129,8 @@ export const bootstrap: Check = async (config, signal) => {
       if (event.kind === 'admission-refused') refusals.set(event.peer, event.message)
   })()
   const dial = async (address: string): Promise<Finding> => {
-    const bound = AbortSignal.any([signal, AbortSignal.timeout(DIAL_TIMEOUT_MS)])
+    const isWebSocket = targetOf(multiaddr(address)) !== undefined
+    const bound = AbortSignal.any([signal, AbortSignal.timeout(isWebSocket ? WEBSOCKET_TIMEOUT_MS : DIAL_TIMEOUT_MS)])
     try {
       const connection = await node.libp2p.dial(multiaddr(address), { signal: bound })
       // A peer that checks certificates answers no ping before it has admitted this node.
@@ -132,8 +139,9 @@ export const bootstrap: Check = async (config, signal) => {
       if (refusal !== undefined) return failure('bootstrap', refusal, 'correct security.certificate')
       return ok('bootstrap', `${address} answers as ${connection.remotePeer}`)
     } catch (error) {
-      const remedy = 'check that the node is running, its port is open, and its PeerId matches the one after /p2p/'
-      return failure('bootstrap', `${address} does not answer (${reasonOf(error)})`, remedy)
+      const reason =
+        error instanceof AggregateError ? [...new Set(error.errors.map(reasonOf))].join('; ') : reasonOf(error)
+      return failure('bootstrap', `${address} does not answer (${reason})`, isWebSocket ? WEBSOCKET_REMEDY : REMEDY)
     }
   }
   // The `await` is needed because the node is disposed on return.

@@ -12,6 +12,7 @@ import { ADMISSION_DEFAULTS, type AdmissionLimits, OPEN_GATE } from '../core/opt
 import { PeerQuota } from '../core/peer-quota.ts'
 import { parsePeer } from '../dialing/dialer.ts'
 import { filterAccepts } from '../patches/accept-filter.ts'
+import { remoteIpsOf } from '../patches/internals.ts'
 import { watchStreams } from '../patches/stream-guard.ts'
 import { filteredLookup } from './lookup.ts'
 import { PeerList, type PeerOrigin } from './rules.ts'
@@ -28,6 +29,8 @@ const BAN_PENALTY = 256
  * behind one address to start together.
  */
 const STREAM_RATE = { burst: 2_048, perSecond: 128 } as const
+
+const MAX_FORWARDED_HOPS = 4
 
 /** Why an address or subnet is rejected. `from` is undefined for relayed connections. */
 interface Rejection {
@@ -86,22 +89,39 @@ export class ConnectionGate implements Gatekeeper {
   /** Returns the error with which it closed the connection, if it did. */
   #closeIfForbidden(connection: Connection): MeshError | undefined {
     const origin = originOf(connection.remotePeer, connection)
-    if (this.#permits(origin, true)) return undefined
+    if (this.#permitsConnection(origin.peer, connection)) return undefined
     const error = forbidden(origin)
     connection.abort(error)
     return error
   }
 
-  trackSocket(socket: Socket): void {
+  /** The returned function ends the tracking before the socket closes. */
+  trackSocket(socket: Socket): () => void {
     const ip = socket.remoteAddress
-    if (ip === undefined) return
+    if (ip === undefined) return () => {}
     const subnets = this.#boundsOf(ip)
     this.#admission.countOpen(subnets)
     this.#gatewaySockets.set(socket, ip)
-    socket.once('close', () => {
-      this.#gatewaySockets.delete(socket)
-      this.#admission.ended(subnets)
-    })
+    const untrack = (): void => {
+      if (this.#gatewaySockets.delete(socket)) this.#admission.ended(subnets)
+    }
+    socket.once('close', untrack)
+    return untrack
+  }
+
+  /**
+   * The hops in an X-Forwarded-For header that `sender` has sent, nearest first. Only an address that is exempt from
+   * limits is believed about the next hop, so a forged header cannot evade a limit.
+   */
+  forwardedIps(sender: string, header: string): string[] {
+    const hops: string[] = []
+    for (const entry of header.split(',').slice(-MAX_FORWARDED_HOPS).reverse()) {
+      // Some load balancers append the client's port.
+      const ip = entry.trim().replace(/^(?:\[(.*)\]|([\d.]+))(?::\d+)?$/, '$1$2')
+      if (isIP(ip) === 0 || ip.includes('%') || !this.#unlimited.has({ ip: hops.at(-1) ?? sender })) break
+      hops.push(ip)
+    }
+    return hops
   }
 
   permitsAddress(ip: string | undefined, peer?: string): boolean {
@@ -183,7 +203,7 @@ export class ConnectionGate implements Gatekeeper {
   }
 
   #subnetsOf(connections: readonly Connection[]): readonly Subnet[] {
-    return connections.flatMap((connection) => this.#boundsOf(ipOf(connection.remoteAddr)))
+    return connections.flatMap((connection) => this.#boundsOf(peerIpOf(connection)))
   }
 
   /** Attaches the gate to a libp2p node. */
@@ -207,8 +227,8 @@ export class ConnectionGate implements Gatekeeper {
   readonly gater: ConnectionGater = {
     denyDialPeer: (peer) => !this.#permits({ peer: peer.toString() }, false),
     denyDialMultiaddr: (address) => !this.#permits({ ip: ipOf(address) }, false),
-    denyOutboundEncryptedConnection: (peer, wire) => !this.#permits(originOf(peer, wire), true),
-    denyInboundConnection: (wire) => this.#refuse({ ip: ipOf(wire.remoteAddr) }, this.#onInbound(wire)),
+    denyOutboundEncryptedConnection: (peer, wire) => !this.#permitsConnection(peer.toString(), wire),
+    denyInboundConnection: (wire) => this.#refuse({ ip: peerIpOf(wire) }, this.#onInbound(wire)),
     denyInboundEncryptedConnection: (peer, wire) =>
       this.#refuse(originOf(peer, wire), this.#onAuthenticated(peer, wire)),
     denyOutboundRelayedConnection: (source, target) =>
@@ -225,6 +245,12 @@ export class ConnectionGate implements Gatekeeper {
     return this.#allow === undefined || (whole ? this.#allow.has(origin) : this.#allow.mayHave(origin))
   }
 
+  /** Every hop must be permitted, so a forged X-Forwarded-For header cannot satisfy the allow list. */
+  #permitsConnection(peer: string, wire: Connection | MultiaddrConnection): boolean {
+    const hops = [ipOf(wire.remoteAddr) ?? peerIpOf(wire), ...(remoteIpsOf(wire) ?? [])]
+    return hops.every((ip) => this.#permits({ peer, ip }, true))
+  }
+
   /** The subnets whose limits apply. Empty for relayed and exempt addresses. */
   #boundsOf(ip: string | undefined): readonly Subnet[] {
     return ip === undefined || this.#unlimited.has({ ip }) ? [] : subnetsOf(ip)
@@ -232,7 +258,7 @@ export class ConnectionGate implements Gatekeeper {
 
   #count(connection: Connection, stream: Stream): void {
     const peer = connection.remotePeer.toString()
-    const from = this.#boundsOf(ipOf(connection.remoteAddr))[0]?.name ?? peer
+    const from = this.#boundsOf(peerIpOf(connection))[0]?.name ?? peer
     if (this.#opened.take(from, 1, systemClock.monotonic())) return
     const error = new MeshError('ERR_LIMIT', `too many new streams a second from ${from}`, { details: { peer } })
     stream.abort(error)
@@ -250,7 +276,7 @@ export class ConnectionGate implements Gatekeeper {
   }
 
   #onInbound(wire: MultiaddrConnection): MeshError | undefined {
-    const ip = ipOf(wire.remoteAddr)
+    const ip = peerIpOf(wire)
     const error = this.#rejectionOf(ip)?.error
     const subnets = this.#boundsOf(ip)
     if (error !== undefined || subnets.length === 0) return error
@@ -272,7 +298,7 @@ export class ConnectionGate implements Gatekeeper {
     }
     const origin = originOf(peer, wire)
     const open = this.#held.get(origin.peer) ?? 0
-    const permitted = this.#permits(origin, true)
+    const permitted = this.#permitsConnection(origin.peer, wire)
     if (permitted && open < this.#perPeer) {
       this.#hold(origin.peer, wire)
       return undefined
@@ -325,7 +351,12 @@ export class ConnectionGate implements Gatekeeper {
 }
 
 function originOf(peer: PeerId, wire: Connection | MultiaddrConnection): PeerOrigin & { readonly peer: string } {
-  return { peer: peer.toString(), ip: ipOf(wire.remoteAddr) }
+  return { peer: peer.toString(), ip: peerIpOf(wire) }
+}
+
+/** The known IP address that is closest to the peer. */
+function peerIpOf(wire: Connection | MultiaddrConnection): string | undefined {
+  return remoteIpsOf(wire)?.at(-1) ?? ipOf(wire.remoteAddr)
 }
 
 function forbidden({ peer, ip }: PeerOrigin): MeshError {

@@ -62,7 +62,13 @@ export async function dialUnqueued(
   })
 }
 
-/** Available only for TCP. */
+/** The IP addresses of a WebSocket that its multiaddr does not show: the resolved name, or those that proxies report. */
+export function remoteIpsOf(connection: Connection | MessageStream): readonly string[] | undefined {
+  const { maConn = connection } = connection as { maConn?: MessageStream }
+  return (maConn as { remoteIps?: readonly string[] }).remoteIps
+}
+
+/** Available only for TCP and WebSockets. */
 export function localPortOf(connection: Connection): number | undefined {
   return (connection as { maConn?: { socket?: Socket } }).maConn?.socket?.localPort
 }
