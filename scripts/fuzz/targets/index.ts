@@ -19,6 +19,7 @@ import { storage } from './storage.ts'
 import { structures } from './structures.ts'
 import type { Target } from './target.ts'
 import { waits } from './waits.ts'
+import { websockets } from './websockets.ts'
 
 /** All fuzz targets. Every decoder of remote input must have one. */
 export const targets: readonly Target[] = [
@@ -34,6 +35,7 @@ export const targets: readonly Target[] = [
   ...gateways,
   ...schemas,
   ...connections,
+  ...websockets,
   ...resumption,
   ...monitoring,
   ...waits,
