@@ -1,21 +1,29 @@
 /** A minimal certificate authority, stored as a certificate, a key and a revocation list in one folder. */
 
-import { createPrivateKey, KeyObject, type webcrypto } from 'node:crypto'
+import {
+  createPrivateKey,
+  generateKeyPairSync,
+  type KeyObject,
+  type KeyPairKeyObjectResult,
+  randomBytes,
+  X509Certificate
+} from 'node:crypto'
 import { readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { MeshError } from '../../../protocols/errors.ts'
 import { makeFolder, syncFolder } from '../folder.ts'
+import { serialKey } from './crl-reader.ts'
 import {
-  ALGORITHM,
-  ANY_LENGTH,
+  type CertificateFields,
   certificateFor,
-  newKeys,
+  contentOf,
+  type ListContent,
   revocationList,
   rootCertificate,
-  type Signer,
-  X509Certificate,
-  X509Crl
+  type Signer
 } from './x509.ts'
+
+const DAY_MS = 86_400_000
 
 /** File names within the folder. */
 export const AUTHORITY = { cert: 'ca.crt', key: 'ca.key', crl: 'ca.crl' } as const
@@ -32,12 +40,12 @@ export class CertificateAuthority {
   /** Rejects with `ERR_IDENTITY` if one exists, since replacing it would invalidate its certificates. */
   static async create(folder: string, name: string, days: number): Promise<CertificateAuthority> {
     await makeFolder(folder)
-    const keys = await newKeys()
+    const keys = newKeys()
     await writeSecret(join(folder, AUTHORITY.key), keys.privateKey)
-    const certificate = await rootCertificate(name, keys, days)
-    await replace(join(folder, AUTHORITY.cert), pemOf(certificate))
+    const certificate = rootCertificate(fieldsOf(name, days), keys.privateKey)
+    await replace(join(folder, AUTHORITY.cert), certificate.toString())
     const authority = new CertificateAuthority(folder, { certificate, key: keys.privateKey })
-    await authority.#publish([])
+    await authority.#publish({ number: 0n, entries: [] })
     return authority
   }
 
@@ -46,7 +54,8 @@ export class CertificateAuthority {
     try {
       const certificate = new X509Certificate(await readFile(join(folder, AUTHORITY.cert), 'utf8'))
       const key = createPrivateKey(await readFile(join(folder, AUTHORITY.key), 'utf8'))
-      return new CertificateAuthority(folder, { certificate, key: key.toCryptoKey(ALGORITHM, false, ['sign']) })
+      if (key.asymmetricKeyType !== 'ec') throw new TypeError(`${AUTHORITY.key} is not an ECDSA key`)
+      return new CertificateAuthority(folder, { certificate, key })
     } catch (cause) {
       const message = `${folder} has no certificate authority: make one with phoenix certificates create`
       throw new MeshError('ERR_IDENTITY', message, { cause, details: { folder } })
@@ -63,28 +72,32 @@ export class CertificateAuthority {
     if (!/^[\w-][\w.-]*$/.test(file) || `${file.toLowerCase()}.key` === AUTHORITY.key) {
       throw new MeshError('ERR_USAGE', `The certificate file name ${file} is invalid or reserved`)
     }
-    const { publicKey, privateKey } = await newKeys()
-    const certificate = await certificateFor(file, names, publicKey, days, this.#signer)
+    const { publicKey, privateKey } = newKeys()
+    const certificate = certificateFor(fieldsOf(file, days), names, publicKey, this.#signer)
     await replace(paths.key, secretOf(privateKey), 0o600)
-    await replace(paths.cert, pemOf(certificate))
+    await replace(paths.cert, certificate.toString())
     return paths
   }
 
   /** Revokes a certificate and returns its serial number. Rejects with `ERR_USAGE` unless this authority issued it. */
   async revoke(file: string): Promise<string> {
     const certificate = await readCertificate(file)
-    const { publicKey } = this.#signer.certificate
-    const isOurs = await certificate.verify({ publicKey, signatureOnly: true })
-    if (!isOurs) throw new MeshError('ERR_USAGE', `${file} is a certificate of another authority`)
-    const { serialNumber } = certificate
-    const list = new X509Crl(await readFile(join(this.#folder, AUTHORITY.crl), 'utf8'), ANY_LENGTH)
-    const former = list.entries.filter((entry) => entry.serialNumber !== serialNumber)
-    await this.#publish([...former, { serialNumber, revocationDate: new Date() }])
-    return serialNumber
+    if (!certificate.verify(this.#signer.certificate.publicKey))
+      throw new MeshError('ERR_USAGE', `${file} is a certificate of another authority`)
+    const serial = certificate.serialNumber.toLowerCase()
+    const pem = await readFile(join(this.#folder, AUTHORITY.crl), 'utf8')
+    const { number, entries } = contentOf(Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64'))
+    const former = entries.filter((entry) => serialKey(entry.serial) !== serialKey(serial))
+    await this.#publish({ number, entries: [...former, { serial, at: Date.now() }] })
+    return serial
   }
 
-  async #publish(entries: Parameters<typeof revocationList>[0]): Promise<void> {
-    await replace(join(this.#folder, AUTHORITY.crl), await revocationList(entries, this.#signer))
+  /** The new list's number is the time, and exceeds the former `number` even if the clock has gone back. */
+  async #publish({ number, entries }: ListContent): Promise<void> {
+    const now = Date.now()
+    const der = revocationList({ number: number < now ? BigInt(now) : number + 1n, entries }, now, this.#signer)
+    const lines = der.toString('base64').replace(/.{1,64}/g, '$&\n')
+    await replace(join(this.#folder, AUTHORITY.crl), `-----BEGIN X509 CRL-----\n${lines}-----END X509 CRL-----\n`)
   }
 }
 
@@ -96,15 +109,20 @@ async function readCertificate(file: string): Promise<X509Certificate> {
   }
 }
 
-function pemOf(certificate: X509Certificate): string {
-  return `${certificate.toString('pem')}\n`
+/** P-256 is supported by every common TLS library. */
+function newKeys(): KeyPairKeyObjectResult {
+  return generateKeyPairSync('ec', { namedCurve: 'P-256' })
 }
 
-function secretOf(key: webcrypto.CryptoKey): string {
-  return KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString()
+function fieldsOf(subject: string, days: number): CertificateFields {
+  return { subject, serial: randomBytes(16).toString('hex'), from: Date.now(), until: Date.now() + days * DAY_MS }
 }
 
-async function writeSecret(path: string, key: webcrypto.CryptoKey): Promise<void> {
+function secretOf(key: KeyObject): string {
+  return key.export({ type: 'pkcs8', format: 'pem' }).toString()
+}
+
+async function writeSecret(path: string, key: KeyObject): Promise<void> {
   try {
     await writeFile(path, secretOf(key), { mode: 0o600, flag: 'wx', flush: true })
   } catch (cause) {
