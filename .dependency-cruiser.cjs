@@ -51,7 +51,7 @@ const IO_ALLOWED = [
   'storage/',
   'network/',
   'membership/bootstrap',
-  'security/(channel|keys|roles|sealed)/',
+  'security/(channel|hosts|keys|roles|sealed)/',
   'datagram/packet-cipher',
   'consensus/replica/',
   'delivery/sender/ids/digest',

@@ -6,6 +6,7 @@
 import type { LookupFunction, Server, Socket } from 'node:net'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import type { MeshError } from '../../protocols/errors.ts'
+import type { RelayLimit } from '../../protocols/relay-notice/codec.ts'
 import type { AdmissionReason } from '../../protocols/roles/messages.ts'
 import type { Change } from './core/change.ts'
 import type { GateRules } from './core/gate-rules.ts'
@@ -186,6 +187,10 @@ export interface Host {
   admits?: (peer: string, via?: string) => Promise<boolean>
   /** Why the peer refused this node's certificate on their last connection, as the end of a sentence. */
   refusalBy?: (peer: string) => string | undefined
+  /** Set by the node. Tells `to` that a limit of this relay cuts off `peer`. Resolves within a second, and never rejects. */
+  onRelayLimit?: (to: string, limit: RelayLimit, peer: string) => Promise<void>
+  /** Set by the node. Describes the limit of a relay that has recently cut off the peer. */
+  relayLimitOf?: (peer: string) => string | undefined
   sign(bytes: Uint8Array): Promise<Uint8Array>
   verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>
 }
@@ -337,6 +342,22 @@ export interface Admission {
   isLinked(peer: string): boolean
   /** Resets all connections to the peer at once, including those that are being checked. */
   evict(peer: string, error: MeshError): void
+  /**
+   * Set by a host of a mesh with tickets. A new connection waits for it before any certificate is shown or judged, and
+   * closes if it rejects. `call` uses that connection.
+   */
+  prepare: ((peer: string, call: IssuerCall) => Promise<void>) | undefined
+  readonly issuer: IssuerChannel
+}
+
+/** Sends an encoded request to the issuer. Rejects with `ERR_PEER_UNREACHABLE` unless the reply arrives in time. */
+export type IssuerCall = (request: Uint8Array) => Promise<Uint8Array>
+
+export interface IssuerChannel {
+  /** Answers the calls of members, and one call on each connection that is not admitted yet. */
+  serve(answer: (peer: string, request: Uint8Array) => Promise<Uint8Array>): void
+  /** An `IssuerCall` on an open connection. */
+  call(peer: string, request: Uint8Array): Promise<Uint8Array>
 }
 
 export interface Network {

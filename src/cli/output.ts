@@ -4,6 +4,7 @@ import { toPlainText } from '../../protocols/envelope/json/json.ts'
 import { lower } from '../../protocols/envelope/values/tags.ts'
 import { TYPED_ARRAY_KEY } from '../../protocols/envelope/values/typed-arrays.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
+import { withoutTickets } from '../../protocols/invitations/constants.ts'
 import { escapeControls } from '../telemetry/escape.ts'
 import type { Cli } from './cli.ts'
 
@@ -47,9 +48,11 @@ export class Output {
   error(error: unknown): void {
     const shape = error instanceof MeshError ? error.toJSON() : toRemoteShape(error)
     const text = `${shape.code}: ${shape.message}${ADVICE[shape.code] ?? ''}`
-    this.#cli.stderr.write(
-      `${this.json ? escapeControls(JSON.stringify({ error: shape })) : escapeLines(text).replaceAll('\n', '\n  ')}\n`
-    )
+    const shown = this.json
+      ? escapeControls(JSON.stringify({ error: shape }))
+      : escapeLines(text).replaceAll('\n', '\n  ')
+    // An error may quote a misplaced argument.
+    this.#cli.stderr.write(`${withoutTickets(shown)}\n`)
   }
 }
 

@@ -28,12 +28,16 @@ import { send } from './commands/messaging/send.ts'
 import { subscribe } from './commands/messaging/subscribe.ts'
 import { auth } from './commands/security/auth.ts'
 import { certificates } from './commands/security/certificates.ts'
+import { hosts, invite, tickets } from './commands/security/hosts.ts'
 import { keys } from './commands/security/keys.ts'
 import { start } from './commands/start.ts'
 
 const COMMANDS: readonly Register[] = [
   init,
   start,
+  invite,
+  hosts,
+  tickets,
   peers,
   agents,
   describe,

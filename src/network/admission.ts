@@ -3,6 +3,7 @@
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { MeshError } from '../../protocols/errors.ts'
+import { INVITATIONS } from '../../protocols/invitations/constants.ts'
 import { decodeVerdict, encodeBundle, encodeVerdict } from '../../protocols/roles/codec.ts'
 import { ADMISSION, MAX_BUNDLE_BYTES } from '../../protocols/roles/constants.ts'
 import type { AdmissionReason } from '../../protocols/roles/messages.ts'
@@ -10,6 +11,7 @@ import { BoundedMap, BoundedSet } from '../base/core/collections/bounded-map.ts'
 import type { Admission, AdmissionRefusal, Gatekeeper } from '../base/ports.ts'
 import { parsePeer } from './dialing/dialer.ts'
 import { textOf, untilAborted } from './errors.ts'
+import { IssuerCalls } from './issuer-calls.ts'
 import { guardError } from './patches/guard-error.ts'
 import { type ConnectionCheck, holdConnections } from './patches/held-connections.ts'
 
@@ -18,12 +20,20 @@ const VERDICT_TIMEOUT_MS = 2_000
 const MAX_REFUSALS = 1_024
 
 const EXPLANATIONS: Readonly<Record<AdmissionReason, string>> = {
-  missing: 'it has no certificate; set security.certificate',
+  missing: 'it has no certificate; set security.certificate, or join with a ticket from `phoenix invite`',
   untrusted: "its certificate is from the wrong CA; check the peer's security.certificate.ca and crl",
   expired: 'its certificate has expired; renew it',
   premature: "its certificate is not yet valid by the peer's clock; synchronise the clocks",
   revoked: 'its certificate is revoked; issue a new one',
   invalid: 'its certificate or its proof of the key is invalid'
+}
+
+/** The same for a host of a mesh with tickets, which has no certificate files. */
+const HOST_EXPLANATIONS: typeof EXPLANATIONS = {
+  ...EXPLANATIONS,
+  untrusted: 'it belongs to another mesh',
+  expired: "its certificate has expired by the peer's clock; it is renewed once the issuer can be reached",
+  revoked: 'it was removed from the mesh, so its certificate is revoked; it needs a new ticket to join again'
 }
 
 type Judge = Parameters<Admission['require']>[0]
@@ -33,6 +43,10 @@ interface HeldConnection {
   readonly opened: PromiseWithResolvers<boolean>
   /** Resolves when the peer has judged this node. */
   readonly judged: PromiseWithResolvers<void>
+  /** The result of `prepare`. */
+  prepared?: Promise<void> | undefined
+  /** The one call to the issuer that need not wait. */
+  earlyCall?: Stream
 }
 
 /**
@@ -43,6 +57,8 @@ interface HeldConnection {
 export class CertificateAdmission implements Admission, ConnectionCheck {
   present: Admission['present'] = () => encodeBundle({ chains: [], proofs: [] })
   onRefusedBy: Admission['onRefusedBy'] = () => {}
+  prepare: Admission['prepare']
+  issuer!: IssuerCalls
   readonly #gate: Pick<Gatekeeper, 'onRefused'>
   readonly #timeout: number
   readonly #canHold: boolean
@@ -68,6 +84,7 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
   /** Every node answers, so that one without a certificate learns why it is refused. */
   attach(libp2p: Libp2p): void {
     this.#libp2p = libp2p
+    this.issuer = new IssuerCalls(libp2p, this.#timeout, (connection) => this.#held.has(connection))
     const options = { maxInboundStreams: 1, runOnLimitedConnection: true }
     libp2p.handle(ADMISSION, (stream, connection) => this.#answer(stream, connection), options).catch(() => {})
   }
@@ -77,7 +94,8 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
     this.#judge = judge
     this.#libp2p.use(async (stream, connection, next) => {
       const held = stream.protocol === ADMISSION ? undefined : this.#held.get(connection)
-      if (held !== undefined && !(await held.opened.promise))
+      if (held !== undefined && stream.protocol === INVITATIONS) held.earlyCall ??= stream
+      if (held !== undefined && held.earlyCall !== stream && !(await held.opened.promise))
         throw new MeshError('ERR_UNTRUSTED', 'The peer is not admitted.')
       next(stream, connection)
     })
@@ -106,7 +124,11 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
 
   refusalBy(peer: string): string | undefined {
     const reason = this.#refusals.get(peer)
-    return reason && `the peer refused this node because ${EXPLANATIONS[reason]}`
+    return reason && `the peer refused this node because ${this.#explain(reason)}`
+  }
+
+  #explain(reason: AdmissionReason): string {
+    return (this.prepare === undefined ? EXPLANATIONS : HOST_EXPLANATIONS)[reason]
   }
 
   // ---- ConnectionCheck ---------------------------------------------------------------------------------------------
@@ -125,6 +147,7 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
     const { judged } = this.#held.get(connection)!
     const earlier = this.#refusals.has(peer)
     const bound = AbortSignal.any([AbortSignal.timeout(this.#timeout), ...(signal === undefined ? [] : [signal])])
+    if (this.prepare !== undefined) await untilAborted(this.#prepared(connection), 'Admission', bound)
     const error = this.#judge && (await this.#examine(connection, this.#judge, bound))
     if (earlier && error === undefined) {
       // A peer that sends no verdict has stopped checking certificates.
@@ -146,6 +169,14 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
   }
 
   // ---- the exchange ------------------------------------------------------------------------------------------------
+
+  async #prepared(connection: Connection): Promise<void> {
+    const held = this.#held.get(connection)
+    if (held === undefined) return
+    const peer = connection.remotePeer.toString()
+    held.prepared ??= this.prepare?.(peer, (request) => this.issuer.callOn(connection, request))
+    await held.prepared
+  }
 
   /** Asks for the peer's proof and tells it the verdict. Returns and reports the error if it is not admitted. */
   async #examine(connection: Connection, judge: Judge, signal: AbortSignal): Promise<MeshError | undefined> {
@@ -192,12 +223,13 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
     const peer = connection.remotePeer.toString()
     const signal = AbortSignal.timeout(this.#timeout)
     const frames = lpStream(stream, { maxDataLength: 1 })
+    await this.#prepared(connection)
     await frames.write(this.present(peer), { signal })
     const reason = decodeVerdict((await frames.read({ signal })).slice())
     if (reason === undefined) this.#refusals.delete(peer)
     else {
       this.#refusals.touch(peer, reason)
-      this.onRefusedBy(peer, reason, EXPLANATIONS[reason])
+      this.onRefusedBy(peer, reason, this.#explain(reason))
     }
     this.#held.get(connection)?.judged.resolve()
     await stream.close({ signal })

@@ -4,6 +4,7 @@ import type { Disk } from '../base/ports.ts'
 import { IDENTITY_FILE, loadIdentity, seedOf } from '../network/crypto/identity.ts'
 import { createLibp2pNetwork } from '../network/network.ts'
 import { openRules } from '../security/authorization/rules.ts'
+import type { EnrolmentOptions } from '../security/hosts/enrolment.ts'
 import { HostKey } from '../security/keys/host-key.ts'
 import { FileDisk } from '../storage/file-disk.ts'
 import { lockFolder } from '../storage/folder/folder-lock.ts'
@@ -18,6 +19,7 @@ import { serveCommands } from './commands.ts'
 import { type NodeOptions, resolveConfig } from './config/config.ts'
 import { withDefaultLogger } from './event-log.ts'
 import { gatewaysOf } from './gateways.ts'
+import { meshSettings } from './mesh-settings.ts'
 import type { Node } from './node.ts'
 import { openTracer } from './open-tracer.ts'
 import type { Platform } from './platform.ts'
@@ -64,8 +66,9 @@ export async function createNodeOn(
   const otel = tracing && tracingEnvironment(tracing, process.env, (message) => process.emitWarning(message))
   if (given.dataDir !== undefined) await protectEntries(given.dataDir, [IDENTITY_FILE, 'store', 'groups'])
   const identity = await loadIdentity(given.dataDir, passphrase)
+  const { enrolment, ...settings } = await meshSettings(options, given)
   // `node.config` is public, and the passphrase is no longer needed.
-  const config = { ...given, security: { ...security, passphrase: undefined } }
+  const config = { ...settings.config, security: { ...security, passphrase: undefined } }
   const logging = withDefaultLogger(config, config.name ?? identity.peer.slice(-8))
   const network = await createLibp2pNetwork({
     identity,
@@ -95,7 +98,8 @@ export async function createNodeOn(
     network,
     gateways,
     rules,
-    roles: security.certificate && (await import('../security/roles/roles.ts')).Roles,
+    roles: (enrolment ?? security.certificate) && (await import('../security/roles/roles.ts')).Roles,
+    enrol: enrolment && (await loadEnrolment(enrolment)),
     datagrams: udp,
     clock: systemClock,
     rng: systemRng,
@@ -116,4 +120,9 @@ export async function createNodeOn(
   const backup: Platform['backup'] = async (path, options) =>
     (await import('./data-folder.ts')).backupData(dataDir, path, options)
   return assemble(config, { ...platform, ...disks, backup, claim: () => lockFolder(dataDir) }, network.libp2p)
+}
+
+async function loadEnrolment(options: EnrolmentOptions): Promise<Platform['enrol']> {
+  const { Enrolment } = await import('../security/hosts/enrolment.ts')
+  return (components) => new Enrolment(options, components)
 }

@@ -12,6 +12,7 @@ import type { GossipEvent } from '../gossip/types.ts'
 import type { JobEvent } from '../jobs/events.ts'
 import type { LinkEvent } from '../links/link-table.ts'
 import type { DuplicateIdentityEvent, PeersForgottenEvent } from '../membership/types.ts'
+import type { RelayLimitEvent } from '../network/relay-notices.ts'
 import type { OverlayEvent } from '../overlay/types.ts'
 import type { PipelineEvent } from '../pipeline/port.ts'
 import type { PubSubEvent } from '../pubsub/common/types.ts'
@@ -20,6 +21,7 @@ import type { CircuitEvent } from '../routing/core/circuit-breaker.ts'
 import type { EjectionEvent } from '../routing/core/outlier-detector.ts'
 import type { AgentChange, PeerEvent, SkipEvent } from '../routing/events.ts'
 import type { AuthorityEvent } from '../security/authorization/events.ts'
+import type { HostEvent } from '../security/hosts/types.ts'
 import type { KeyEvent } from '../security/keys/events.ts'
 import type { ProtectionEvent } from '../security/protection-gate.ts'
 import type { RoleEvent } from '../security/roles/types.ts'
@@ -54,6 +56,7 @@ export type NodeEventBody =
   | JobEvent
   | LinkEvent
   | OverlayEvent
+  | RelayLimitEvent
   /** A message was delivered without a causal dependency that did not arrive in time. */
   | CausalEvent
   | SequencerEvent
@@ -73,6 +76,7 @@ export type NodeEventBody =
   | GroupEvent
   | AuthorityEvent
   | RoleEvent
+  | HostEvent
   | KeyEvent
 
 export function isAgentChange(event: NodeEvent): event is AgentChange & { at: number } {

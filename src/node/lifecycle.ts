@@ -10,6 +10,7 @@ import { Rejoiner } from '../membership/rejoiner.ts'
 import { callerOf } from '../security/authorization/caller-identity.ts'
 import { isAgentChange } from './events.ts'
 import { NodeJoinGate } from './join-gate.ts'
+import { assertOutsideMesh } from './mesh-settings.ts'
 import { metricsOf } from './metrics/metrics.ts'
 import type { Node } from './node.ts'
 import { ReadinessTracker } from './readiness.ts'
@@ -40,6 +41,8 @@ export class Lifecycle {
     await services.roles?.start()
     await services.persistence.open()
     await services.roles?.open()
+    if (services.enrolment === undefined) assertOutsideMesh(services.config, services.store)
+    else await services.enrolment.open()
     if (node !== undefined) await this.#openControl(node)
     await services.keys.open()
     await services.delivery.load()
@@ -47,6 +50,7 @@ export class Lifecycle {
     await services.pubsub.open({ store: services.store, disk: services.persistence.disk?.folder('publications') })
     await services.datagrams?.start()
     await services.host.start()
+    if (services.enrolment !== undefined) await services.enrolment.join()
     services.overlay.start()
     if (services.store.durable) await this.#startRejoiner()
     if (!this.#closing) await services.membership.start()
@@ -208,6 +212,7 @@ export class Lifecycle {
     services.monitoring.stop()
     services.sealing.stop()
     services.keys.stop()
+    if (services.enrolment !== undefined) await services.enrolment.stop()
     services.roles?.stop()
     await services.jobs.stop(stopped)
     // Release locks and leadership so that peers need not wait for the leases to expire.

@@ -51,6 +51,10 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'revocation-list-applied': 'info',
   'authority-changed': 'info',
   'key-revoked': 'info',
+  'ticket-created': 'info',
+  'host-joined': 'info',
+  'host-removed': 'info',
+  'host-refused': 'info',
   'mcp-list-problem': 'warn',
   'mcp-session-ended': 'info',
   'mcp-server-up': 'info',
@@ -234,6 +238,8 @@ export function messageOf(event: NodeEvent): string {
       return `${event.key} was reloaded and applies to ${event.key === 'security.certificate' ? 'all' : 'new'} connections`
     case 'revocation-list-applied':
       return `A revocation list of ${event.authority} from ${event.source} is in force (revoked certificates: ${event.entries})`
+    case 'certificate-unavailable':
+      return `certificate-unavailable: ${event.message}`
     case 'certificate-refused':
       return `${event.message}; the previous certificate stays in use`
     case 'authority-type-ignored':

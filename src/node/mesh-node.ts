@@ -31,6 +31,7 @@ import type { RateLimits } from '../rate-limits/types.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
 import { type AccessPolicy, accessPolicy } from '../security/authorization/access-policy.ts'
+import type { Hosts } from '../security/hosts/types.ts'
 import type { BackupResult, DataOptions } from '../storage/types.ts'
 import type { Counters } from '../telemetry/core/counters.ts'
 import type { Metric } from '../telemetry/metric.ts'
@@ -38,6 +39,7 @@ import type { NodeConfig } from './config/config.ts'
 import { isAgentChange, type NodeEvent } from './events.ts'
 import { explainer } from './explain/explainer.ts'
 import { type Gate, gate } from './gate.ts'
+import { hostsOf } from './hosts.ts'
 import { Lifecycle } from './lifecycle.ts'
 import { metricsOf } from './metrics/metrics.ts'
 import type { Node, Peer, PeerFilter, StopOptions } from './node.ts'
@@ -66,6 +68,7 @@ export class MeshNode implements Node {
   readonly placement: Placement
   readonly gossip: Gossip
   readonly keys: AgentKeys
+  readonly hosts: Hosts
   readonly explain: Node['explain']
   readonly #services: Services
   readonly #lifecycle: Lifecycle
@@ -105,6 +108,7 @@ export class MeshNode implements Node {
       authority: services.authority,
       running: () => this.#assertRunning()
     })
+    this.hosts = hostsOf(services.enrolment, () => this.#assertRunning())
     this.explain = explainer(services)
     this.overlay = overlay(services.overlay, () => this.#assertRunning())
     this.placement = new Placements({

@@ -24,6 +24,7 @@ import type { RateLimits } from '../rate-limits/types.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
 import type { AccessPolicy } from '../security/authorization/access-policy.ts'
+import type { Hosts } from '../security/hosts/types.ts'
 import type { BackupResult, DataOptions } from '../storage/types.ts'
 import type { Counters } from '../telemetry/core/counters.ts'
 import type { Metric } from '../telemetry/metric.ts'
@@ -255,6 +256,8 @@ export interface Node extends AsyncDisposable {
   readonly jobs: Jobs
   /** Lists, declares and deletes the positions of replicated subscriptions and queue groups. */
   readonly positions: Positions
+  /** Invites, lists and removes the hosts of a mesh that was started with `createMesh`. */
+  readonly hosts: Hosts
   /** Lists, replays and drops messages that this node accepted but could not deliver. */
   readonly deadLetters: DeadLetters
   /** The node's access rules. */

@@ -4,6 +4,7 @@ import type { Gateway } from '../gateways/gateway.ts'
 import type { JobReplica } from '../jobs/replica/job-replica.ts'
 import type { ObserverModule } from '../monitoring/monitoring.ts'
 import type { TopicReplica } from '../pubsub/replicated/leader/topic-replica.ts'
+import type { Enrolment, EnrolmentComponents } from '../security/hosts/enrolment.ts'
 import type { HostKey } from '../security/keys/host-key.ts'
 import type { Roles } from '../security/roles/roles.ts'
 import type { BackupResult, DataOptions } from '../storage/types.ts'
@@ -38,8 +39,10 @@ export interface Platform {
   busy?: (() => number) | undefined
   /** The watched access rules file, if one is configured. */
   rules?: WatchedFile | undefined
-  /** The code for `security.certificate`, which is imported only if that option is set. */
+  /** The code for certificates, which is imported only if the node has one. */
   roles?: typeof Roles | undefined
+  /** Present in a mesh with tickets. */
+  enrol?: ((components: EnrolmentComponents) => Enrolment) | undefined
   /** Gateways to systems outside the mesh. */
   gateways?: readonly Gateway[] | undefined
   /** Whether the application is still registering its agents. The node is not ready until it has finished. */

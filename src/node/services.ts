@@ -63,6 +63,7 @@ import type { RouteSync } from '../routing/route-sync.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
 import type { ProtectionPolicy } from '../security/core/policy.ts'
 import { createKeys, createRoles, createSealing, createSecurity } from '../security/create.ts'
+import type { Enrolment } from '../security/hosts/enrolment.ts'
 import type { KeysDriver } from '../security/keys/driver.ts'
 import type { Roles } from '../security/roles/roles.ts'
 import type { SealingService } from '../security/sealed/sealing-service.ts'
@@ -94,6 +95,7 @@ export class Services {
   readonly counters = new Counters()
   readonly authority: Authorizer
   readonly roles: Roles | undefined
+  readonly enrolment: Enrolment | undefined
   readonly links: LinkTable
   readonly membership: MembershipDriver
   readonly overlay: OverlayDriver
@@ -209,6 +211,13 @@ export class Services {
     const networkTier = { ...foundation, ...security, links, membership, directory, broadcast: this.overlay.broadcast }
 
     this.roles = createRoles(config, { ...networkTier, admission: network.admission, Roles: platform.roles })
+    this.enrolment = platform.enrol?.({
+      ...networkTier,
+      name: this.name,
+      roles: this.roles!,
+      admission: network.admission!,
+      groups: persistence.marks
+    })
 
     const mayVote = (peer: string): boolean => security.authority.checkHost('vote', peer, CONTROL_PLANE) === undefined
     const routing = createRouting(config, { ...networkTier, claims: security.authority, mayVote })

@@ -81,7 +81,7 @@ interface CertificateComponents extends Omit<RolesComponents, 'admission' | 'clo
   Roles: typeof Roles | undefined
 }
 
-/** Creates the service behind `security.certificate`, if that is set. Every node reports that a peer has refused it. */
+/** Creates the service behind certificates, if the node has one. Every node reports that a peer has refused it. */
 export function createRoles({ security }: Config, components: CertificateComponents): Roles | undefined {
   const { admission, authority, coalescer, emit, Roles } = components
   if (admission !== undefined) {
@@ -90,7 +90,7 @@ export function createRoles({ security }: Config, components: CertificateCompone
       coalescer.note(`admission ${reason}`, 0, () => emit({ kind: 'admission-refused', peer, reason, message }))
     }
   }
-  if (security.certificate === undefined) return undefined
+  if (security.certificate === undefined && Roles === undefined) return undefined
   if (admission === undefined || Roles === undefined) {
     const key = 'security.certificate'
     throw new MeshError('ERR_CONFIG', `${key} needs a real network. Use createNode().`, { details: { key } })

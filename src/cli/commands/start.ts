@@ -93,13 +93,14 @@ async function run(
   const logLevel = config.logLevel ?? (config.debug ? 'debug' : 'info')
   enableCollectorPacing()
   let loading = true
-  await using node = await createLoadingNode({ ...options, logger, logLevel, start: false }, () => loading)
+  // A new host may wait a minute for the issuer, and a signal must end that wait.
+  const start = config.join === undefined
+  await using node = await createLoadingNode({ ...options, logger, logLevel, start }, () => loading)
   const interrupted = new Promise<void>((resolve) => {
     if (cli.signal.aborted) resolve()
     cli.signal.addEventListener('abort', () => resolve(), { once: true })
   })
-  // A new host may wait a minute for the issuer.
-  await Promise.race([node.start(), ...(config.join === undefined ? [] : [interrupted])])
+  await Promise.race([node.start(), interrupted])
   if (node.state === 'starting') return
   // A coordinated agent may wait for the control plane indefinitely.
   const registered = agents === undefined ? NO_AGENTS : registerAgents(node, agents)

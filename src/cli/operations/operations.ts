@@ -17,6 +17,7 @@ import { authorityOperations } from './authority-operations.ts'
 import { consensusOperations } from './consensus-operations.ts'
 import { dashboardOperations } from './dashboard-operations.ts'
 import { gossipOperations } from './gossip-operations.ts'
+import { hostOperations } from './host-operations.ts'
 import { jobOperations } from './job-operations.ts'
 import { keysOperations } from './keys-operations.ts'
 import { mcpOperations } from './mcp-operations.ts'
@@ -94,6 +95,7 @@ export function operationsOf(node: Node): Operations {
     ...authorityOperations(node),
     ...jobOperations(node),
     ...positionOperations(node.positions),
+    ...hostOperations(node.hosts),
     ...keysOperations(node),
     ...traceOperations(node),
     ...dashboardOperations(node, sender),

@@ -9,6 +9,8 @@ export interface NodeFlags {
   announce?: string[]
   http?: string
   bootstrap?: string[]
+  createMesh?: boolean
+  join?: string
   /** False for `--no-data`. */
   data?: string | false
   name?: string
@@ -25,6 +27,7 @@ export interface NodeFlags {
 /** Flags whose names differ from their settings. */
 const NAMES: Record<string, string> = {
   dataDir: '--data',
+  createMesh: '--create-mesh',
   'transports.http2.listen': '--http',
   logLevel: '--log-level',
   'controlPlane.voters': '--voter',
@@ -39,6 +42,8 @@ export function flagLayer(flags: NodeFlags): Layer {
   const given = {
     listen,
     announce,
+    createMesh: flags.createMesh,
+    join: flags.join,
     dataDir: data,
     name,
     region,

@@ -322,7 +322,7 @@ export function configProblems(error: MeshError): readonly ConfigProblem[] {
 }
 
 /** Matches inline private keys and URLs with credentials. */
-const SECRET_TEXT = /^\/key\/swarm\/|-----BEGIN [A-Z ]*PRIVATE KEY|^\w+:\/\/[^/]*@/
+const SECRET_TEXT = /\/key\/swarm\/|-----BEGIN [A-Z ]*PRIVATE KEY|^\w+:\/\/[^/]*@/
 /** MCP servers and A2A agents take their API keys in any of these. */
 const BRIDGE_SECRET_KEY = /^mcp\.servers\..*\.(args|env|headers|url|serverUrl|httpUrl)\b|^a2a\.agents\./
 

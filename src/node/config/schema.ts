@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
+import { hasTicket } from '../../../protocols/invitations/constants.ts'
 import { MAX_MEMBERS } from '../../../protocols/raft/constants.ts'
 import { flag, whole } from '../../base/config-schema.ts'
 import { limits } from '../../base/limits.ts'
@@ -80,6 +81,8 @@ const options = v.strictObject(
     listen: v.optional(listen),
     announce: v.optional(announce, []),
     bootstrap: v.optional(bootstrap, []),
+    createMesh: v.optional(flag),
+    join: v.optional(v.string('must be a ticket from `phoenix invite`')),
     region: label,
     zone: label,
     start: v.optional(flag, true),
@@ -119,6 +122,23 @@ export const node = v.pipe(
     ['a2a']
   ),
   supportedListen(),
+  v.forward(
+    v.check(
+      ({ createMesh, dataDir, join }) => !createMesh || (dataDir !== undefined && join === undefined),
+      ({ input }) =>
+        input.join === undefined
+          ? "needs a dataDir, which keeps the mesh's authority"
+          : 'cannot be combined with join: the first node creates the mesh, and the others join it'
+    ),
+    ['createMesh']
+  ),
+  v.forward(
+    v.check(
+      ({ bootstrap }) => Array.isArray(bootstrap) || !hasTicket(bootstrap.file),
+      'takes addresses. Pass a ticket as join (--join)'
+    ),
+    ['bootstrap']
+  ),
   v.forward(
     v.check(
       ({ controlPlane: { expect, voters } }) => expect === undefined || voters.length === 0,

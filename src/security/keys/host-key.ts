@@ -15,10 +15,12 @@ export class HostKey {
     this.#seed = seed
   }
 
-  readonly sign = (input: Uint8Array): Uint8Array => {
+  get privateKey(): KeyObject {
     this.#key ??= privateKeyOf('ed25519', this.#seed)
-    return sign(null, input, this.#key)
+    return this.#key
   }
+
+  readonly sign = (input: Uint8Array): Uint8Array => sign(null, input, this.privateKey)
 
   /** Derives a 32-byte secret for one purpose (HKDF, RFC 5869). */
   secret(purpose: string): Uint8Array {
@@ -27,10 +29,15 @@ export class HostKey {
 }
 
 export function isSignedBy(peer: string, input: Uint8Array, signature: Uint8Array): boolean {
+  const key = publicKeyOf(peer)
+  return key !== undefined && verify(null, input, key, signature)
+}
+
+export function publicKeyOf(peer: string): KeyObject | undefined {
   const raw = rawKeyOf(peer)
-  if (raw === undefined) return false
+  if (raw === undefined) return undefined
   const x = Buffer.from(raw).toString('base64url')
-  return verify(null, input, createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' }), signature)
+  return createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' })
 }
 
 /** Whether the string is an Ed25519 PeerId. */

@@ -11,7 +11,7 @@ export const MANIFEST_PATH = 'groups/manifest'
 
 const FORMAT = 1
 const LOG_PATH = /^store\/(?:[\w-]+\/)*\d{12}\.log$/
-const SMALL_PATH = /^(?:store\/(?:[\w-]+\/)*epoch|groups\/(?:restored|[\da-f]{32}))$/
+const SMALL_PATH = /^(?:store\/(?:[\w-]+\/)*epoch|groups\/(?:restored|mesh|[\da-f]{32}))$/
 const MARKER_PATH = /^groups\/[\da-f]{32}$/
 
 export interface LogEntry {

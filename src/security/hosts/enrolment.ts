@@ -1,0 +1,225 @@
+/** Gets this node's certificate from the issuer of its mesh, stores it and keeps it current. */
+
+import { X509Certificate } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
+import { decodeReply, encodeRequest } from '../../../protocols/invitations/codec.ts'
+import type { IssuerRequest, JoinRefusal, ReplyOf, Ticket } from '../../../protocols/invitations/messages.ts'
+import { abortable } from '../../base/deadline.ts'
+import { Limiter } from '../../base/limiter.ts'
+import { PeriodicCheck } from '../../base/periodic-check.ts'
+import type { Admission, Disk, Host, IssuerCall } from '../../base/ports.ts'
+import { stoppedError } from '../../base/stopped-error.ts'
+import type { Roles } from '../roles/roles.ts'
+import { ticketIdOf, ticketOf } from './core/ledger.ts'
+import { RenewalSchedule } from './core/renewal-schedule.ts'
+import { digestOf } from './digests.ts'
+import { Issuer, type IssuerComponents } from './issuer.ts'
+import { MESH_MARKER, type MeshFile, writeMeshFile } from './mesh-file.ts'
+
+/** How long a host without a certificate waits for the issuer. It covers a restart of the issuer. */
+const JOIN_TIMEOUT_MS = 60_000
+const TICK_MS = 1_000
+const NEW_TICKET = 'Get a new ticket with `phoenix invite`'
+
+const REFUSALS: Readonly<Record<JoinRefusal, string>> = {
+  wrong: `The ticket is wrong: the issuer does not know it. ${NEW_TICKET}.`,
+  used: `The ticket was already used. ${NEW_TICKET}, and add --reusable for hosts without a data folder.`,
+  expired: `The ticket has expired. ${NEW_TICKET}.`,
+  withdrawn: `The ticket was withdrawn. ${NEW_TICKET}.`,
+  full: `The ticket has reached its limit of hosts. ${NEW_TICKET}, and look for a container that keeps restarting.`,
+  removed: `This host was removed from the mesh. ${NEW_TICKET} to join again.`,
+  unknown: `The issuer has no record of this host. ${NEW_TICKET} to join again.`
+}
+
+export interface EnrolmentOptions {
+  /** The folder's mesh file, updated with the node's options. */
+  readonly mesh: MeshFile
+  readonly ticket: Ticket | undefined
+}
+
+export interface EnrolmentComponents extends IssuerComponents {
+  readonly host: Host
+  readonly roles: Roles
+  readonly admission: Admission
+  /** Undefined without a data folder. */
+  readonly groups: Disk | undefined
+}
+
+/**
+ * Joining and renewing are one call. A host makes it before it shows its certificate to the issuer, if it is due, so
+ * it works when the host has no valid certificate. The issuer gets its own certificate by the same call.
+ */
+export class Enrolment {
+  readonly #components: EnrolmentComponents
+  readonly #issuer: Issuer | undefined
+  readonly #schedule = new RenewalSchedule()
+  readonly #updates = new Limiter(1)
+  readonly #ticks: PeriodicCheck
+  readonly #stopped = new AbortController()
+  readonly #ticket: Ticket | undefined
+  #mesh: MeshFile
+  #stored: MeshFile | undefined
+  #isTrying = false
+  /** The issuer's last answer, if it was a refusal. The connection then fails too, with a less helpful error. */
+  #refusal: MeshError | undefined
+  #reported: string | undefined
+
+  constructor({ mesh, ticket }: EnrolmentOptions, components: EnrolmentComponents) {
+    const { clock, admission } = components
+    this.#components = components
+    this.#mesh = mesh
+    this.#ticket = ticket
+    this.#issuer = mesh.issuer === undefined ? new Issuer(components) : undefined
+    this.#ticks = new PeriodicCheck(clock, TICK_MS, () => void this.#attempt())
+    if (this.#issuer !== undefined) admission.issuer.serve((peer, request) => this.#issuer!.serve(peer, request))
+    admission.prepare = (peer, call) => this.#prepare(peer, call)
+    const { onRefusedBy } = admission
+    admission.onRefusedBy = (...refusal) => {
+      this.#schedule.refused()
+      onRefusedBy(...refusal)
+    }
+  }
+
+  /** Call it once the store is open, and before the host starts. */
+  async open(): Promise<void> {
+    if (this.#issuer !== undefined) {
+      await this.#issuer.start()
+      await this.#renew(await this.#connect())
+    } else if (this.#mesh.certificate !== undefined) await this.#use(this.#mesh.certificate)
+  }
+
+  /** Resolves once the node has a certificate. Rejects with `ERR_UNTRUSTED` if the issuer refuses its ticket. */
+  async join(): Promise<void> {
+    const { clock } = this.#components
+    const deadline = clock.monotonic() + JOIN_TIMEOUT_MS
+    while (this.#mesh.certificate === undefined) {
+      const error = await this.#certify()
+      if (error === undefined || this.#mesh.certificate !== undefined) break
+      if (error === this.#refusal || this.#stopped.signal.aborted || clock.monotonic() >= deadline) throw error
+      this.#report(error)
+      // Unlike the node's timers, this one keeps a process without listeners alive.
+      await sleep(TICK_MS)
+    }
+    // The application's first calls need the role that the answer brings.
+    if (!this.#isValid || this.#hasOtherTicket) await this.#attempt()
+    if (this.#stopped.signal.aborted) throw stoppedError()
+    // A host that forgot its first certificate would start outside the mesh next time.
+    if (this.#components.store().version(MESH_MARKER) === 0) await this.#updates.run(() => this.#store())
+    this.#ticks.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort()
+    this.#ticks.stop()
+    this.#issuer?.stop()
+    await this.#updates.run(async () => {})
+  }
+
+  async call<Request extends IssuerRequest>(request: Request, call?: IssuerCall): Promise<ReplyOf<Request['kind']>> {
+    const reply = decodeReply(await (call ?? (await this.#connect()))(encodeRequest(request)))
+    if (reply.kind === 'error') throw meshErrorOf(reply.code, reply.message)
+    if (reply.kind === 'refused') throw (this.#refusal = this.#explain(reply.reason))
+    if (reply.kind === request.kind) return reply as ReplyOf<Request['kind']>
+    throw new MeshError('ERR_PROTOCOL', `The issuer answered "${request.kind}" with "${reply.kind}".`)
+  }
+
+  /** The issuer forgets a ticket a day after it has expired. */
+  #explain(given: JoinRefusal): MeshError {
+    const hasExpired = this.#ticket !== undefined && this.#ticket.expiresAt <= this.#components.clock.now()
+    const reason = given === 'wrong' && hasExpired ? 'expired' : given
+    return new MeshError('ERR_UNTRUSTED', REFUSALS[reason], { details: { key: 'join', reason } })
+  }
+
+  get #isValid(): boolean {
+    const { roles, host } = this.#components
+    return roles.roleOf(host.peer) !== undefined
+  }
+
+  get #isDue(): boolean {
+    return this.#schedule.isDue(this.#components.clock.now(), this.#isValid)
+  }
+
+  get #hasOtherTicket(): boolean {
+    const serial = new X509Certificate(this.#mesh.certificate!.cert).serialNumber.toLowerCase()
+    return this.#ticket !== undefined && ticketIdOf(digestOf(this.#ticket.secret)) !== ticketOf({ serial })
+  }
+
+  /** The handshake has proved `peer`, so only the issuer ever sees the secret. */
+  async #prepare(peer: string, call: IssuerCall): Promise<void> {
+    let failure: unknown = new MeshError('ERR_UNTRUSTED', 'This host has not joined the mesh yet.')
+    if (peer === this.#mesh.issuer && this.#isDue) await this.#renew(call).catch((error) => (failure = error))
+    if (this.#mesh.certificate === undefined) throw failure
+  }
+
+  async #attempt(): Promise<void> {
+    const { clock, rng } = this.#components
+    if (this.#isTrying || !this.#schedule.begin(clock.now(), this.#isValid, rng.random())) return
+    this.#isTrying = true
+    const error = await this.#certify()
+    this.#isTrying = false
+    if (error !== undefined) this.#report(error)
+  }
+
+  /** Returns the error of a failed attempt. A new connection has renewed the certificate by the time it opens. */
+  async #certify(): Promise<unknown> {
+    this.#refusal = undefined
+    const renewing = this.#connect().then((call) => (this.#isDue ? this.#renew(call) : undefined))
+    return abortable(renewing, this.#stopped.signal, stoppedError).catch((error: unknown) => error)
+  }
+
+  async #connect(): Promise<IssuerCall> {
+    const { host, admission } = this.#components
+    const { issuer, addresses, certificate } = this.#mesh
+    if (issuer === undefined) return (request) => this.#issuer!.serve(host.peer, request)
+    if (!host.isConnected(issuer)) {
+      host.learn(
+        issuer,
+        addresses.map((address) => `${address}/p2p/${issuer}`)
+      )
+      await host.dial(issuer, { signal: this.#stopped.signal }).catch((cause: MeshError) => {
+        const advice = certificate === undefined ? ' Check that it runs, and that its port is open.' : ''
+        const message = `The mesh's issuer cannot be reached at ${addresses.join(', ')}: ${cause.details?.['reason'] ?? cause.message}.${advice}`
+        throw this.#refusal ?? new MeshError('ERR_PEER_UNREACHABLE', message, { cause, details: { peer: issuer } })
+      })
+    }
+    return (request) => admission.issuer.call(issuer, request)
+  }
+
+  async #renew(call: IssuerCall): Promise<void> {
+    const { name, groups, clock, roles } = this.#components
+    const request = { kind: 'certify', secret: this.#ticket?.secret, name, hasFolder: groups !== undefined } as const
+    const { cert, ca, list } = await this.call(request, call)
+    this.#refusal = undefined
+    await this.#updates.run(async () => {
+      if (this.#stopped.signal.aborted) throw stoppedError()
+      await this.#use({ cert, ca })
+      if (list !== undefined) await roles.addList(list)
+      if (cert !== this.#mesh.certificate?.cert) this.#mesh = { ...this.#mesh, certificate: { cert, ca } }
+      this.#schedule.renewed(clock.now())
+      this.#reported = undefined
+      // The stored certificate only serves a start while the issuer is down, so a full disk must not stop a renewal.
+      await this.#store().catch((error: unknown) => this.#report(error))
+    })
+  }
+
+  #use({ cert, ca }: { cert: string; ca: string }): Promise<void> {
+    const { roles, identity } = this.#components
+    return roles.use({ cert, ca, key: identity.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() })
+  }
+
+  async #store(): Promise<void> {
+    const { groups, store } = this.#components
+    if (groups === undefined || this.#stored === this.#mesh) return
+    await writeMeshFile(groups, this.#mesh)
+    if (store().version(MESH_MARKER) === 0) await store().write([{ key: MESH_MARKER, value: Uint8Array.of(1) }])
+    this.#stored = this.#mesh
+  }
+
+  #report(error: unknown): void {
+    const { code, message } = toRemoteShape(error)
+    if (code === this.#reported || this.#stopped.signal.aborted) return
+    this.#reported = code
+    this.#components.emit({ kind: 'certificate-unavailable', code, message })
+  }
+}
