@@ -4,18 +4,23 @@ import { randomBytes } from 'node:crypto'
 import type { ConnectionProtector } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
 import { withFile } from '../system/open-file.ts'
+import { textOfFile, wordsOf } from '../system/text-file.ts'
 import { ProtectedConnection } from './pnet/protected-connection.ts'
 import { loadXSalsa20 } from './pnet/xsalsa20.ts'
 
 const HEADER = '/key/swarm/psk/1.0.0/'
-const FORM = /^\/key\/swarm\/psk\/1\.0\.0\/\r?\n\/base16\/\r?\n([\da-f]{64})\s*$/i
+const FORM = /^\/key\/swarm\/psk\/1\.0\.0\/\/base16\/([\da-f]{64})$/i
 const KEY_BYTES = 32
-/** Twice the size of a key file, which leaves room for white space. */
-const MAX_FILE_BYTES = 190
+/** Leaves room for UTF-16, with lines that are padded to the width of a terminal. */
+const MAX_FILE_BYTES = 4_096
 
 /** Generates a key in the standard swarm.key format. */
 export function makeSwarmKey(): string {
-  return `${HEADER}\n/base16/\n${randomBytes(KEY_BYTES).toString('hex')}\n`
+  return formatKey(randomBytes(KEY_BYTES).toString('hex'))
+}
+
+function formatKey(hex: string): string {
+  return `${HEADER}\n/base16/\n${hex}\n`
 }
 
 /**
@@ -23,8 +28,13 @@ export function makeSwarmKey(): string {
  * invalid.
  */
 export async function protectorOf(textOrFile: string): Promise<() => ConnectionProtector> {
-  const text = textOrFile.startsWith(HEADER) ? textOrFile : await readKey(textOrFile)
-  const hex = FORM.exec(text)?.[1]
+  const text = textOrFile.includes(HEADER) ? textOrFile : await readKey(textOrFile)
+  // Docker's --env-file keeps the quotes around a value.
+  const hex = FORM.exec(
+    wordsOf(text)
+      .join('')
+      .replace(/^(["'])(.*)\1$/, '$2')
+  )?.[1]
   if (hex === undefined) throw refusal('is not a valid pre-shared key: create one with phoenix keys swarm')
   try {
     const cipherFor = loadXSalsa20(Buffer.alloc(KEY_BYTES, hex, 'hex'))
@@ -35,7 +45,7 @@ export async function protectorOf(textOrFile: string): Promise<() => ConnectionP
       { detail: String(cause).split('\n')[0] }
     )
     const { preSharedKey } = await import('@libp2p/pnet')
-    return preSharedKey({ psk: Buffer.from(text) })
+    return preSharedKey({ psk: Buffer.from(formatKey(hex)) })
   }
 }
 
@@ -47,7 +57,7 @@ async function readKey(file: string): Promise<string> {
       if ((mode & 0o007) !== 0)
         process.emitWarning(`privateNetwork is open to every user of this machine: chmod 600 ${file}`)
       const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAX_FILE_BYTES))
-      return buffer.toString('latin1', 0, bytesRead)
+      return textOfFile(buffer.subarray(0, bytesRead))
     })
   } catch (cause) {
     if (cause instanceof MeshError) throw cause

@@ -2,8 +2,9 @@
 
 import { X509Certificate } from 'node:crypto'
 import { MeshError } from '../../protocols/errors.ts'
-import { readTextFile } from './text-file.ts'
+import { readTextFile, wordsOf } from './text-file.ts'
 
+const BLOCK = /(-----BEGIN [A-Z\d ]+-----)([\s\w+/=\\]+)(-----END [A-Z\d ]+-----)\n?/g
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
 /** Throws if a certificate is malformed. */
@@ -20,11 +21,22 @@ export function looksLikePath(textOrFile: string): boolean {
   return !isPem(textOrFile) && /^(?:[./].*|.*\.\w+)$/.test(textOrFile)
 }
 
+/** OpenSSL skips a block that is indented or has lost its line breaks. */
+function tidyPem(text: string): string {
+  return text.replace(BLOCK, (_, begin: string, body: string, end: string, at: number) => {
+    const lines =
+      wordsOf(body)
+        .join('')
+        .match(/.{1,64}/g) ?? []
+    return `${at === 0 || text[at - 1] === '\n' ? '' : '\n'}${[begin, ...lines, end].join('\n')}\n`
+  })
+}
+
 /** Rejects with `ERR_CONFIG` naming the option `key`. */
 export async function readPem(textOrFile: string, key: string): Promise<string> {
-  if (isPem(textOrFile)) return textOrFile
+  if (isPem(textOrFile)) return tidyPem(textOrFile)
   try {
-    return await readTextFile(textOrFile)
+    return tidyPem(await readTextFile(textOrFile))
   } catch (cause) {
     const message = `${key} is neither a PEM string nor a readable file`
     throw new MeshError('ERR_CONFIG', message, { cause, details: { key } })

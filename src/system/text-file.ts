@@ -9,7 +9,23 @@ export function decodeText(bytes: Uint8Array, { fatal = false }: { fatal?: boole
   return new TextDecoder(encoding, { fatal }).decode(bytes)
 }
 
-/** A lone CR becomes a line feed, or a leading comment would swallow the whole file. Rejects as `readFile` does. */
+/**
+ * Decodes the content of a text file. Concatenated files have byte order marks on later lines too. A lone CR becomes a
+ * line feed, or a leading comment would swallow the whole file.
+ */
+export function textOfFile(bytes: Uint8Array): string {
+  // These files begin with an ASCII character, so a zero byte beside it means UTF-16 without a mark.
+  const unmarked = bytes[1] === 0 ? 'utf-16le' : bytes[0] === 0 ? 'utf-16be' : undefined
+  const text = unmarked === undefined ? decodeText(bytes) : new TextDecoder(unmarked).decode(bytes)
+  return text.replace(/\r(?!\n)/g, '\n').replace(/^\uFEFF+/gm, '')
+}
+
+/** Splits a key or certificate into words. In a variable, its line breaks often become spaces or a literal `\n`. */
+export function wordsOf(text: string): string[] {
+  return text.split(/\s|\\[nr]/).filter((word) => word !== '')
+}
+
+/** Rejects as `readFile` does. */
 export async function readTextFile(path: string): Promise<string> {
-  return decodeText(await readFile(path)).replace(/\r(?!\n)/g, '\n')
+  return textOfFile(await readFile(path))
 }
