@@ -23,6 +23,10 @@ const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, 'the connection was refused'],
   [/ENOTFOUND|EAI_AGAIN/, 'the name does not resolve'],
   [/TimeoutError/, DIAL_TIMED_OUT],
+  [
+    /NO_RESERVATION/,
+    "it has no reservation at the relay; if it runs, check the relay's relay.reservations and relay.peers"
+  ],
   [/dial self/, 'the address leads to this node itself'],
   [/UnexpectedPeer|does not match expected|but connected to/, 'the node there has a different peer ID'],
   [/NoValidAddresses/, 'no enabled transport supports the address'],

@@ -8,7 +8,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { KAD_PROTOCOL } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Network } from '../base/ports.ts'
+import type { Host, Network } from '../base/ports.ts'
 import { systemClock } from '../system/clock.ts'
 import { loadFeature } from '../system/optional-features.ts'
 import { withAddressTimeout } from './address-timeout.ts'
@@ -36,6 +36,7 @@ import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-streams.ts'
 import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
+import type { LimitListener } from './patches/relay-circuits.ts'
 import { completeLifecyclePhases } from './patches/shutdown.ts'
 import { withoutProxyObservations, withRelayPaths } from './patches/websocket-addresses.ts'
 import { RejoinDialer } from './rejoin-dialer.ts'
@@ -93,6 +94,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   if (!modules.transports?.length) for (const address of options.listen) checkListen(address, options.quic === true)
   const own = new OwnAddresses(announce)
   const relay = options.relay ?? defaultRelay
+  const onRelayLimit: LimitListener = (...notice): Promise<void> | undefined => (host as Host).onRelayLimit?.(...notice)
   const nat = new Nat()
   const gate = new ConnectionGate(options.gate)
   const connectionProtector = options.privateNetwork && (await loadProtector(options.privateNetwork))
@@ -106,7 +108,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     ping: ping(),
     own: own.service,
     pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
-    ...(relay.server && { relay: relayServer(relay) }),
+    ...(relay.server && { relay: relayServer(relay, onRelayLimit) }),
     ...(options.nat === true && { nat: nat.service }),
     gossip: gossip(limits, (peer) => gate.refusals(peer)),
     dht: kademlia((peer, error) => gate.refuse(peer, KAD_PROTOCOL, error)),
@@ -131,7 +133,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
       (create) => (components) => discovery.watch(create(components))
     ),
     ...(await connectionLayers(options.implementation ?? 'built-in', limits)),
-    connectionGater: { ...relayGater(relay), ...gate.gater },
+    connectionGater: { ...relayGater(relay, onRelayLimit), ...gate.gater },
     ...(connectionProtector && { connectionProtector }),
     connectionManager: {
       maxConnections: limits.connections,

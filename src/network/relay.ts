@@ -10,7 +10,7 @@ import { isLoopback } from '@libp2p/utils'
 import type { RelayConfig } from './core/options.ts'
 import type { HostLimits } from './limits.ts'
 import { discardLateReservations } from './patches/late-reservations.ts'
-import { manageCircuits } from './patches/relay-circuits.ts'
+import { type LimitListener, manageCircuits } from './patches/relay-circuits.ts'
 import { renewReservations } from './patches/renewed-reservations.ts'
 
 export const defaultRelay: RelayConfig = {
@@ -26,7 +26,7 @@ const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER
  * Relayed traffic is encrypted end to end. There are no data or time limits by default, because they would keep
  * interrupting connections between members.
  */
-export function relayServer({ reservations, connectionBytes, connectionTime }: RelayConfig) {
+export function relayServer({ reservations, connectionBytes, connectionTime }: RelayConfig, onLimit: LimitListener) {
   const create = circuitRelayServer({
     reservations: {
       maxReservations: reservations,
@@ -40,7 +40,7 @@ export function relayServer({ reservations, connectionBytes, connectionTime }: R
   })
   return (components: Parameters<typeof create>[0] & Pick<CircuitRelayTransportComponents, 'events'>) => {
     const server = create(components)
-    manageCircuits(server, (peer) => components.connectionManager.getConnections(peer))
+    manageCircuits(server, (peer) => components.connectionManager.getConnections(peer), onLimit)
     // A reservation is useless without a connection, but libp2p keeps it for two hours and counts it against the limit.
     components.events.addEventListener('peer:disconnect', ({ detail: peer }) => {
       server.reservations.get(peer)?.signal.clear()
@@ -55,10 +55,16 @@ export function relayServer({ reservations, connectionBytes, connectionTime }: R
 }
 
 /** Restricts reservations to `peers`. Any peer can dial a holder of a reservation through the relay. */
-export function relayGater({ peers }: RelayConfig): ConnectionGater {
+export function relayGater({ peers }: RelayConfig, onLimit: LimitListener): ConnectionGater {
   if (peers === undefined) return {}
   const allowed = new Set(peers)
-  return { denyInboundRelayReservation: (source) => !allowed.has(source.toString()) }
+  return {
+    denyInboundRelayReservation: (source) => {
+      const peer = source.toString()
+      if (!allowed.has(peer)) void onLimit(peer, 'peers', peer)
+      return !allowed.has(peer)
+    }
+  }
 }
 
 /**

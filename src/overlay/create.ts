@@ -5,6 +5,7 @@ import type { Network } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/driver.ts'
 import type { RelayConfig } from '../network/core/options.ts'
+import { type RelayLimitEvent, RelayNotices } from '../network/relay-notices.ts'
 import type { FeatureContext } from '../telemetry/feature-context.ts'
 import type { OverlayOptions } from './core/options.ts'
 import { OverlayDriver } from './overlay.ts'
@@ -17,7 +18,7 @@ interface Config {
   limits: Limits
 }
 
-interface Components extends FeatureContext<OverlayEvent> {
+interface Components extends FeatureContext<OverlayEvent | RelayLimitEvent> {
   /** The network's own broadcast (gossipsub). */
   broadcast: Network['broadcast']
   links: LinkTable
@@ -30,5 +31,6 @@ export function createOverlay({ overlay: options, relay, limits }: Config, compo
   const { fullMesh } = limits
   const overlay = new OverlayDriver({ host, broadcast, clock, rng, links, membership, options, fullMesh, emit })
   new OverlayRelay({ host, clock, rng, relay, neighbours: () => overlay.neighbours })
+  new RelayNotices(relay, { host, clock, emit })
   return overlay
 }

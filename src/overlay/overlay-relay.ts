@@ -96,6 +96,9 @@ export class OverlayRelay {
     const serves = relay.server && relay.peers?.includes(target) !== false
     const allowed = this.#requestQuota.take(channel.peer, 1, clock.monotonic())
     if (!serves || !allowed || path.includes(host.peer) || this.#relayed >= MAX_RELAYED) {
+      // Most targets that this node has no connection to are dead, whatever the list says.
+      if (relay.server && !serves && path.length === 1 && host.isConnected(target))
+        await host.onRelayLimit?.(channel.peer, 'peers', target)
       refuse(channel)
       return
     }
@@ -114,17 +117,24 @@ export class OverlayRelay {
       refuse(channel)
       return
     }
-    this.#join(channel, onward)
+    this.#join(channel, onward, request)
     channel.write(Uint8Array.of(ANSWER.through))
   }
 
   /** Pipes two channels into each other with backpressure, within the relay's time and byte limits. */
-  #join(a: Channel, b: Channel): void {
-    const { clock, relay } = this.#components
+  #join(a: Channel, b: Channel, { target, path }: DetourRequest): void {
+    const { host, clock, relay } = this.#components
     const { connectionBytes = Number.POSITIVE_INFINITY, connectionTime } = relay
-    const cut = (): void =>
-      a.abort(new MeshError('ERR_LIMIT', "The relayed connection reached the relay's time or byte limit."))
-    const timer = connectionTime === undefined ? undefined : clock.after(connectionTime, cut)
+    const origin = path[0]!
+    let isCut = false
+    const cut = async (limit: 'connectionBytes' | 'connectionTime'): Promise<void> => {
+      if (isCut) return
+      isCut = true
+      await Promise.all([host.onRelayLimit?.(origin, limit, target), host.onRelayLimit?.(target, limit, origin)])
+      a.abort(new MeshError('ERR_LIMIT', `The relayed connection reached relay.${limit}.`))
+    }
+    const timer =
+      connectionTime === undefined ? undefined : clock.after(connectionTime, () => void cut('connectionTime'))
     let passed = 0
     let open = true
     for (const [from, to] of [
@@ -133,8 +143,8 @@ export class OverlayRelay {
     ] as const) {
       from.onBytes = (bytes) => {
         passed += bytes.length
-        if (passed > connectionBytes) cut()
-        else if (!to.write(bytes)) from.pause()
+        if (passed > connectionBytes) void cut('connectionBytes')
+        else if (!isCut && !to.write(bytes)) from.pause()
       }
       to.onDrain = () => from.resume()
       from.onClose = (error) => {

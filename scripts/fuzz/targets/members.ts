@@ -11,6 +11,7 @@ import * as plumtree from '../../../protocols/plumtree/codec.ts'
 import * as rates from '../../../protocols/rate-limits/codec.ts'
 import { Kind as RATES } from '../../../protocols/rate-limits/constants.ts'
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
+import { decodeNotice, encodeNotice } from '../../../protocols/relay-notice/codec.ts'
 import { decodePeerRecord, encodePeerRecord } from '../../../src/membership/core/rejoin/peer-record.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
@@ -86,6 +87,12 @@ const tokens: readonly RateMessage[] = [
 ]
 
 export const members: readonly Target[] = [
+  target({
+    name: 'relay notice',
+    read: decodeNotice,
+    write: encodeNotice,
+    values: [{ limit: 'peers', value: 0, peer: 'p' }]
+  }),
   target({
     name: 'remembered peers',
     read: decodePeerRecord,

@@ -27,6 +27,7 @@ import {
   type OutgoingRequest,
   streamOf
 } from './outgoing-request.ts'
+import { withRelayLimit } from './relay-limit.ts'
 import { RemoteCalls } from './remote-calls.ts'
 import { RequestRouter, timedCallOf } from './request-router.ts'
 import { traceFailure } from './traced-request.ts'
@@ -317,7 +318,7 @@ export class Caller {
       if (type !== undefined) throw this.#failed(request, error, call)
       // The duration was recorded at the first reply.
       this.#components.asked.failed++
-      throw this.#explained(request, error, true, call)
+      throw withRelayLimit(this.#components, request.template.name, this.#explained(request, error, true, call))
     } finally {
       signal?.removeEventListener('abort', abort)
       this.#ended(request, member, type, failure, began, call)
@@ -371,7 +372,8 @@ export class Caller {
     this.#components.asked.failed++
     this.#concluded(request)
     traceFailure(this.#components.tracer, request, error)
-    return this.#explained(request, error, call?.transmitted ? call.started : false, call)
+    const explained = this.#explained(request, error, call?.transmitted ? call.started : false, call)
+    return withRelayLimit(this.#components, request.template.name, explained)
   }
 
   /** Adds to a timeout or a lost link whether the handler had started. */

@@ -2,6 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cancellable } from '../../base/cancellation.ts'
+import type { Host } from '../../base/ports.ts'
 import type { PartReader } from '../../messaging/calls/part-reader.ts'
 import type { RequestResponse } from '../../messaging/calls/request-response.ts'
 import type { Serve } from '../../messaging/calls/served-call.ts'
@@ -17,6 +18,7 @@ import type { Charges } from '../core/failure-policy.ts'
 import type { SendingComponents } from '../sender/sends/send-policy.ts'
 
 export interface CallerComponents extends SendingComponents {
+  host: Pick<Host, 'relayLimitOf'>
   requests: RequestResponse
   serve: Serve
   sent: SentLog

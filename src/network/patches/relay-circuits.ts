@@ -1,22 +1,37 @@
-/** Gives the circuits of libp2p's relay server backpressure, and a live connection to their destination. */
+/** Gives the circuits of libp2p's relay server backpressure and a live connection to their destination, and reports its limits. */
 
 import type { Connection, PeerId, Stream } from '@libp2p/interface'
+import type { RelayLimit } from '../../../protocols/relay-notice/codec.ts'
 import { bestOf } from '../dialing/transports.ts'
 
 /** Bytes per direction that may wait between a circuit's two streams before the source is paused. */
 const MAX_QUEUED_BYTES = 2 ** 18
 
+const LIMIT_ERRORS: Readonly<Record<string, RelayLimit>> = {
+  TransferLimitError: 'connectionBytes',
+  DurationLimitError: 'connectionTime'
+}
+
+/** See `Host.onRelayLimit`. */
+export type LimitListener = (to: string, limit: RelayLimit, peer: string) => Promise<void> | undefined
+
 /** Private members of the server. Both calls for one circuit get the same `options`. */
 interface Server {
-  handleConnect?(hop: { stream: { unwrap(): Stream } }, options: object): Promise<void>
+  reservationStore?: { reserve(peer: PeerId, ...rest: unknown[]): { status: string } }
+  handleConnect?(hop: { connection: Connection; stream: { unwrap(): Stream } }, options: object): Promise<void>
   stopHop?(stop: { connection: Connection }, options: object): Promise<Stream | undefined>
 }
 
-export function manageCircuits(relay: object, connectionsTo: (peer: PeerId) => Connection[]): void {
+export function manageCircuits(
+  relay: object,
+  connectionsTo: (peer: PeerId) => Connection[],
+  onLimit: LimitListener
+): void {
   const server = relay as Server
   const [connect, stop] = [server.handleConnect?.bind(server), server.stopHop?.bind(server)]
   if (connect === undefined || stop === undefined) return
-  const destinations = new WeakMap<object, Stream>()
+  const destinations = new WeakMap<object, { stream: Stream; peer: PeerId }>()
+  reportRefusals(server, onLimit)
 
   // libp2p tries only the oldest connection, which is the dead one after the destination has dialled again.
   server.stopHop = async (request, options) => {
@@ -24,7 +39,7 @@ export function manageCircuits(relay: object, connectionsTo: (peer: PeerId) => C
       const connection = bestOf(connectionsTo(request.connection.remotePeer))
       if (connection === undefined) return undefined
       const stream = await stop({ ...request, connection }, options).catch(() => undefined)
-      if (stream !== undefined) destinations.set(options, stream)
+      if (stream !== undefined) destinations.set(options, { stream, peer: connection.remotePeer })
       if (stream !== undefined || connection.status === 'open') return stream
     }
   }
@@ -35,12 +50,41 @@ export function manageCircuits(relay: object, connectionsTo: (peer: PeerId) => C
     hop.stream.unwrap = () => {
       const [source, destination] = [unwrap(), destinations.get(options)]
       if (destination !== undefined) {
-        limitQueue(source, destination)
-        limitQueue(destination, source)
+        const [a, b] = [String(hop.connection.remotePeer), String(destination.peer)]
+        limitQueue(source, destination.stream)
+        limitQueue(destination.stream, source)
+        beforeLimitReset([source, destination.stream], (limit) =>
+          Promise.all([onLimit(a, limit, b), onLimit(b, limit, a)])
+        )
       }
       return source
     }
     return connect(hop, options)
+  }
+}
+
+function reportRefusals({ reservationStore: store }: Server, onLimit: LimitListener): void {
+  if (store === undefined) return
+  const reserve = store.reserve.bind(store)
+  store.reserve = (peer, ...rest) => {
+    const result = reserve(peer, ...rest)
+    if (result.status === 'RESERVATION_REFUSED') void onLimit(String(peer), 'reservations', String(peer))
+    return result
+  }
+}
+
+/** Delays the reset at a limit until `notify` resolves, so that both ends know the reason when their calls fail. */
+function beforeLimitReset(streams: Stream[], notify: (limit: RelayLimit) => Promise<unknown>): void {
+  let notified: Promise<unknown> | undefined
+  for (const stream of streams) {
+    const abort = stream.abort.bind(stream)
+    stream.abort = (error) => {
+      const limit = LIMIT_ERRORS[error.name]
+      if (limit === undefined || stream.status !== 'open') return abort(error)
+      for (const each of streams) each.send = () => true
+      notified ??= notify(limit)
+      void notified.then(() => abort(error))
+    }
   }
 }
 

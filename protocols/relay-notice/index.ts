@@ -1,0 +1,4 @@
+/** Exports of relay notices. */
+
+export * from './codec.ts'
+export * from './constants.ts'
