@@ -85,6 +85,11 @@ async function main() {
   console.log(error instanceof MeshError, error.name)
   await second.stop()
   await first.stop()
+  const server = await createNode({ listen: ['ws://127.0.0.1:0'] })
+  const client = await createNode({ listen: [], bootstrap: server.multiaddrs })
+  await client.ready()
+  await client.stop()
+  await server.stop()
 }
 main()
 `

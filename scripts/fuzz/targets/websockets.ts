@@ -19,7 +19,7 @@ const gate = new ConnectionGate()
 
 export const websockets: readonly Target[] = [
   textTarget(
-    'websocket-address',
+    'WebSocket addresses',
     ['wss://a.test/b/c%20', 'ws://[::1]:2', '/ip4/10.0.0.1/tcp/1/tls/sni/a/ws/http-path/b'],
     (text) => {
       const address = expandUrl(text) ?? text
@@ -29,12 +29,12 @@ export const websockets: readonly Target[] = [
       return target !== undefined
     }
   ),
-  textTarget('websocket-forwarded-for', ['192.0.2.1:5, [::1]:6, 127.0.0.1'], (text) => {
+  textTarget('WebSocket forwarded addresses', ['192.0.2.1:5, [::1]:6, 127.0.0.1'], (text) => {
     const hops = gate.forwardedIps('127.0.0.1', text)
     assert.ok(hops.every((ip) => isIP(ip) > 0 && gate.permitsAddress(ip)))
     return hops.length > 0
   }),
-  textTarget('websocket-proxy-variables', ['http://me:a%40@p:1\n.b.test:1,10.0.0.0/30,[fd00::2]'], (text) => {
+  textTarget('WebSocket proxy variables', ['http://me:a%40@p:1\n.b.test:1,10.0.0.0/30,[fd00::2]'], (text) => {
     const [HTTPS_PROXY, NO_PROXY] = text.split('\n')
     try {
       for (const host of ['a.test', '10.0.0.9', 'fd00::1'])

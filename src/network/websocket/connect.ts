@@ -56,8 +56,12 @@ async function connected(socket: Socket, timeout: number, signal: AbortSignal): 
   const giveUp = (): void => {
     if (socket.connecting) socket.destroy(new DialFailure(`did not accept a connection within ${timeout} ms`))
   }
-  // After a stall, timers fire before sockets are polled, so the answer may be waiting.
-  const timer = setTimeout(() => setImmediate(giveUp), timeout)
+  let timer: NodeJS.Timeout | undefined
+  // The lookup of a proxy's name does not count.
+  socket.once('connectionAttempt', () => {
+    // After a stall, timers fire before sockets are polled, so the answer may be waiting.
+    timer = setTimeout(() => setImmediate(giveUp), timeout)
+  })
   await once(socket, 'connect', { signal }).finally(() => clearTimeout(timer))
 }
 

@@ -73,13 +73,19 @@ const ADDRESS_LIKE = [
   /^\d+(\.\d+){3}$/
 ]
 
+const addressesInText = v.pipe(
+  v.string(),
+  v.transform((text): unknown => [text]),
+  commaList(address, BOOTSTRAP)
+)
+
 /** A single string is a list if it starts with an address, and otherwise the path of an address file. */
 export const bootstrap = v.lazy((given) => {
   if (typeof given !== 'string') return commaList(address, BOOTSTRAP)
   const [first = '', ...rest] = splitList(given)
   // A mistyped first address, such as a name without a port, must not turn the list into a path.
   const isList = isAddressLike(first) || (!/[/\\]/.test(first) && rest.some(isAddressLike))
-  if (first !== given && isList) return v.pipe(v.string(), v.transform(splitList), v.array(address))
+  if (first !== given && isList) return addressesInText
   if (isAddressLike(given))
     return v.pipe(
       address,

@@ -191,6 +191,15 @@ needs('nginx', 'tinyproxy', 'openssl').describe('WebSockets through nginx and a 
     }
   })
 
+  it("wait for a slow lookup of the proxy's name", async () => {
+    const { url, hub } = await behindNginx()
+    process.env.HTTPS_PROXY = `localhost:${(await useProxy()).port}`
+    const { lookup } = dns
+    mock.method(dns, 'lookup', (...args: unknown[]) => setTimeout(() => Reflect.apply(lookup, dns, args), 600))
+    const { host } = await loopback.start([], { addressDialTimeout: 300 })
+    assert.equal(await host.dial(expandHostPort(url)), String(hub.peerId))
+  })
+
   it('join and transfer at 256 kbit/s with a round trip of 600 ms', async () => {
     const { url, hub } = await behindNginx()
     const link = servers.use(await delayProxy((await useProxy()).port, 300, 32_000))
@@ -222,12 +231,16 @@ needs('nginx', 'tinyproxy', 'openssl').describe('WebSockets through nginx and a 
     })
     const options = { name: 'cloud', listen: ['ws://0.0.0.0:4002'], announce: [url] }
     await using _hub = await hostProcess(new URL('../../kit/script.ts', import.meta.url), options, undefined, namespace)
-    const phoenix = async (command: string, address: string): Promise<string> => {
-      const env = { ...process.env, HTTPS_PROXY: '10.0.0.2:3128', NODE_EXTRA_CA_CERTS: nginx.caFile }
+    const phoenix = async (command: string, address: string, HTTPS_PROXY = '10.0.0.2:3128'): Promise<string> => {
+      const env = { ...process.env, HTTPS_PROXY, NODE_EXTRA_CA_CERTS: nginx.caFile }
       const args = ['netns', 'exec', spaces.nameOf('office'), process.execPath, CLI, command, '--bootstrap', address]
       return (await promisify(execFile)('ip', args, { env, cwd: folder.path }).catch((failed) => failed)).stdout
     }
     assert.match(await phoenix('peers', url), /cloud/)
     assert.match(await phoenix('doctor', `${url},ws://55.0.0.1:4002`), /answers as.*HTTPS_PROXY answered 403/s)
+    // The proxy's machine forwards no packets, so a direct connection gets no answer.
+    await spaces.sysctl('proxy', 'net.ipv4.ip_forward', 0)
+    await spaces.ip('office', 'route add default via 10.0.0.2')
+    assert.match(await phoenix('doctor', url, ''), /did not accept a connection.*HTTPS_PROXY/s)
   })
 })
