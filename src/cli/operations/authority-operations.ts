@@ -28,6 +28,7 @@ const delegateParameters = v.object({
 export function authorityOperations(node: Node): Operations {
   return {
     rules: () => node.authority.rules,
+    revocationLists: () => node.authority.revocationLists() ?? null,
     checkAuthority: (params) => {
       const { from, action, to, ...more } = parseParameters(checkParameters, params)
       return node.authority.explain(from, action, to, more)

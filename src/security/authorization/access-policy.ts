@@ -1,4 +1,5 @@
 import type { PeerId } from '@libp2p/interface'
+import type { RevocationListStatus } from '../roles/types.ts'
 import type { Authorizer } from './authorizer.ts'
 import { type AuthorityExplanation, explainAccess } from './core/explain.ts'
 import { isPeerId } from './core/names.ts'
@@ -34,11 +35,20 @@ export interface AccessPolicy {
   ): AuthorityExplanation
   /** Like `agent.delegate`, but the agent does not have to be registered. */
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string
+  /**
+   * Reports the certificate revocation lists in force, and the members that lack them. Undefined if this node checks
+   * no certificates.
+   *
+   * @example
+   * const behind = node.authority.revocationLists()?.differing
+   */
+  revocationLists(): RevocationListStatus | undefined
 }
 
 export function accessPolicy(authority: Authorizer, delegate: AccessPolicy['delegate']): AccessPolicy {
   return {
     delegate,
+    revocationLists: () => authority.roles?.revocationLists(),
     get rules() {
       return authority.policy.rules
     },

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/ports.ts'
 import type { WatchedFile } from '../../system/watched-file.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
+import type { RevocationListStatus } from '../roles/types.ts'
 import { isPeerId } from './core/names.ts'
 import { forbidden, type NameTest, Policy, type Refusal, typeWarning } from './core/policy.ts'
 import type { Action, Authority, Principal, RoleSource, Rule } from './core/types.ts'
@@ -27,6 +28,7 @@ export interface FetchingRoleSource extends RoleSource {
    * wait for, as after a recent attempt. The promise resolves within a bounded time, and never rejects.
    */
   fetchRole(peer: string, via: string): Promise<void> | undefined
+  revocationLists(): RevocationListStatus | undefined
 }
 
 export interface AuthorityComponents {

@@ -1,5 +1,6 @@
 /** Admits peers by their certificates, and tells the access rules which role each peer has. */
 
+import { X509Certificate } from 'node:crypto'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeBundle, encodeBundle } from '../../../protocols/roles/codec.ts'
 import { ROLE_ENTRY } from '../../../protocols/roles/constants.ts'
@@ -23,7 +24,8 @@ import { MeshLists } from './lists/mesh-lists.ts'
 import { OwnCertificate, type Trust } from './own-certificate.ts'
 import { ProofFinder } from './proof-finder.ts'
 import { chainIdOf, ProofVerifier, type ProvenGrant } from './proofs.ts'
-import type { CertificateOptions, RoleEvent, SuppliedCredentials } from './types.ts'
+import { RemovalNotice } from './removal-notice.ts'
+import type { CertificateOptions, RevocationListStatus, RoleEvent, SuppliedCredentials } from './types.ts'
 
 /** Peers whose proofs are kept, which includes departed ones, because their stored publications are still read. */
 const MAX_PEERS = 8_192
@@ -59,6 +61,7 @@ export class Roles implements FetchingRoleSource {
   readonly #table: RoleTable<ProvenGrant>
   readonly #exchange: ProofExchange
   readonly #files: ListFiles
+  readonly #removal: RemovalNotice
   readonly #finder: ProofFinder
   /** The role of every valid certificate that this node has seen. */
   readonly #names = new BoundedSet<string>(MAX_PEERS)
@@ -83,7 +86,8 @@ export class Roles implements FetchingRoleSource {
     this.#isStrict = this.checksPeers && options?.transitional !== true
     this.lists = new MeshLists({
       ...components,
-      isCertified: (peer) => this.isCertified(peer),
+      serialOf: (peer) =>
+        this.isCertified(peer) ? new X509Certificate(this.chainOf(peer)![0]!).serialNumber : undefined,
       received: (list) => this.onList(list)
     })
     this.#files = new ListFiles(listFilesOf(options ?? {}), this.lists)
@@ -110,7 +114,13 @@ export class Roles implements FetchingRoleSource {
       this.#shown.set(peer, issued)
       return encodeBundle({ chains: [chain], proofs: [proof] })
     }
+    this.#removal = new RemovalNotice(components)
     if (!this.checksPeers) return
+    const { onRefusedBy } = admission
+    admission.onRefusedBy = (peer, reason, explanation) => {
+      if (reason === 'revoked' && this.isCertified(peer)) this.#removal.received()
+      onRefusedBy(peer, reason, explanation)
+    }
     admission.require((peer, presented) => this.#judge(peer, presented))
     host.admits = (peer, via) => this.#admits(peer, via)
     membership.subscribe((event) => this.#onMembership(event))
@@ -155,6 +165,10 @@ export class Roles implements FetchingRoleSource {
   /** Why this node's own certificate gives it no role. */
   get lapse(): AdmissionRefusal | undefined {
     return this.#own.lapse
+  }
+
+  revocationLists(): RevocationListStatus | undefined {
+    return this.checksPeers ? { ...this.lists.status(), isRevoked: this.lapse?.reason === 'revoked' } : undefined
   }
 
   stop(): void {
@@ -220,14 +234,19 @@ export class Roles implements FetchingRoleSource {
     const [proof] = proofs
     if (proof === undefined) return MISSING
     if (proof.peer !== peer) return COPIED
-    return this.#verify(
+    return this.#verifyNew(
       proof,
       chains.find((chain) => Buffer.compare(chainIdOf(chain), proof.chainId) === 0)
     )
   }
 
+  /** An intermediate in the chain may be the missing signer of a list, which then applies to this peer too. */
+  #verifyNew(proof: RoleProof, chain: Chain | undefined): ProvenGrant | AdmissionRefusal {
+    if (chain !== undefined) this.lists.learn(chain.slice(1))
+    return this.#verify(proof, chain)
+  }
+
   #verify(proof: RoleProof, chain: Chain | undefined): ProvenGrant | AdmissionRefusal {
-    if (chain !== undefined && !this.#verifier?.has(proof.chainId)) this.lists.learn(chain.slice(1))
     return this.#verifier?.verify(proof, chain, this.#components.clock.now(), this.#table.grantOf(proof.peer)) ?? EARLY
   }
 
@@ -235,7 +254,7 @@ export class Roles implements FetchingRoleSource {
   #received(proof: RoleProof, chain: Chain | undefined, from: string): void {
     const { peer } = proof
     if (!this.checksPeers || (from !== peer && this.#components.host.isConnected(peer))) return
-    const result = this.#verify(proof, chain)
+    const result = this.#verifyNew(proof, chain)
     if ('reason' in result) return
     if (from === peer) this.#table.presented(peer, result)
     else this.#table.heard(peer, result)
@@ -354,6 +373,7 @@ export class Roles implements FetchingRoleSource {
   #tick(): void {
     const { clock, admission } = this.#components
     this.#own.tick(clock.now())
+    this.#removal.tick()
     this.lists.tick()
     void this.#files.poll()
     this.#table.expire(clock.now())

@@ -23,22 +23,18 @@ export interface SuppliedCredentials {
   ca: string
 }
 
-export interface ListDescription {
-  /** The subject of the list's signer. */
-  authority: string
-  /** Unix time in ms. */
-  issued: number
-  entries: number
-}
-
-/** What `phoenix doctor` reports about a node's revocation lists. */
-export interface ListStatus {
-  lists: ListDescription[]
-  /** Why lists in files are not passed on. */
+/** The certificate revocation lists that a node shares with its mesh. */
+export interface RevocationListStatus {
+  /** `authority` is the subject of the list's signer, and `issued` is Unix time in ms. */
+  lists: { authority: string; issued: number; entries: number }[]
+  /** Why lists in this node's files are not passed on. */
   problems: string[]
-  /** The names of the members that take no lists from peers, and of those that hold other lists than this node. */
+  /** The names of the members that take no lists from peers, because they have no `ca` or run 0.4.0 or earlier. */
   unable: string[]
+  /** The names of the members that hold other lists than this node. */
   differing: string[]
+  /** Whether a list revokes this node's own certificate. */
+  isRevoked: boolean
 }
 
 export type RoleEvent =

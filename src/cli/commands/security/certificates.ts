@@ -1,5 +1,6 @@
 /** `phoenix certificates`: creates a certificate authority, and issues and revokes TLS certificates. */
 
+import { join } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Register } from '../../cli.ts'
@@ -54,9 +55,14 @@ export const certificates: Register = (program, cli) => {
     .argument('<certificate>', 'the certificate file')
     .addHelpText('after', examples('certificates revoke ./certificates/shop.crt'))
     .action(async (certificate: string, flags: Flags) => {
-      const { CertificateAuthority } = await import('../../../system/tls/certificate-authority.ts')
+      const { AUTHORITY, CertificateAuthority } = await import('../../../system/tls/certificate-authority.ts')
       const serial = await (await CertificateAuthority.open(flags.folder)).revoke(certificate)
-      new Output(cli, flags).value({ serial }, `revoked ${serial}`)
+      const output = new Output(cli, flags)
+      output.value({ serial }, `revoked ${serial}`)
+      output.note(
+        `Unless a node reads this folder, copy ${join(flags.folder, AUTHORITY.crl)} to one running node: beside its ca file, or over its crl file if it has one.\n` +
+          'That node passes the list to the others. `phoenix doctor` there shows the list, and the peers that lack it.'
+      )
     })
 }
 

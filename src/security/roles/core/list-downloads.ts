@@ -8,6 +8,8 @@ import { BoundedMap, BoundedSet } from '../../../base/core/collections/bounded-m
 const HEDGE_MS = 1_000
 /** Bounds the memory of the downloads that have several parts. */
 const MAX_LARGE_DOWNLOADS = 4
+/** A stolen certificate gives any number of peer IDs, which must not hold up the list that revokes it. */
+const MAX_PER_CERTIFICATE = 2
 const MAX_PEERS = 4_096
 /** How long nothing is fetched from a peer after each outcome. */
 const PAUSE_MS = { done: 0, gone: 100, unusable: 100, failed: 1_000, forged: 60_000 } as const
@@ -19,14 +21,19 @@ export interface OfferedList extends ListSummary {
   readonly isReturned: boolean
 }
 
+interface Candidate extends OfferedList {
+  /** Identifies the certificate of the peer that offers it. */
+  readonly certificate: string
+}
+
 /**
  * An offer is unsigned, so nothing that one peer claims keeps a list from being fetched from another. Each peer has at
  * most one download, and a list has only one while that advances. Times are monotonic ms.
  */
 export class ListDownloads {
   readonly #wants: (list: OfferedList) => boolean
-  readonly #offers = new BoundedMap<string, OfferedList[]>(MAX_PEERS)
-  readonly #running = new Map<string, { list: OfferedList; movedAt: number }>()
+  readonly #offers = new BoundedMap<string, Candidate[]>(MAX_PEERS)
+  readonly #running = new Map<string, { list: Candidate; movedAt: number }>()
   readonly #pausedUntil = new BoundedMap<string, number>(MAX_PEERS)
   /** By peer and list. */
   readonly #unusable = new BoundedSet<string>(32 * MAX_LISTS)
@@ -41,10 +48,10 @@ export class ListDownloads {
   }
 
   /** Replaces the peer's earlier offer. */
-  offered(peer: string, lists: readonly OfferedList[]): void {
+  offered(peer: string, certificate: string, lists: readonly OfferedList[]): void {
     this.#offers.set(
       peer,
-      lists.filter(({ id }) => !this.#unusable.has(`${peer} ${id}`))
+      lists.filter(({ id }) => !this.#unusable.has(`${peer} ${id}`)).map((list) => ({ ...list, certificate }))
     )
   }
 
@@ -82,8 +89,9 @@ export class ListDownloads {
     this.#offers.touch(peer, outcome === 'failed' ? offered : offered.filter((list) => list.id !== id))
   }
 
-  #mayStart({ id, bytes }: OfferedList, now: number): boolean {
+  #mayStart({ id, bytes, certificate }: Candidate, now: number): boolean {
     const running = [...this.#running.values()]
+    if (running.filter(({ list }) => list.certificate === certificate).length >= MAX_PER_CERTIFICATE) return false
     const large = running.filter(({ list }) => list.bytes > LIST_PART_BYTES)
     if (bytes > LIST_PART_BYTES && large.length >= MAX_LARGE_DOWNLOADS) return false
     return !running.some(({ list, movedAt }) => list.id === id && list.bytes === bytes && now - movedAt < HEDGE_MS)

@@ -51,7 +51,9 @@ export class Authorities {
     if (this.anchors.some(isSame) || this.#intermediates.some(([one]) => isSame(one))) return false
     try {
       const certificate = new X509Certificate(der)
-      const issuer = certificate.ca && this.all.find(([one]) => isIssuedBy(certificate, one))
+      // Anyone can encode a certificate in other ways that keep its signature valid.
+      const isCopy = this.matching(certificate).some(([one]) => one.serialNumber === certificate.serialNumber)
+      const issuer = !isCopy && certificate.ca && this.all.find(([one]) => isIssuedBy(certificate, one))
       if (!issuer || issuer.length >= MAX_CHAIN_LENGTH) return false
       if (issuer.reduce((sum, { raw }) => sum + raw.length, der.length) > MAX_CHAIN_BYTES) return false
       this.#intermediates = [...this.#intermediates.slice(1 - MAX_INTERMEDIATES), [certificate, ...issuer]]

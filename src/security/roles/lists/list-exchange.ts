@@ -21,7 +21,8 @@ export interface ListExchangeComponents {
   readonly host: Pick<Host, 'isConnected'>
   readonly clock: Clock
   readonly links: Links
-  isCertified(peer: string): boolean
+  /** The serial number of the peer's certificate, if that is valid. */
+  serialOf(peer: string): string | undefined
   listsFor(peer: string): { held: readonly SignedList[]; returned: readonly SignedList[] }
   wants(list: OfferedList): boolean
   /** Whether the rest of a list with this signer is worth fetching. */
@@ -101,7 +102,9 @@ export class ListExchange implements LinkHandler {
 
   #onOffer(peer: string, { held, returned }: Offer): void {
     const lists = [...held, ...returned].map((list, i) => ({ ...list, isReturned: i >= held.length }))
-    this.downloads.offered(peer, lists)
+    const serial = lists.some(this.#components.wants) ? this.#components.serialOf(peer) : undefined
+    if (serial === undefined) return
+    this.downloads.offered(peer, serial, lists)
     this.#advance()
   }
 
@@ -116,8 +119,8 @@ export class ListExchange implements LinkHandler {
   /** Starts the downloads that may run, and comes back while a download or an offer is waiting. */
   #advance(): void {
     if (this.#isStopped) return
-    const { clock, host, isCertified } = this.#components
-    const isSource = (peer: string): boolean => isCertified(peer) && host.isConnected(peer)
+    const { clock, host } = this.#components
+    const isSource = (peer: string): boolean => host.isConnected(peer)
     for (const [peer, list] of this.downloads.next(clock.monotonic(), isSource)) {
       void this.#download(peer, list).then((outcome) => {
         this.downloads.ended(peer, outcome, clock.monotonic())

@@ -15,7 +15,7 @@ import type { FeatureContext } from '../../../telemetry/feature-context.ts'
 import type { DownloadOutcome, OfferedList } from '../core/list-downloads.ts'
 import { isNews, replaces } from '../core/list-order.ts'
 import type { Trust } from '../own-certificate.ts'
-import type { ListDescription, ListStatus, RoleEvent } from '../types.ts'
+import type { RevocationListStatus, RoleEvent } from '../types.ts'
 import { Authorities } from './authorities.ts'
 import { ListExchange } from './list-exchange.ts'
 import { ListStore } from './list-store.ts'
@@ -31,7 +31,7 @@ const DIGEST_DIGITS = 16
 const PROBLEMS = {
   unsigned: 'cannot be read, or is not signed by a trusted authority',
   full: `exceeds ${MAX_LIST_BYTES} bytes or the room for lists, so it does not spread; name it in crl on every node`,
-  older: 'is older than the one in force, which lacks some of its entries; issue a list with a higher number'
+  older: 'is older than the one in force, which lacks some of its entries'
 } as const
 
 type Problem = keyof typeof PROBLEMS
@@ -40,7 +40,8 @@ export interface MeshListsComponents extends Pick<FeatureContext<RoleEvent>, 'ho
   links: Links
   membership: Pick<Membership, 'members' | 'set'>
   store: () => Store
-  isCertified(peer: string): boolean
+  /** The serial number of the peer's certificate, if that is valid. */
+  serialOf(peer: string): string | undefined
   /** Called for each correctly signed list from a peer. */
   received(list: RevocationList): void
 }
@@ -55,7 +56,7 @@ export class MeshLists implements SharedRevocations {
   readonly #listeners = new Set<() => void>()
   /** By file or option: the lists whose signer is not known yet, and what was last found wrong. */
   readonly #unsigned = new Map<string, readonly Uint8Array[]>()
-  readonly #problems = new Map<string, string>()
+  readonly #problems = new Map<string, Problem>()
   /** The peer that sent each list. */
   readonly #senders = new WeakMap<SignedList, string>()
   readonly #returns = new BoundedMap<SignedList, { peer: string; until: number }>(MAX_RETURNED_LISTS)
@@ -123,11 +124,11 @@ export class MeshLists implements SharedRevocations {
     }
   }
 
-  status(): ListStatus {
+  status(): Omit<RevocationListStatus, 'isRevoked'> {
     const members = this.#members()
     return {
       lists: this.#held.map(describe),
-      problems: [...this.#problems.values()],
+      problems: Array.from(this.#problems, ([source, problem]) => explain(source, problem)),
       unable: members.filter(({ digest }) => digest === undefined).map(({ name }) => name),
       differing: members.filter(({ digest }) => digest !== undefined && digest !== this.#digest).map(({ name }) => name)
     }
@@ -151,7 +152,11 @@ export class MeshLists implements SharedRevocations {
   /** Takes the current content of a file. */
   supply(source: string, ders: readonly Uint8Array[]): void {
     this.#unsigned.set(source, ders)
-    if (this.#state !== 'open') return
+    this.#problems.delete(source)
+    if (this.#state === 'open') this.#takeAll(source, ders)
+  }
+
+  #takeAll(source: string, ders: readonly Uint8Array[]): void {
     const lists = ders.map((der) => verifyList(der, this.#authorities.all))
     this.#unsigned.set(
       source,
@@ -164,8 +169,11 @@ export class MeshLists implements SharedRevocations {
       return this.#take(list, source)
     })
     const problem = problems.find(Boolean)
-    if (problem === undefined) this.#problems.delete(source)
-    else this.#problems.set(source, this.#refuse(source, problem))
+    const former = this.#problems.get(source)
+    if (former === 'unsigned') this.#problems.delete(source)
+    if (problem === undefined) return
+    this.#problems.set(source, problem)
+    if (problem !== former) this.#refuse(source, problem)
   }
 
   async add(der: Uint8Array): Promise<void> {
@@ -179,7 +187,7 @@ export class MeshLists implements SharedRevocations {
   #authoritiesChanged(): void {
     if (this.#state !== 'open') return
     for (const { signer } of this.#store.all) this.#authorities.learn(signer.map(({ raw }) => raw))
-    for (const [source, ders] of this.#unsigned) if (ders.length > 0) this.supply(source, ders)
+    for (const [source, ders] of this.#unsigned) if (ders.length > 0) this.#takeAll(source, ders)
     this.#exchange.downloads.reconsider()
     this.#announce()
   }
@@ -201,10 +209,8 @@ export class MeshLists implements SharedRevocations {
     return undefined
   }
 
-  #refuse(source: string, problem: Problem): string {
-    const message = `A revocation list from ${source} ${PROBLEMS[problem]}.`
-    this.#components.emit({ kind: 'revocation-list-refused', source, message })
-    return message
+  #refuse(source: string, problem: Problem): void {
+    this.#components.emit({ kind: 'revocation-list-refused', source, message: explain(source, problem) })
   }
 
   // ---- peers -------------------------------------------------------------------------------------------------------
@@ -272,6 +278,10 @@ export class MeshLists implements SharedRevocations {
   }
 }
 
-function describe({ signer, issued, entries }: SignedList): ListDescription {
+function explain(source: string, problem: Problem): string {
+  return `A revocation list from ${source} ${PROBLEMS[problem]}.`
+}
+
+function describe({ signer, issued, entries }: SignedList): RevocationListStatus['lists'][number] {
   return { authority: subjectOf(signer[0]), issued, entries }
 }
