@@ -2,21 +2,26 @@
 
 import {
   decodeBundle,
+  decodeListMessage,
   decodeRolesMessage,
+  decodeStoredList,
   decodeVerdict,
   encodeBundle,
+  encodeListMessage,
   encodeRolesMessage,
+  encodeStoredList,
   encodeVerdict
 } from '../../../protocols/roles/codec.ts'
-import { Kind } from '../../../protocols/roles/constants.ts'
-import type { Bundle, RolesMessage } from '../../../protocols/roles/messages.ts'
-import { readRevocationList } from '../../../src/system/tls/crl-reader.ts'
+import { Kind, ListKind } from '../../../protocols/roles/constants.ts'
+import type { Bundle, ListMessage, RolesMessage } from '../../../protocols/roles/messages.ts'
+import { readRevocationList, readSignature } from '../../../src/system/tls/crl-reader.ts'
 import { certifiedName } from '../../../src/system/tls/names.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const id = new Uint8Array(32)
 const proof = { peer: 'p', chainId: id, issued: 1, certificateSignature: id, peerSignature: id }
 const bundle: Bundle = { chains: [[Uint8Array.of(48, 0)]], proofs: [proof] }
+const summary = { id: 'a', series: 'b', number: '2', base: '', issued: 1, entries: 1, bytes: 200 }
 
 /** A revocation list with one entry. */
 const LIST = Buffer.from(
@@ -47,6 +52,23 @@ export const roles: readonly Target[] = [
   target({ name: 'role proof', read: decodeBundle, write: encodeBundle, values: [bundle] }),
   target({ name: 'admission verdict', read: decodeVerdict, write: encodeVerdict, values: [undefined, 'revoked'] }),
   target({ name: 'revocation list', read: readRevocationList, inputs: [LIST, PARTITION], codes: ['ERR_CONFIG'] }),
+  target({ name: 'revocation list signature', read: readSignature, inputs: [LIST, PARTITION], codes: ['ERR_CONFIG'] }),
+  target({
+    name: 'stored revocation list',
+    read: decodeStoredList,
+    write: encodeStoredList,
+    values: [{ der: id, signer: [id] }]
+  }),
+  target<ListMessage>({
+    name: 'revocation list frame',
+    read: framed(decodeListMessage),
+    write: (message) => frame({ kind: ListKind[message.kind], body: encodeListMessage(message) }),
+    values: [
+      { kind: 'offer', id: 1, held: [summary], returned: [summary] },
+      { kind: 'fetch', id: 2, list: 'a', offset: 0 },
+      { kind: 'part', id: 2, signer: [id], data: id }
+    ]
+  }),
   target({ name: 'certificate name', read: (raw) => certifiedName({ raw }), inputs: [CERTIFICATE] }),
   target<RolesMessage>({
     name: 'roles frame',

@@ -1,4 +1,4 @@
-/** Mutants of key revocation, and of the keys of retained publications. */
+/** Mutants of the revocation of keys and certificates, and of the keys of retained publications. */
 
 import type { Mutant } from './types.ts'
 
@@ -6,6 +6,22 @@ const guarantee = 'revocations are permanent'
 const scenario = 'revocations'
 
 export const keys: readonly Mutant[] = [
+  {
+    name: 'revocation lists are ordered by date despite their numbers',
+    guarantee,
+    scenario: 'revocation-lists',
+    file: 'src/security/roles/core/list-order.ts',
+    find: 'compareHex(a.number, b.number) || ',
+    replace: ''
+  },
+  {
+    name: 'stored revocation lists are not loaded',
+    guarantee,
+    scenario: 'revocation-lists',
+    file: 'src/security/roles/lists/list-store.ts',
+    find: 'this.all = lists',
+    replace: 'void lists'
+  },
   {
     name: 'a returning peer is not sent the revocations',
     guarantee,

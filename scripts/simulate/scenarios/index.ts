@@ -28,6 +28,7 @@ import {
   interruptions,
   waitInterruptions
 } from './interruptions/interruptions.ts'
+import { invitations } from './invitations.ts'
 import { jobEngine } from './job-engine/job-engine.ts'
 import { jobLimits } from './job-limits/job-limits.ts'
 import { jobOutcomes } from './job-outcomes/job-outcomes.ts'
@@ -46,11 +47,13 @@ import { publishSubscribe } from './publish-subscribe.ts'
 import { queueGroups } from './queue-groups.ts'
 import { raft } from './raft/raft.ts'
 import { rateLimits } from './rate-limits.ts'
+import { rejoining } from './rejoining.ts'
 import { crowdedJobs, replicatedJobs } from './replicated-jobs/replicated-jobs.ts'
 import { replicatedTopics } from './replicated-topics/replicated-topics.ts'
 import { realTime, requestResponse } from './request-response.ts'
 import { resumption } from './resumption/resumption.ts'
 import { senderOutage } from './resumption/sender-outage.ts'
+import { revocationLists } from './revocation-lists/revocation-lists.ts'
 import { revocations } from './revocations.ts'
 import { lateBroadcasts } from './slow-links/late-broadcasts.ts'
 import { slowLinks } from './slow-links/slow-links.ts'
@@ -80,6 +83,7 @@ const claims: readonly Scenario[] = [
   protectedTopics,
   protectedBacklogs,
   membership,
+  rejoining,
   monitoring,
   gossip,
   gossipMaps,
@@ -91,7 +95,9 @@ const claims: readonly Scenario[] = [
   jobOutcomes,
   flow,
   rateLimits,
+  invitations,
   revocations,
+  revocationLists,
   totalOrder,
   raft,
   consensus,
