@@ -35,7 +35,7 @@ export function createMembership(config: Config, { host, links, clock, rng, emit
     self: { name, region, zone },
     report: (error) => emit({ kind: 'bootstrap-failed', code: error.code, message: error.message }),
     options: {
-      bootstrap: file === undefined ? bootstrap : bootstrapFile(file),
+      bootstrap: file === undefined ? bootstrap : async () => [...bootstrap, ...(await bootstrapFile(file)())],
       failureTimeout: limits.failureTimeout,
       maxMembers: limits.members,
       fullMeshLimit: config.overlay === 'auto' ? limits.fullMesh : limits.members

@@ -155,7 +155,10 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
         this.#refusals.delete(peer)
       )
     }
-    const reason = [this.refusalBy(peer), error?.message].filter((text) => text !== undefined).join('; and ')
+    const refusal = this.refusalBy(peer)
+    // A peer that has refused this node hangs up, which is no second fault.
+    const own = refusal !== undefined && error?.code === 'ERR_PROTOCOL' ? undefined : error?.message
+    const reason = [refusal, own].filter((text) => text !== undefined).join('; and ')
     if (reason === '') return
     throw new MeshError('ERR_PEER_UNREACHABLE', `Peer ${peer} cannot be reached: ${reason}`, {
       details: { peer, reason }
@@ -207,7 +210,7 @@ export class CertificateAdmission implements Admission, ConnectionCheck {
       if (refusal === undefined) {
         const error = new MeshError('ERR_PROTOCOL', `the peer did not show a certificate (${textOf(cause)})`, { cause })
         // A peer that hangs up, for example because it has refused this node, is not being refused.
-        if (connection.status === 'open') this.#gate.onRefused(peer, error)
+        if (connection.status === 'open' && !this.#refusals.has(peer)) this.#gate.onRefused(peer, error)
         return error
       }
     }

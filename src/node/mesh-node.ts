@@ -10,7 +10,7 @@ import { type AgentKeys, agentKeys } from '../agent/host/keys.ts'
 import { Placements } from '../agent/placement/placements.ts'
 import type { Placement } from '../agent/placement/types.ts'
 import type { AgentHandlers } from '../agent/types.ts'
-import { withDeadline } from '../base/deadline.ts'
+import { abortable, withDeadline } from '../base/deadline.ts'
 import type { Reachability } from '../base/ports.ts'
 import type { ConsensusGroup, ControlPlaneStatus, OpenConsensus, StopSafety } from '../consensus/types.ts'
 import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contracts/types.ts'
@@ -192,7 +192,12 @@ export class MeshNode implements Node {
         throw new MeshError('ERR_CONFIG', 'peers must be a non-negative integer', { details: { key: 'peers' } })
       }
       const waiting = new AbortController()
-      const joined = this.#services.membership.joined(peers, { signal: waiting.signal })
+      const removal = this.#services.enrolment?.removal
+      const joined = abortable(
+        this.#services.membership.joined(peers, { signal: waiting.signal }),
+        removal,
+        () => removal!.reason
+      )
       const timedOut = (): MeshError => {
         const status = this.#services.membership.joinStatus()
         const summary = `ready() timed out after ${options.timeout} ms with ${status.peers} of ${peers} peers.`

@@ -334,7 +334,8 @@ export class Services {
     }
     if (gatekeeper !== undefined) {
       gatekeeper.onRefused = (who, error, protocol) => this.refusals.note(who, error, protocol)
-      gatekeeper.isRevoked = (peer) => keys.isRevoked(peer)
+      // The vain dials of a removed host would use up the connection limits of the hosts that share its address.
+      gatekeeper.isRevoked = (peer) => keys.isRevoked(peer) || this.enrolment?.removal.aborted === true
     }
     host.onConnect = (peer) => {
       links.reachable(peer)

@@ -9,6 +9,8 @@ import { type Agent, createNode, type KeyValueGroup, type Node } from '../../src
 import { FIXTURE, INFO } from '../gateways/mcp/kit.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { until } from '../kit/until.ts'
+import { ticketMesh } from '../security/hosts/kit.ts'
+import { within } from './phoenix.ts'
 
 /** A command that runs in this process, with streams and an interrupt signal of its own. */
 class Running {
@@ -387,6 +389,32 @@ describe('every command, against a live node [slow]', () => {
       const issuer = await authority('revoker')
       const [file] = await phoenix('certificates', 'issue', 'web', 'localhost', ...issuer).exits(0, /^.*web\.crt$/m)
       await command(file, ...issuer).exits(0, /^revoked /)
+    },
+    invite: async (command) => {
+      await using mesh = await ticketMesh()
+      const given = ['--data', mesh.folder('cloud'), '--reusable', '--expires', '2d', '--address', 'wss://a.example/b']
+      await command(...given).exits(0, /any number of hosts.*\n.*a\.example/)
+      assert.match((await within(['invite', ...given])).stdout, /^phxticket1_[\w-]+\n$/)
+      await command(...data).exits(1, /--create-mesh/)
+    },
+    'hosts list': async (command) => {
+      await using mesh = await ticketMesh()
+      await mesh.add('laptop', { role: 'worker' })
+      await command('--data', mesh.folder('cloud')).exits(0, /^laptop +worker +now +20/m)
+    },
+    'hosts remove': async (command) => {
+      await using mesh = await ticketMesh()
+      await mesh.add('laptop', { reusable: true })
+      await command('laptop', '--data', mesh.folder('cloud')).exits(0, /^removed laptop .*\n.*still admits/)
+    },
+    'tickets list': async (command) => {
+      await using mesh = await ticketMesh()
+      await mesh.ticket()
+      await command('--data', mesh.folder('cloud')).exits(0, /^\w{12} +member +valid +0 of 1/m)
+    },
+    'tickets withdraw': async (command) => {
+      await using mesh = await ticketMesh()
+      await command(await mesh.ticket(), '--remove-hosts', '--data', mesh.folder('cloud')).exits(0, /removed 0 hosts/)
     },
     completion: (command) => command('bash').exits(0, /replace/)
   }

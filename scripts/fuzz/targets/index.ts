@@ -4,6 +4,7 @@ import { envelope } from './envelope.ts'
 import { gateways } from './gateways.ts'
 import { groups } from './groups.ts'
 import { httpJobs } from './http-jobs.ts'
+import { tickets } from './invitations.ts'
 import { jobs } from './jobs.ts'
 import { members } from './members.ts'
 import { monitoring } from './monitoring.ts'
@@ -31,6 +32,7 @@ export const targets: readonly Target[] = [
   ...replicas,
   ...security,
   ...roles,
+  ...tickets,
   ...storage,
   ...gateways,
   ...schemas,

@@ -2,6 +2,7 @@ import { certificate } from './certificate.ts'
 import { consensus } from './consensus.ts'
 import { dataFolder, identity, storedData } from './folder.ts'
 import { clock, heap, nodeVersion, openFiles } from './machine.ts'
+import { mesh } from './mesh.ts'
 import { bootstrap, ports, reachability } from './network.ts'
 import { optionalPackages } from './packages.ts'
 import { secrets } from './secrets.ts'
@@ -18,6 +19,7 @@ export const checks: readonly Check[] = [
   identity,
   storedData,
   secrets,
+  mesh,
   certificate,
   ports,
   reachability,

@@ -100,7 +100,7 @@ function runningNode(dataDir: string | undefined): Promise<Running | undefined> 
 }
 
 /** Dials each bootstrap peer from a temporary node, which checks its address, handshake and PeerId. */
-export const bootstrap: Check = async (config, signal) => {
+export const bootstrap: Check = async (config, signal, enrolment) => {
   let addresses: string[]
   try {
     addresses = await addressesOf(config)
@@ -136,7 +136,9 @@ export const bootstrap: Check = async (config, signal) => {
       // A peer that checks certificates answers no ping before it has admitted this node.
       await (node.libp2p.services['ping'] as Ping).ping(connection.remotePeer, { signal: bound }).catch(() => {})
       const refusal = refusals.get(connection.remotePeer.toString())
-      if (refusal !== undefined) return failure('bootstrap', refusal, 'correct security.certificate')
+      // A mesh with tickets refuses the temporary node, which is not this host.
+      if (refusal !== undefined && enrolment === undefined)
+        return failure('bootstrap', refusal, 'correct security.certificate')
       return ok('bootstrap', `${address} answers as ${connection.remotePeer}`)
     } catch (error) {
       const reason =
@@ -144,8 +146,10 @@ export const bootstrap: Check = async (config, signal) => {
       return failure('bootstrap', `${address} does not answer (${reason})`, isWebSocket ? WEBSOCKET_REMEDY : REMEDY)
     }
   }
-  // The `await` is needed because the node is disposed on return.
-  return await Promise.all(addresses.map(dial))
+  const findings = await Promise.all(addresses.map(dial))
+  // A ticket holds the issuer's addresses for every kind of network, and one is enough.
+  const reached = findings.filter(({ status }) => status === 'ok')
+  return enrolment !== undefined && reached.length > 0 ? reached : findings
 }
 
 /** The running node may have been started with other flags. Its peers show whether it has joined. */

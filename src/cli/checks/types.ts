@@ -1,4 +1,5 @@
 import type { NodeConfig } from '../../node/config/config.ts'
+import type { EnrolmentOptions } from '../../security/hosts/enrolment.ts'
 
 /** One result of a `phoenix doctor` check. */
 export interface Finding {
@@ -10,7 +11,11 @@ export interface Finding {
 }
 
 /** Reports problems as findings and does not throw them. */
-export type Check = (config: NodeConfig, signal: AbortSignal) => Finding[] | Promise<Finding[]>
+export type Check = (
+  config: NodeConfig,
+  signal: AbortSignal,
+  enrolment?: EnrolmentOptions
+) => Finding[] | Promise<Finding[]>
 
 export const ok = (check: string, found: string): Finding => ({ check, status: 'ok', found, remedy: '' })
 export const warning = (check: string, found: string, remedy: string): Finding => ({

@@ -17,9 +17,15 @@ export const doctor: Register = (program, cli) => {
       const output = new Output(cli, flags)
       const { readSettings } = await import('../settings/settings.ts')
       const { checks } = await import('../checks/checks.ts')
-      const { config } = await readSettings(flags, cli.env)
+      const { meshSettings } = await import('../../node/mesh-settings.ts')
+      const settings = await readSettings(flags, cli.env)
+      const { config, enrolment } = await meshSettings(settings.options, settings.config).catch((error: MeshError) => {
+        if (error.code === 'ERR_CONFIG') throw error
+        // The checks of the data folder explain this fault.
+        return { config: settings.config, enrolment: undefined }
+      })
       const findings: Finding[] = []
-      for (const check of checks) findings.push(...(await check(config, cli.signal)))
+      for (const check of checks) findings.push(...(await check(config, cli.signal, enrolment)))
       output.value(findings, findings.map(line).join('\n'))
       const failures = findings.filter(({ status }) => status === 'failure')
       if (failures.length > 0) {

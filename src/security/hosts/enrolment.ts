@@ -11,11 +11,13 @@ import { PeriodicCheck } from '../../base/periodic-check.ts'
 import type { Admission, Disk, Host, IssuerCall } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
 import type { Roles } from '../roles/roles.ts'
+import type { RoleEvent } from '../roles/types.ts'
 import { ticketIdOf, ticketOf } from './core/ledger.ts'
 import { RenewalSchedule } from './core/renewal-schedule.ts'
 import { digestOf } from './digests.ts'
 import { Issuer, type IssuerComponents } from './issuer.ts'
 import { MESH_MARKER, type MeshFile, writeMeshFile } from './mesh-file.ts'
+import type { HostEvent } from './types.ts'
 
 /** How long a host without a certificate waits for the issuer. It covers a restart of the issuer. */
 const JOIN_TIMEOUT_MS = 60_000
@@ -42,6 +44,7 @@ export interface EnrolmentComponents extends IssuerComponents {
   readonly host: Host
   readonly roles: Roles
   readonly admission: Admission
+  readonly emit: (event: HostEvent | RoleEvent) => void
   /** Undefined without a data folder. */
   readonly groups: Disk | undefined
 }
@@ -57,6 +60,7 @@ export class Enrolment {
   readonly #updates = new Limiter(1)
   readonly #ticks: PeriodicCheck
   readonly #stopped = new AbortController()
+  readonly #removal = new AbortController()
   readonly #ticket: Ticket | undefined
   #mesh: MeshFile
   #stored: MeshFile | undefined
@@ -81,6 +85,11 @@ export class Enrolment {
     }
   }
 
+  /** Aborts with the issuer's refusal once this host is removed. Only a start with a new ticket can undo that. */
+  get removal(): AbortSignal {
+    return this.#removal.signal
+  }
+
   /** Call it once the store is open, and before the host starts. */
   async open(): Promise<void> {
     if (this.#issuer !== undefined) {
@@ -89,14 +98,15 @@ export class Enrolment {
     } else if (this.#mesh.certificate !== undefined) await this.#use(this.#mesh.certificate)
   }
 
-  /** Resolves once the node has a certificate. Rejects with `ERR_UNTRUSTED` if the issuer refuses its ticket. */
+  /** Resolves once the node has a certificate. Rejects with `ERR_UNTRUSTED` if the issuer refuses it. */
   async join(): Promise<void> {
     const { clock } = this.#components
     const deadline = clock.monotonic() + JOIN_TIMEOUT_MS
-    while (this.#mesh.certificate === undefined) {
+    while (!this.#hasJoined) {
       const error = await this.#certify()
-      if (error === undefined || this.#mesh.certificate !== undefined) break
-      if (error === this.#refusal || this.#stopped.signal.aborted || clock.monotonic() >= deadline) throw error
+      if (error === undefined || this.#hasJoined) break
+      if (this.#refusal !== undefined) throw this.#refusal
+      if (this.#stopped.signal.aborted || clock.monotonic() >= deadline) throw error
       this.#report(error)
       // Unlike the node's timers, this one keeps a process without listeners alive.
       await sleep(TICK_MS)
@@ -104,6 +114,7 @@ export class Enrolment {
     // The application's first calls need the role that the answer brings.
     if (!this.#isValid || this.#hasOtherTicket) await this.#attempt()
     if (this.#stopped.signal.aborted) throw stoppedError()
+    this.removal.throwIfAborted()
     // A host that forgot its first certificate would start outside the mesh next time.
     if (this.#components.store().version(MESH_MARKER) === 0) await this.#updates.run(() => this.#store())
     this.#ticks.start()
@@ -119,16 +130,28 @@ export class Enrolment {
   async call<Request extends IssuerRequest>(request: Request, call?: IssuerCall): Promise<ReplyOf<Request['kind']>> {
     const reply = decodeReply(await (call ?? (await this.#connect()))(encodeRequest(request)))
     if (reply.kind === 'error') throw meshErrorOf(reply.code, reply.message)
-    if (reply.kind === 'refused') throw (this.#refusal = this.#explain(reply.reason))
+    if (reply.kind === 'refused') throw await this.#refused(reply.reason)
     if (reply.kind === request.kind) return reply as ReplyOf<Request['kind']>
     throw new MeshError('ERR_PROTOCOL', `The issuer answered "${request.kind}" with "${reply.kind}".`)
   }
 
-  /** The issuer forgets a ticket a day after it has expired. */
-  #explain(given: JoinRefusal): MeshError {
+  async #refused(given: JoinRefusal): Promise<MeshError> {
+    // The issuer forgets a ticket a day after it has expired.
     const hasExpired = this.#ticket !== undefined && this.#ticket.expiresAt <= this.#components.clock.now()
     const reason = given === 'wrong' && hasExpired ? 'expired' : given
-    return new MeshError('ERR_UNTRUSTED', REFUSALS[reason], { details: { key: 'join', reason } })
+    const error = new MeshError('ERR_UNTRUSTED', REFUSALS[reason], { details: { key: 'join', reason } })
+    this.#refusal = error
+    if (reason !== 'removed' || !this.#hasJoined || this.#stopped.signal.aborted) return error
+    this.#mesh = { ...this.#mesh, isRemoved: true }
+    this.#ticks.stop()
+    this.#removal.abort(error)
+    this.#components.emit({ kind: 'certificate-invalid', key: 'host.cert', reason: 'revoked', message: error.message })
+    await this.#updates.run(() => this.#store()).catch((failure: unknown) => this.#report(failure))
+    return error
+  }
+
+  get #hasJoined(): boolean {
+    return this.#mesh.certificate !== undefined && !this.#mesh.isRemoved
   }
 
   get #isValid(): boolean {
@@ -158,7 +181,7 @@ export class Enrolment {
     this.#isTrying = true
     const error = await this.#certify()
     this.#isTrying = false
-    if (error !== undefined) this.#report(error)
+    if (error !== undefined && !this.removal.aborted) this.#report(error)
   }
 
   /** Returns the error of a failed attempt. A new connection has renewed the certificate by the time it opens. */
@@ -195,7 +218,8 @@ export class Enrolment {
       if (this.#stopped.signal.aborted) throw stoppedError()
       await this.#use({ cert, ca })
       if (list !== undefined) await roles.addList(list)
-      if (cert !== this.#mesh.certificate?.cert) this.#mesh = { ...this.#mesh, certificate: { cert, ca } }
+      if (cert !== this.#mesh.certificate?.cert || this.#mesh.isRemoved)
+        this.#mesh = { ...this.#mesh, certificate: { cert, ca }, isRemoved: undefined }
       this.#schedule.renewed(clock.now())
       this.#reported = undefined
       // The stored certificate only serves a start while the issuer is down, so a full disk must not stop a renewal.

@@ -22,7 +22,8 @@ const MESH = f.map({
   listen: f.optional(strings),
   announce: f.optional(strings),
   /** In PEM. The key is the node's identity. */
-  certificate: f.optional(f.map({ cert: f.string, ca: f.string }))
+  certificate: f.optional(f.map({ cert: f.string, ca: f.string })),
+  isRemoved: f.optional(f.flag)
 })
 
 export type MeshFile = Readonly<f.Infer<typeof MESH>>

@@ -105,8 +105,9 @@ export class Ledger {
     const ticket = this.#ticketFor(applicant, now)
     if (known !== undefined && removedAt === undefined && (typeof ticket === 'string' || ticket.role === known.role))
       return [['hosts', known.peer, renewed(known, now)]]
-    if (typeof ticket === 'string') return ticket === 'unknown' && known !== undefined ? 'removed' : ticket
-    if (ticket.createdAt < (removedAt ?? 0)) return 'removed'
+    const createdAt = this.#tickets.get(ticketIdOf(applicant.secretDigest ?? ''))?.createdAt ?? 0
+    if (createdAt < (removedAt ?? 0)) return 'removed'
+    if (typeof ticket === 'string') return ticket
 
     const records = this.hostsOf(ticket.id).length
     if (records >= this.#limits.full) return 'full'
