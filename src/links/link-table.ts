@@ -264,6 +264,14 @@ export class LinkTable implements Links, LinkOwner {
     }
   }
 
+  /** Moves a peer's relayed links to its direct connection. Those that can resume take their running calls along. */
+  leaveRelay(peer: string): void {
+    for (const link of [...this.#outbound.to(peer)]) {
+      if (link.carrier === 'relay' && link.resumable === undefined) this.#retire(link)
+    }
+    this.reconnections.channels.leaveRelay(peer)
+  }
+
   /** Retires a link. The next send opens its successor. */
   #retire(link: StreamLink): void {
     this.#outbound.delete(link)

@@ -51,6 +51,39 @@ describe('a resumable link', () => {
     }
   })
 
+  it('leaves a relay with each frame once and in order, even if either side closes it meanwhile', async () => {
+    for (let seed = 1; seed <= 60; seed++) {
+      const options = { seed, latency: [1, 20], fragmentation: 0.5, transports: ['tcp', 'relay'] } as const
+      const { world, time, a, b } = await linkHosts(2, RESUMING, options)
+      world.detour('relay', 1 + (seed % 3))
+      const { random } = seededRng(`${seed}`)
+      await time.run(a.place.network.host.dial(b.peer), 1_000)
+      const link = a.table.to(b.peer, PROTOCOL, 'normal', 'relay')
+      link.send(WORD, text('first'), true)
+      await time.advance(500)
+      const back = b.received.pop()!.link as typeof link
+      // Simulated streams do not report their transport.
+      for (const end of [link, back]) end.resumable!.transport = 'relay'
+      const [from, to] = seed % 2 === 0 ? [link, b] : [back, a]
+      const sent = Array.from({ length: 5 + seed }, (_, i) => `${i}`)
+      for (const word of sent) {
+        await time.advance(random() * 4)
+        if (word === '4')
+          for (const [one, other] of [
+            [a, b],
+            [b, a]
+          ] as const)
+            one.table.leaveRelay(other.peer)
+        from.send(WORD, text(word), true)
+      }
+      const closes = seed % 5 > 0
+      if (closes) void from.close()
+      await time.advance(2_000)
+      assert.deepEqual([to.texts, link.closed, back.closed], [sent, closes, closes], `seed ${seed}`)
+      if (!closes) assert.deepEqual([link.resumable!.attempt, back.resumable!.attempt], [2, 2])
+    }
+  })
+
   it('cannot be taken over by another peer with its ticket, by another process or by an old attempt', async () => {
     const { time, all, a, b, link, ask } = await opened()
     assert.equal(await ask(all[2]!, {}), undefined)

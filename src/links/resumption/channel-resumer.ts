@@ -79,6 +79,14 @@ export class ChannelResumer {
     }
   }
 
+  /** Resumes the relayed channels that this side has opened on the peer's direct connection. */
+  leaveRelay(peer: string): void {
+    for (const channel of this.of(peer)) {
+      const isRelayed = channel.hasCarrier && channel.transport === 'relay'
+      if (isRelayed && channel.direction === 'outbound' && !this.#attempts.has(channel)) void this.#attempt(channel)
+    }
+  }
+
   /** Ends the attempts on a connection that has closed. */
   disconnected(peer: string): void {
     for (const channel of this.of(peer)) this.#cancel(channel)
@@ -124,11 +132,13 @@ export class ChannelResumer {
     const attempt = new AbortController()
     const { signal } = attempt
     this.#attempts.set(channel, attempt)
+    let release: (() => void) | undefined
     try {
       const isSame =
         channel.transport !== 'relay' && host.connections(peer).some((c) => c.transport === channel.transport)
       const carrier = await host.open(peer, RESUME, { signal, transport: isSame ? channel.transport : undefined })
       if (signal.aborted) return mute(carrier).abort(signal.reason)
+      release = channel.hold()
       channel.attempt = nextAttempt(channel)
       carrier.write(encodeResumeRequest({ ticket, attempt: channel.attempt, received: channel.received }))
       await readHead(carrier, RESUME_ANSWER_BYTES, signal, (answer) => {
@@ -139,10 +149,13 @@ export class ChannelResumer {
     } catch (error) {
       if (signal.aborted) return
       this.#attempts.delete(channel)
-      if ((error as MeshError).code !== 'ERR_UNSUPPORTED') return
+      // A remaining carrier still delivers the last bytes of a channel that the peer has closed.
+      if ((error as MeshError).code !== 'ERR_UNSUPPORTED' || !channel.isSuspended) return
       const message = `The link cannot resume, because ${peer} has closed it or has restarted.`
       channel.abort(new MeshError('ERR_LINK_CLOSED', message, { cause: channel.lossCause }))
       this.#changed(peer)
+    } finally {
+      release?.()
     }
   }
 

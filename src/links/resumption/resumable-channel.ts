@@ -26,7 +26,7 @@ export interface ChannelOwner {
  * A channel that outlives its carrier. It is suspended while it has none, and ends only when either side says so.
  *
  * Invariants: each written byte reaches the peer's `onBytes` at most once and in order. `received` does not change
- * while the channel is suspended.
+ * while the channel is suspended or held.
  */
 export class ResumableChannel implements Channel {
   readonly peer: string
@@ -59,6 +59,8 @@ export class ResumableChannel implements Channel {
   #isCarrierFull = false
   #owesDrain = false
   #isPaused = false
+  /** Set while a working carrier is being replaced. */
+  #held: { readonly carrier: Channel; readonly released: Promise<void> } | undefined
   /** `ending`: the peer has closed, and the owner learns that after its pause. */
   #state: 'open' | 'ending' | 'closed' = 'open'
 
@@ -90,6 +92,20 @@ export class ResumableChannel implements Channel {
   }
 
   // ---- carriers ----------------------------------------------------------------------------------------------------
+
+  /** Stops reading from the carrier, if any, so that `received` can go into a request. Returns a function that ends this. */
+  hold(): (() => void) | undefined {
+    const carrier = this.#carrier
+    if (carrier === undefined) return undefined
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#held = { carrier, released: promise }
+    carrier.pause()
+    return () => {
+      this.#held = undefined
+      resolve()
+      if (!this.#isPaused && this.#carrier === carrier) carrier.resume()
+    }
+  }
 
   /** Continues on a new carrier from the position that the peer has `received`. The peer must know this side's. */
   continueOn(carrier: Channel, received: number): void {
@@ -230,13 +246,15 @@ export class ResumableChannel implements Channel {
   resume(): void {
     this.#isPaused = false
     if (this.#state === 'ending') this.#end(undefined)
-    else this.#carrier?.resume()
+    else if (this.#carrier !== this.#held?.carrier) this.#carrier?.resume()
   }
 
   // ---- ending ------------------------------------------------------------------------------------------------------
 
   /** A peer that misses the last record learns of the end when it tries to resume. */
   async close(): Promise<void> {
+    // The peer discards a replaced carrier, with the bytes that are still on it.
+    if (this.#held !== undefined) await this.#held.released
     if (this.#carrier !== undefined) this.#transmit(true)
     this.#acknowledge(1)
     const carrier = this.#detach()
