@@ -133,8 +133,11 @@ export interface Host {
    * next attempt. Rejects with `ERR_PEER_UNREACHABLE`, or `ERR_UNSUPPORTED` if the peer lacks the protocol.
    */
   open(peer: string, protocol: string, options?: OpenOptions): Promise<Channel>
-  /** Dials a multiaddr (or a known peer) and resolves with the PeerId reached. */
-  dial(target: string, options?: DialOptions): Promise<string>
+  /**
+   * Dials a known peer, a multiaddr, or several multiaddrs side by side that all end in the same /p2p/<peer>. Resolves
+   * with the PeerId reached.
+   */
+  dial(target: string | readonly string[], options?: DialOptions): Promise<string>
   /**
    * Dials a lost peer until either side has made a connection, with a new attempt at least once a second. 'refused' is
    * proof that its process has ended or may not connect. Rejects only when the signal aborts.
@@ -164,7 +167,7 @@ export interface Host {
   receivedFrom?(peer: string): number
   onConnect: (peer: string) => void
   onDisconnect: (peer: string) => void
-  /** Called when a relayed connection has been upgraded to a direct one. */
+  /** Called when a relayed peer has got a direct connection, and again while the relayed one stays open. */
   onDirect?: (peer: string) => void
   /** Called when the machine's addresses have changed or it has slept. */
   onNetworkChange?: () => void

@@ -7,7 +7,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { RESUMABLE, RESUME } from '../../protocols/resumption/constants.ts'
 import { type ConnectionMonitor, probe } from './connection-monitor.ts'
 import { relayOf } from './dialing/known-paths.ts'
-import type { Redialer } from './dialing/redialer.ts'
+import type { Races } from './dialing/races.ts'
 
 /** The time that a connection gets to show a sign of life: before the dial, and again after it. */
 const PATIENCE = { ms: 250, roundTrips: 2 }
@@ -33,15 +33,15 @@ interface Attempt {
 export class ConnectionReplacer {
   readonly #libp2p: Libp2p
   readonly #monitor: ConnectionMonitor
-  readonly #redialer: Redialer
+  readonly #races: Races
   readonly #failureTimeout: number
   readonly #running = new Map<string, Attempt>()
 
-  constructor(libp2p: Libp2p, monitor: ConnectionMonitor, redialer: Redialer, failureTimeout: number) {
+  constructor(libp2p: Libp2p, monitor: ConnectionMonitor, races: Races, failureTimeout: number) {
     this.#failureTimeout = failureTimeout
     this.#libp2p = libp2p
     this.#monitor = monitor
-    this.#redialer = redialer
+    this.#races = races
   }
 
   /** Tests every connection, because this node has new addresses or has slept. */
@@ -107,7 +107,7 @@ export class ConnectionReplacer {
   ): Promise<{ roundTrip: number; isConclusive: boolean } | undefined> {
     const accepts = (connection: Connection): boolean => !old.includes(connection)
     const dialledAt = performance.now()
-    const outcome = await this.#redialer.reconnect(id, undefined, { accepts, isNeeded })
+    const outcome = await this.#races.reconnect(id, undefined, { accepts, isNeeded })
     // QUIC does not notice that the peer's process is gone.
     if (outcome === 'refused') return { roundTrip: 0, isConclusive: true }
     const connectedAt = performance.now()

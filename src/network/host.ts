@@ -1,6 +1,6 @@
 /** Implements the Host port on a libp2p node: connections, streams, addresses and signatures. */
 
-import { type Connection, KEEP_ALIVE, type Libp2p, type Stream } from '@libp2p/interface'
+import { type Connection, KEEP_ALIVE, type Libp2p, type PeerId, type Stream } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../protocols/errors.ts'
 import type {
@@ -22,9 +22,10 @@ import type { Identity } from './crypto/identity.ts'
 import type { DetourConnector } from './dialing/detour.ts'
 import { DetourSearch } from './dialing/detour-search.ts'
 import { Dialer } from './dialing/dialer.ts'
+import { DirectUpgrades } from './dialing/direct-upgrades.ts'
 import { redialLostRelays } from './dialing/lost-relays.ts'
 import type { NameResolver } from './dialing/name-resolver.ts'
-import { Redialer, type RedialOutcome } from './dialing/redialer.ts'
+import { Races, type RedialOutcome } from './dialing/races.ts'
 import { Routes } from './dialing/routes.ts'
 import { PeerTransports, transportOf } from './dialing/transports.ts'
 import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
@@ -32,10 +33,8 @@ import type { HostLimits } from './limits.ts'
 import { roundTripOf } from './patches/internals.ts'
 import { stopLibp2p } from './patches/shutdown.ts'
 
-/** Addresses accepted per call of `learn`. A peer with more is misconfigured or hostile. */
-const MAX_LEARNED = 16
-/** Keeps host records small, since each relay has several addresses. */
-const MAX_CIRCUIT_ADDRESSES = 4
+/** Addresses accepted per call of `learn`. Relayed ones have their own limit, because older peers list them last. */
+const MAX_LEARNED = { direct: 16, relayed: 4 }
 /** Protocol prefix and peer tag that mark a connection as needed for relaying. */
 const RELAY_PROTOCOLS = '/libp2p/circuit/relay/'
 const RELAYED_TAG = 'circuit-relay-source'
@@ -61,6 +60,8 @@ export class Libp2pHost implements Host {
   /** Whether the gate or certificate admission forbids a peer whose latest IP address is `ip`. */
   forbids: (peer: string, ip: string | undefined) => boolean = () => false
   onDirect: (peer: string) => void = () => {}
+  /** Makes one attempt at hole punching. */
+  punch: (peer: PeerId) => Promise<void> = async () => {}
   onNetworkChange: () => void = () => {}
   onReachability: (reachability: Reachability) => void = () => {}
   reachability: Reachability | undefined
@@ -72,9 +73,10 @@ export class Libp2pHost implements Host {
   readonly #limits: HostLimits
   readonly #dialer: Dialer
   readonly #routes: Routes
-  readonly #redialer: Redialer
+  readonly #races: Races
   readonly #monitor: ConnectionMonitor
   readonly #replacer: ConnectionReplacer
+  readonly #upgrades: DirectUpgrades
   readonly #detours: DetourConnector
   readonly #search: DetourSearch
   readonly #memberSearch: DetourSearch
@@ -98,11 +100,12 @@ export class Libp2pHost implements Host {
     this.#identity = identity
     this.#limits = limits
     this.#routes = new Routes({ libp2p, detours, host: this, forbids: (peer, ip) => this.forbids(peer, ip) })
-    this.#redialer = new Redialer(libp2p, this.#routes, limits.dialTimeout)
-    this.#dialer = new Dialer(libp2p, limits, this.#redialer)
+    this.#races = new Races(libp2p, this.#routes, limits.dialTimeout)
+    this.#dialer = new Dialer(libp2p, limits, this.#races)
     this.#monitor = new ConnectionMonitor(libp2p, limits, (peer) => this.roundTrip(peer))
-    this.#replacer = new ConnectionReplacer(libp2p, this.#monitor, this.#redialer, limits.failureTimeout)
-    redialLostRelays(libp2p, this.#redialer, limits.relays)
+    this.#replacer = new ConnectionReplacer(libp2p, this.#monitor, this.#races, limits.failureTimeout)
+    this.#upgrades = new DirectUpgrades(libp2p, this.#races, this)
+    redialLostRelays(libp2p, this.#races, limits.relays)
     this.#offers = new PeerTransports(libp2p)
     this.peer = identity.peer
     libp2p.addEventListener('peer:connect', (event) => {
@@ -112,10 +115,7 @@ export class Libp2pHost implements Host {
     })
     const changed = (event: CustomEvent<Connection>): boolean =>
       this.#transports.delete(event.detail.remotePeer.toString())
-    libp2p.addEventListener('connection:open', (event) => {
-      changed(event)
-      this.#opened(event.detail)
-    })
+    libp2p.addEventListener('connection:open', changed)
     libp2p.addEventListener('connection:close', changed)
     libp2p.addEventListener('peer:disconnect', (event) => {
       const peer = event.detail.toString()
@@ -135,9 +135,7 @@ export class Libp2pHost implements Host {
     if (this.#libp2p.status !== 'started') return []
     const now = performance.now()
     if (this.#own === undefined || now - this.#own.at > ADDRESS_CACHE_MS) {
-      const all = this.#libp2p.getMultiaddrs().map(String)
-      const direct = all.filter((address) => !isCircuit(address))
-      this.#own = { at: now, addresses: [...direct, ...all.filter(isCircuit).slice(0, MAX_CIRCUIT_ADDRESSES)] }
+      this.#own = { at: now, addresses: this.#libp2p.getMultiaddrs().map(String) }
     }
     return [...this.#own.addresses]
   }
@@ -211,9 +209,9 @@ export class Libp2pHost implements Host {
   }
 
   // Async so that a stopped host rejects and does not throw synchronously.
-  async dial(target: string, options: DialOptions = {}): Promise<string> {
+  async dial(target: string | readonly string[], options: DialOptions = {}): Promise<string> {
     this.#mustRun()
-    if (options.detour !== true) return this.#dialer.dial(target, options)
+    if (options.detour !== true || typeof target !== 'string') return this.#dialer.dial(target, options)
     // Silent addresses can outlast the caller's signal, so the search follows the dial itself.
     const dialling = this.#dialer.dial(target).catch((error: unknown) => {
       if (this.detour !== undefined && this.#libp2p.status === 'started') this.#memberSearch.begin(target, this.detour)
@@ -224,7 +222,7 @@ export class Libp2pHost implements Host {
 
   async reconnect(peer: string, signal: AbortSignal | undefined): Promise<RedialOutcome> {
     if (peer === this.peer || !this.#dialer.isValid(peer)) return 'refused'
-    return this.#redialer.reconnect(this.#dialer.idOf(peer), signal)
+    return this.#races.reconnect(this.#dialer.idOf(peer), signal)
   }
 
   stalled(peer: string): void {
@@ -235,6 +233,7 @@ export class Libp2pHost implements Host {
   networkChanged(): void {
     this.#own = undefined
     this.#replacer.networkChanged()
+    this.#upgrades.networkChanged()
     this.onNetworkChange()
   }
 
@@ -269,7 +268,8 @@ export class Libp2pHost implements Host {
   }
 
   learn(peer: string, addresses: readonly string[]): void {
-    const multiaddrs = addresses.slice(0, MAX_LEARNED).flatMap(parseLeniently)
+    const direct = addresses.filter((address) => !isCircuit(address)).slice(0, MAX_LEARNED.direct)
+    const multiaddrs = [...direct, ...addresses.filter(isCircuit).slice(0, MAX_LEARNED.relayed)].flatMap(parseLeniently)
     if (multiaddrs.length === 0 || peer === this.peer || !this.#dialer.isValid(peer)) return
     this.#libp2p.peerStore.merge(this.#dialer.idOf(peer), { multiaddrs }).catch(() => {})
   }
@@ -328,13 +328,6 @@ export class Libp2pHost implements Host {
     }
   }
 
-  /** Reports a relayed peer's first direct connection. Deferred until libp2p has added it to its connection list. */
-  #opened({ direct, remotePeer, id }: Connection): void {
-    const others = this.#libp2p.getConnections(remotePeer).filter((other) => other.id !== id && other.status === 'open')
-    if (!direct || others.length === 0 || others.some((other) => other.direct)) return
-    queueMicrotask(() => this.onDirect(remotePeer.toString()))
-  }
-
   #channel(stream: Stream, { remotePeer, remoteAddr }: Connection): StreamChannel {
     const peer = remotePeer.toString()
     const transport = transportOf(remoteAddr.toString())
@@ -355,7 +348,7 @@ export class Libp2pHost implements Host {
     // libp2p ignores `stop` while it is starting, so wait for the start first.
     const down = (async () => {
       await this.#starting?.catch(() => {})
-      this.#redialer.stop()
+      this.#races.stop()
       await stopLibp2p(this.#libp2p)
     })().catch(() => {})
     await Promise.race([down, late])

@@ -34,7 +34,7 @@ import { coalescingTcp } from './patches/coalescing-tcp.ts'
 import { dhtLimiterCheck } from './patches/dht-limiter.ts'
 import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
 import { answerRequestsOnce, reopenGossipStreams } from './patches/gossip-streams.ts'
-import { unpoolAddress, unpoolPeerId } from './patches/internals.ts'
+import { progressGater, unpoolAddress, unpoolPeerId } from './patches/internals.ts'
 import { memoryPeerStore } from './patches/memory-peer-store.ts'
 import type { LimitListener } from './patches/relay-circuits.ts'
 import { completeLifecyclePhases } from './patches/shutdown.ts'
@@ -133,7 +133,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
       (create) => (components) => discovery.watch(create(components))
     ),
     ...(await connectionLayers(options.implementation ?? 'built-in', limits)),
-    connectionGater: { ...relayGater(relay, onRelayLimit), ...gate.gater },
+    connectionGater: { ...relayGater(relay, onRelayLimit), ...gate.gater, ...progressGater },
     ...(connectionProtector && { connectionProtector }),
     connectionManager: {
       maxConnections: limits.connections,
@@ -169,6 +169,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     unpoolPeerId(detail.remotePeer)
     unpoolAddress(detail.remoteAddr)
   })
+  host.punch = (peer) => nat.punch(peer)
   nat.onVerdict = (verdict) => host.setReachability(verdict)
   return {
     libp2p,

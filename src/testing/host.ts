@@ -139,7 +139,12 @@ export class SimulatedHost implements Host, Endpoint {
     }
   }
 
-  async dial(target: string, options: WaitOptions = {}): Promise<string> {
+  async dial(target: string | readonly string[], options: WaitOptions = {}): Promise<string> {
+    if (typeof target !== 'string') {
+      return Promise.any(target.map((each) => this.dial(each, options))).catch(({ errors }) =>
+        Promise.reject(errors[0])
+      )
+    }
     const peer = target.startsWith('/') ? this.#peerAt(target) : target
     await this.#connect(peer, options)
     return peer

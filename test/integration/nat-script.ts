@@ -1,4 +1,5 @@
 /** Host script for nodes behind NAT. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Node } from '../../src/index.ts'
 
 const received: number[] = []
@@ -38,4 +39,43 @@ export async function count(node: Node, to: string): Promise<{ sent: number; way
 
 export function enough(): void {
   sending = false
+}
+
+export async function ready(node: Node): Promise<void> {
+  await node.agent(`ping-${node.name}`, { handle: { ping: () => 'pong' } })
+  await node.ready()
+}
+
+export async function ping(node: Node, name: string): Promise<unknown> {
+  await using agent = await node.agent(`caller-${node.name}`)
+  return (await agent.request(`ping-${name}`, null, { type: 'ping' })).data
+}
+
+/** The kinds of the open connections with a peer. */
+export function connections(node: Node, peer: string): string {
+  const open = node.libp2p.getConnections().filter(({ remotePeer }) => remotePeer.toString() === peer)
+  return [...new Set(open.map(({ direct }) => (direct ? 'direct' : 'relayed')))].join()
+}
+
+export async function serveNumbers(node: Node): Promise<void> {
+  await node.agent('numbers', {
+    receive: { put: ({ data }) => void received.push(data) },
+    handle: {
+      async *all() {
+        for (let i = 0; ; i++) yield await sleep(5, i)
+      }
+    }
+  })
+}
+
+/** Reads one stream until `enough` is called, and sends each part back without waiting. Resolves with their count. */
+export async function echoNumbers(node: Node): Promise<number> {
+  const agent = await node.agent('reader')
+  const sends: Promise<unknown>[] = []
+  sending = true
+  for await (const { data } of agent.stream('numbers', null, { type: 'all' })) {
+    sends.push(agent.send('numbers', data, { type: 'put' }))
+    if (!sending) break
+  }
+  return (await Promise.all(sends)).length
 }

@@ -59,7 +59,19 @@ export class NatNetwork implements AsyncDisposable {
 
   /** Blocks direct traffic between the private networks until `join`. */
   async part(one: number, other: number): Promise<void> {
-    await this.#spaces.nft(`router-${one}`, `add rule ip home apart ip daddr ${this.routerAddress(other)} drop`)
+    await this.block(one, this.routerAddress(other))
+  }
+
+  /** Makes a router drop the traffic to an IP address until `join`. */
+  async block(router: number, ip: string): Promise<void> {
+    await this.#spaces.nft(`router-${router}`, `add rule ip home apart ip daddr ${ip} drop`)
+  }
+
+  /** Gives a host addresses within 172.16.0.0/12, as container networks do. Its packets to other such addresses vanish. */
+  async addAddresses(host: HostPlace, ips: readonly string[]): Promise<void> {
+    for (const ip of ips) await this.#spaces.ip(host, `addr add ${ip}/32 dev eth0`)
+    await this.#spaces.ip(host, 'neigh add 172.31.0.2 lladdr 02:00:00:00:00:01 dev eth0')
+    await this.#spaces.ip(host, 'route add 172.16.0.0/12 via 172.31.0.2 dev eth0 onlink')
   }
 
   async join(one: number): Promise<void> {

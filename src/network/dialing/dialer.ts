@@ -1,39 +1,36 @@
 import type { Connection, Libp2p, PeerId } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
-import { multiaddr } from '@multiformats/multiaddr'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../../protocols/errors.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { ConnectionTransport, OpenOptions, WaitOptions } from '../../base/ports.ts'
 import { unreachable, untilAborted } from '../errors.ts'
 import type { HostLimits } from '../limits.ts'
+import { redirectDials } from '../patches/dial-queue.ts'
 import { unpoolPeerId } from '../patches/internals.ts'
-import type { Redialer } from './redialer.ts'
+import { isDirect, relayOf, routeOf } from './known-paths.ts'
+import type { Races } from './races.ts'
 import { bestOf, transportOf } from './transports.ts'
 
 /** More than the largest membership view. */
 const MAX_CACHED_IDS = 1_024
-/** After this time, a dial of a peer that was relayed before tries all of its routes side by side. */
-const RELAY_DELAY_MS = 250
 
-/**
- * Dials peers, with one dial in flight per target. Callers share it, because overlapping libp2p dials fail together.
- */
+/** Dials peers and addresses, with one dial in flight per target, which its callers share. */
 export class Dialer {
   readonly #libp2p: Libp2p
   readonly #limits: HostLimits
   readonly #ids = new BoundedMap<string, PeerId>(MAX_CACHED_IDS)
   readonly #flights = new Map<string, Promise<Connection>>()
-  /** Ends the dial of a peer as soon as any connection with it opens, including one that the peer has dialled. */
-  readonly #awaited = new Map<string, (connection: Connection) => void>()
-  readonly #redialer: Redialer
+  /** The routes of each peer's concurrent dials by address. These dials succeed or fail together. */
+  readonly #given = new Map<string, Set<string>>()
+  readonly #races: Races
 
-  constructor(libp2p: Libp2p, limits: HostLimits, redialer: Redialer) {
+  constructor(libp2p: Libp2p, limits: HostLimits, races: Races) {
     this.#libp2p = libp2p
     this.#limits = limits
-    this.#redialer = redialer
-    libp2p.addEventListener('connection:open', ({ detail }) => {
-      if (detail.status === 'open') this.#awaited.get(detail.remotePeer.toString())?.(detail)
-    })
+    this.#races = races
+    // Services get libp2p's errors, and dial only for as long as they wait.
+    redirectDials(libp2p, (id, signal) => this.#toPeer(id, signal ?? AbortSignal.timeout(limits.dialTimeout)))
   }
 
   /** A cached `parsePeer`. Decoding a peer ID, and encoding it again as libp2p's maps do, takes 50 µs. */
@@ -61,22 +58,17 @@ export class Dialer {
     const id = this.idOf(peer)
     const open = this.connection(id, transport)
     if (open !== undefined) return open
-    const flight =
-      transport === undefined
-        ? this.#singleFlight(peer, (until) => this.#toPeer(id, until))
-        : this.#singleFlight(`${peer} over ${transport}`, (until) => this.#over(id, transport, until))
+    const key = transport === undefined ? peer : `${peer} over ${transport}`
+    const flight = this.#singleFlight(key, (until) => this.#toPeer(id, until, transport))
     return untilAborted(flight, `Dialling ${peer}`, signal)
   }
 
-  /** `target` is a PeerId or a multiaddr, with or without /p2p at its end. */
-  async dial(target: string, { signal }: WaitOptions = {}): Promise<string> {
-    if (!target.startsWith('/')) return (await this.reach(target, { signal })).remotePeer.toString()
-    const address = parseAddress(target)
-    const flight = this.#singleFlight(target, async (until) => {
-      // libp2p tries concurrently dialled addresses in call order. Yield so that TCP goes first.
-      if (transportOf(target) !== 'tcp') await Promise.resolve()
-      return this.#libp2p.dial(address, { signal: until })
-    })
+  /** See `Host.dial`. */
+  async dial(target: string | readonly string[], { signal }: WaitOptions = {}): Promise<string> {
+    if (typeof target === 'string' && !target.startsWith('/'))
+      return (await this.reach(target, { signal })).remotePeer.toString()
+    const addresses = [target].flat().map(parseAddress)
+    const flight = this.#singleFlight([target].flat().join(', '), (until) => this.#toAddresses(addresses, until))
     const connection = await untilAborted(flight, `Dialling ${target}`, signal)
     return connection.remotePeer.toString()
   }
@@ -97,45 +89,40 @@ export class Dialer {
     return flight
   }
 
-  /**
-   * Looks up an unknown peer before calling libp2p's dial. Otherwise a concurrent dial by address would join that dial,
-   * lose its address and wait for the lookup.
-   */
-  async #toPeer(id: PeerId, signal: AbortSignal): Promise<Connection> {
+  /** With a `transport`, it opens an additional connection if the peer has none of that transport. */
+  async #toPeer(id: PeerId, signal: AbortSignal, transport?: ConnectionTransport): Promise<Connection> {
     if (!(await this.#hasAddress(id))) await this.#lookUp(id, signal)
-    const open = this.connection(id)
-    if (open !== undefined) return open
-    const peer = id.toString()
-    const { promise, resolve, reject } = Promise.withResolvers<Connection>()
-    this.#awaited.set(peer, resolve)
-    this.#libp2p.dial(id, { signal }).then(resolve, reject)
-    const done = new AbortController()
-    const redial = (): void => {
-      if (this.#redialer.wasRelayed(peer)) this.#redialer.reconnect(id, done.signal).catch(() => {})
-    }
-    const timer = setTimeout(redial, RELAY_DELAY_MS).unref()
-    return promise.finally(() => {
-      clearTimeout(timer)
-      done.abort()
-      this.#awaited.delete(peer)
+    const fits = (other: ConnectionTransport): boolean => transport === undefined || transport === other
+    return this.#races.once(id, signal, {
+      accepts: ({ remoteAddr }) => fits(transportOf(remoteAddr.toString())),
+      select: (known) => known.filter((route) => fits(isDirect(route) ? transportOf(route) : 'relay'))
     })
   }
 
-  /** Opens an additional connection over a specific transport. */
-  async #over(id: PeerId, transport: ConnectionTransport, signal: AbortSignal): Promise<Connection> {
-    if (!(await this.#hasAddress(id))) await this.#lookUp(id, signal)
-    const { addresses } = await this.#libp2p.peerStore.get(id)
-    const offered = addresses
-      .map(({ multiaddr }) => multiaddr)
-      .filter((address) => transportOf(address.toString()) === transport)
-      .map((address) => (address.toString().endsWith(`/p2p/${id}`) ? address : address.encapsulate(`/p2p/${id}`)))
-    if (offered.length === 0) throw new Error(`it has no known ${transport} address`)
-    for (;;) {
-      signal.throwIfAborted()
-      const connection = await this.#libp2p.dial(offered, { signal, force: true })
-      // libp2p may have joined a concurrent dial that connected over another transport.
-      if (transportOf(connection.remoteAddr.toString()) === transport) return connection
+  async #toAddresses(addresses: readonly Multiaddr[], signal: AbortSignal): Promise<Connection> {
+    const [peer, ...others] = new Set(addresses.map((address) => /.\/p2p\/(\w+)$/.exec(address.toString())?.[1]))
+    if (peer === undefined && addresses.length === 1) return this.#libp2p.dial(addresses[0]!, { signal })
+    if (peer === undefined || others.length > 0) {
+      throw new MeshError(
+        'ERR_CONFIG',
+        `The addresses [${addresses.join(', ')}] must all end in the same /p2p/<peer ID>.`
+      )
     }
+    const id = this.idOf(peer)
+    const circuits = addresses.filter((address) => relayOf(address) !== undefined)
+    // A race finds the addresses of a relay in the peer store.
+    if (circuits.length > 0) await this.#libp2p.peerStore.merge(id, { multiaddrs: circuits })
+    const routes = this.#given.get(peer) ?? new Set()
+    this.#given.set(peer, routes)
+    for (const address of addresses) routes.add(relayOf(address) ?? routeOf(address))
+    const accepts = ({ direct }: Connection): boolean => direct || !routes.values().every(isDirect)
+    const connection = await this.#races
+      .once(id, signal, { accepts, select: () => [...routes] })
+      .finally(() => this.#given.delete(peer))
+    // The peer may be lost before it has identified itself.
+    if (connection.direct && connection.direction === 'outbound')
+      await this.#libp2p.peerStore.merge(id, { multiaddrs: [connection.remoteAddr] })
+    return connection
   }
 
   async #hasAddress(id: PeerId): Promise<boolean> {
@@ -181,7 +168,7 @@ export function isPeer(peer: string): boolean {
   }
 }
 
-function parseAddress(target: string): ReturnType<typeof multiaddr> {
+function parseAddress(target: string): Multiaddr {
   try {
     return multiaddr(target)
   } catch (cause) {

@@ -2,7 +2,7 @@ import type { Libp2p } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { isDirect, routeOf } from './known-paths.ts'
-import type { Redialer } from './redialer.ts'
+import type { Races } from './races.ts'
 
 /** Longer than peers wait for this node by default. */
 const REDIAL_MS = 90_000
@@ -11,7 +11,7 @@ const REDIAL_MS = 90_000
  * Dials a relay whose reservation was lost, until it is back or the node has its `wanted` relays again. The new
  * connection renews the reservation.
  */
-export function redialLostRelays(libp2p: Libp2p, redialer: Redialer, wanted: number): void {
+export function redialLostRelays(libp2p: Libp2p, races: Races, wanted: number): void {
   const lost = new BoundedSet<string>(wanted)
   const relays = new Map<object, string>()
   libp2p.addEventListener('transport:listening', ({ detail: listener }) => {
@@ -20,10 +20,10 @@ export function redialLostRelays(libp2p: Libp2p, redialer: Redialer, wanted: num
     else if (former !== undefined) {
       relays.delete(listener)
       lost.add(former)
-      redialer.seek(peerIdFromString(former), REDIAL_MS)
+      races.seek(peerIdFromString(former), REDIAL_MS)
     }
     if (relays.size < wanted) return
-    for (const relay of lost) redialer.stopSeeking(relay)
+    for (const relay of lost) races.stopSeeking(relay)
     lost.clear()
   })
 }

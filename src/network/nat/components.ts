@@ -30,7 +30,6 @@ export interface NatComponents {
     unhandle(protocol: string): Promise<void>
   }
   readonly connectionManager: { getConnections(peer?: PeerId): Connection[] }
-  readonly peerStore: { get(peer: PeerId): Promise<{ addresses: { multiaddr: Multiaddr }[] }> }
   readonly transportManager: {
     getAddrs(): Multiaddr[]
     getTransports(): Transport[]

@@ -8,18 +8,15 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { transportOf } from '../dialing/transports.ts'
 import type { NatComponents } from './components.ts'
 import { dial } from './dial.ts'
-import { DCUTR, MAX_ADDRESSES, NatStream, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
+import { DCUTR, NatStream, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
 import type { ObservedAddresses } from './observed-addresses.ts'
 import { Pinhole } from './pinhole.ts'
 
 /** Per attempt. Covers TCP's SYN retransmissions at 1, 3 and 7 s. */
 const TIMEOUT_MS = 8_000
-/** Exponential backoff. Attempts never stop, because networks change and a relayed connection can last days. */
-const BACKOFF_MS = { first: 2_000, most: 600_000 } as const
 
 /**
- * Both ends dial simultaneously from ports that their NATs have already mapped. The relayed connection stays open as a
- * fallback.
+ * Both ends dial simultaneously from ports that their NATs have already mapped. `DirectUpgrades` decides when.
  *
  * libp2p's DCUtR service is not used: it dials from new, unmapped ports, and its dial queue drops `initiator`.
  */
@@ -35,11 +32,6 @@ export class HolePunching {
   constructor(components: NatComponents, observed: ObservedAddresses) {
     this.#components = components
     this.#observed = observed
-    // The inbound side starts, once identify shows that the peer supports DCUtR.
-    components.events.addEventListener('peer:identify', ({ detail: { connection, protocols } }) => {
-      if (isRelayed(connection) && connection.direction === 'inbound' && protocols.includes(DCUTR))
-        void this.#upgrade(connection)
-    })
   }
 
   async start(): Promise<void> {
@@ -55,42 +47,22 @@ export class HolePunching {
     await this.#components.registrar.unhandle(DCUTR)
   }
 
-  async #upgrade(relayed: Connection): Promise<void> {
-    const peer = relayed.remotePeer
-    if (this.#busy.has(peer.toString())) return
-    this.#busy.add(peer.toString())
-    try {
-      await this.#reverse(peer)
-      for (let pause: number = BACKOFF_MS.first; this.#wanted(relayed); pause = Math.min(2 * pause, BACKOFF_MS.most)) {
-        if (this.#begins(peer)) await this.#begin(relayed).catch(() => {})
-        if (this.#wanted(relayed)) await sleep(pause, undefined, { ref: false, signal: this.#stopping.signal })
-      }
-    } catch {
-      // The host has stopped, or the peer is no longer in the peer store.
-    } finally {
-      this.#busy.delete(peer.toString())
-    }
-  }
-
-  #wanted({ remotePeer, status }: Connection): boolean {
-    if (status !== 'open' || this.#stopping.signal.aborted) return false
-    return !this.#components.connectionManager.getConnections(remotePeer).some(({ direct }) => direct)
+  /** Makes one attempt if this side is the one to start it, which is the inbound side. Never rejects. */
+  async attempt(id: PeerId): Promise<void> {
+    const peer = id.toString()
+    const relayed = this.#components.connectionManager
+      .getConnections(id)
+      .findLast((each) => isRelayed(each) && each.direction === 'inbound' && each.status === 'open')
+    if (relayed === undefined || !this.#begins(id) || this.#busy.has(peer)) return
+    this.#busy.add(peer)
+    await this.#begin(relayed).catch(() => {})
+    this.#busy.delete(peer)
   }
 
   /** If both sides have an inbound connection, the lower PeerId starts. Concurrent attempts would interfere. */
   #begins(peer: PeerId): boolean {
     const open = this.#components.connectionManager.getConnections(peer)
     return !open.some(({ direction }) => direction === 'outbound') || `${this.#components.peerId}` < `${peer}`
-  }
-
-  /** Tries a plain dial first, since the peer may be publicly reachable. */
-  async #reverse(peer: PeerId): Promise<void> {
-    const { addresses } = await this.#components.peerStore.get(peer)
-    const open = addresses
-      .map(({ multiaddr }) => multiaddr)
-      .filter(isPublic)
-      .slice(0, MAX_ADDRESSES)
-    await this.#first(open.map((address) => dial(this.#components, peer, address, { signal: this.#deadline() })))
   }
 
   async #begin(relayed: Connection): Promise<void> {

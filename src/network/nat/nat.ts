@@ -1,4 +1,4 @@
-import type { Startable } from '@libp2p/interface'
+import type { PeerId, Startable } from '@libp2p/interface'
 import type { Reachability } from '../../base/ports.ts'
 import { AutoNat } from './auto-nat.ts'
 import type { NatComponents } from './components.ts'
@@ -9,6 +9,8 @@ import { ObservedAddresses } from './observed-addresses.ts'
 /** The NAT traversal service, which combines AutoNAT reachability checks with hole punching. */
 export class Nat {
   onVerdict: (verdict: Reachability) => void = () => {}
+  /** See `HolePunching.attempt`. Does nothing without the service. */
+  punch: (peer: PeerId) => Promise<void> = async () => {}
 
   /** The libp2p service factory. */
   readonly service = (components: NatComponents): Startable => {
@@ -17,6 +19,7 @@ export class Nat {
     const autoNat = new AutoNat(components, heard)
     const holePunching = new HolePunching(components, new ObservedAddresses(components.events))
     autoNat.onVerdict = (verdict) => this.onVerdict(verdict)
+    this.punch = (peer) => holePunching.attempt(peer)
     const parts = [heard, dialBack, autoNat, holePunching]
     return {
       start: async () => void (await Promise.all(parts.map((part) => part.start()))),

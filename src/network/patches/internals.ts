@@ -1,7 +1,7 @@
 /** Accessors for private members of libp2p's connections and peer IDs. */
 
 import type { Socket } from 'node:net'
-import type { Connection, Libp2p, MessageStream, PeerId, Transport, Upgrader } from '@libp2p/interface'
+import type { Connection, ConnectionGater, Libp2p, MessageStream, PeerId, Transport, Upgrader } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { unpooled } from '../../base/unpooled.ts'
 import type { NativeConnection } from '../quic/native.ts'
@@ -33,22 +33,41 @@ interface DialComponents {
 }
 
 /**
+ * A socket is open, a process has answered, or the handshake has proved the peer's identity. A proxy or the kernel of a
+ * frozen process accepts a socket too.
+ */
+export type DialStage = 'accepted' | 'responded' | 'authenticated'
+
+/** Keyed by the address object of a raw connection, which is all that the gater and a relayed dial have in common. */
+const stageListeners = new WeakMap<Multiaddr, (stage: DialStage) => void>()
+
+/** Reports 'authenticated', for which libp2p has no progress event. */
+export const progressGater: ConnectionGater = {
+  denyOutboundUpgradedConnection(_peer, { remoteAddr }) {
+    stageListeners.get(remoteAddr)?.('authenticated')
+    stageListeners.delete(remoteAddr)
+    return false
+  }
+}
+
+/**
  * Dials one address now. libp2p's `dial` would join a dial of the same peer, and wait for its other addresses.
- * `onResponse` is called when a process has answered, and may abort the signal. An open socket is no such answer: a
- * proxy or the kernel of a frozen process accepts it too.
+ * `onStage` may abort the signal.
  */
 export async function dialUnqueued(
   libp2p: Libp2p,
   address: Multiaddr,
   signal: AbortSignal,
-  onResponse: () => void
+  onStage: (stage: DialStage) => void
 ): Promise<Connection> {
   const { transportManager, upgrader } = (libp2p as unknown as { components: DialComponents }).components
   let isWatched = false
   const upgradeOutbound: Upgrader['upgradeOutbound'] = async (wire, init) => {
     isWatched = true
-    if ('skipEncryption' in init && init.skipEncryption) onResponse()
-    else wire.addEventListener('message', () => queueMicrotask(onResponse), { once: true })
+    stageListeners.set(wire.remoteAddr, onStage)
+    onStage('accepted')
+    if ('skipEncryption' in init && init.skipEncryption) onStage('responded')
+    else wire.addEventListener('message', () => queueMicrotask(() => onStage('responded')), { once: true })
     signal.throwIfAborted()
     return upgrader.upgradeOutbound(wire, init)
   }
@@ -57,7 +76,9 @@ export async function dialUnqueued(
     upgrader: withMember(upgrader, 'upgradeOutbound', upgradeOutbound),
     // The relay transport ignores `upgrader`. It upgrades once the destination has accepted the circuit.
     onProgress: ({ type }) => {
-      if (!isWatched && type === 'upgrader:encrypt-outbound-connection') onResponse()
+      if (isWatched || type !== 'upgrader:encrypt-outbound-connection') return
+      stageListeners.set(address, onStage)
+      onStage('responded')
     }
   })
 }

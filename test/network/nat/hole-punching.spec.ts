@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
-import { setImmediate as turn } from 'node:timers/promises'
 import type { Connection, Stream, StreamHandler } from '@libp2p/interface'
 import { streamPair } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { loadIdentity } from '../../../src/network/crypto/identity.ts'
 import type { NatComponents } from '../../../src/network/nat/components.ts'
 import { HolePunching } from '../../../src/network/nat/hole-punching.ts'
-import { DCUTR, MAX_ADDRESSES, NatStream, Punch, punchFields } from '../../../src/network/nat/messages.ts'
+import { MAX_ADDRESSES, NatStream, Punch, punchFields } from '../../../src/network/nat/messages.ts'
 import { ObservedAddresses } from '../../../src/network/nat/observed-addresses.ts'
 import { until } from '../loopback.ts'
 
@@ -33,7 +32,6 @@ describe('making relayed connections direct', () => {
         unhandle: async () => {}
       },
       connectionManager: { getConnections: () => [] },
-      peerStore: { get: async () => ({ addresses: victims.map((multiaddr) => ({ multiaddr })) }) },
       transportManager: {
         dial: (address: Multiaddr) => {
           dialled.push(address)
@@ -72,13 +70,5 @@ describe('making relayed connections direct', () => {
     const direct = { ...relayed, remoteAddr: multiaddr('/ip4/55.1.0.2/tcp/4001') } as Connection
     assert.equal((await ask(direct)).status, 'aborted')
     assert.deepEqual(dialled, [])
-  })
-
-  it("dials a bounded number of a peer's addresses", async () => {
-    const detail = { connection: relayed, protocols: [DCUTR] }
-    events.dispatchEvent(new CustomEvent('peer:identify', { detail }))
-    await until(() => dialled.length > 0)
-    await turn()
-    assert.equal(dialled.length, MAX_ADDRESSES)
   })
 })

@@ -1,14 +1,19 @@
-/** Dials lost peers until they are connected again. */
+/** Connects to peers: with one pass over their routes, or until a lost peer is back. */
 
 import type { Connection, Libp2p, PeerId } from '@libp2p/interface'
+import { abortable } from '../../base/deadline.ts'
 import { untilAborted } from '../errors.ts'
 import { isDirect } from './known-paths.ts'
-import { Redial } from './redial.ts'
+import { Pass, type PassOptions } from './pass.ts'
+import { Race } from './race.ts'
 import type { Routes } from './routes.ts'
 
 const STEP_MS = 100
 /** How long direct routes are tried after a relay has won, and how long a relay is dialled after it was last needed. */
 const LINGER_MS = 2_000
+
+/** The addresses that a pass tries in the background. A peer chooses them, and they are tried again and again. */
+const MAX_BACKGROUND_ROUTES = 32
 
 export type RedialOutcome = 'connected' | 'refused'
 
@@ -27,17 +32,16 @@ interface Waiter extends Goal {
 
 interface Target {
   readonly id: PeerId
-  readonly redial: Redial
+  readonly race: Race
+  /** Each with a listener for the peer's new connections. */
+  readonly passes: Map<Pass, (connection: Connection) => void>
   readonly waiters: Set<Waiter>
   /** Until when a direct connection is sought even without a waiter, in monotonic ms. */
   directUntil: number
 }
 
-/**
- * Runs one `Redial` for each peer that some caller waits for. libp2p's own dial is too slow for this: it tries one
- * address at a time and relays last, and each private address of a host behind NAT is silent for the address timeout.
- */
-export class Redialer {
+/** Runs one `Race` for each peer that some caller waits for. A connection that the peer has dialled ends the wait too. */
+export class Races {
   readonly #libp2p: Libp2p
   readonly #routes: Routes
   readonly #dialTimeout: number
@@ -52,14 +56,38 @@ export class Redialer {
     libp2p.addEventListener('connection:open', ({ detail }) => this.#opened(detail))
   }
 
+  /** Tries each selected route once. Rejects with the routes' errors, or with the reason of the signal. */
+  async once(id: PeerId, signal: AbortSignal, options: PassOptions & Pick<Goal, 'accepts'>): Promise<Connection> {
+    const open = this.#find(id, options.accepts)
+    if (open !== undefined) return open
+    if (this.#libp2p.status !== 'started') throw stopped()
+    const { promise, resolve, reject } = Promise.withResolvers<Connection>()
+    const pass = new Pass(options, performance.now(), reject)
+    const { passes, race } = this.#target(id)
+    passes.set(pass, (connection) => {
+      if (options.accepts(connection) && passes.delete(pass)) resolve(connection)
+    })
+    void race.step()
+    return abortable(promise, signal, () => signal.reason).finally(() => passes.delete(pass))
+  }
+
+  /** Makes one pass over the peer's own addresses. */
+  direct(id: PeerId, signal: AbortSignal, isBackground = false): Promise<Connection> {
+    return this.once(id, signal, {
+      isBackground,
+      accepts: ({ direct }) => direct,
+      select: (known) => known.filter(isDirect).slice(0, isBackground ? MAX_BACKGROUND_ROUTES : undefined)
+    })
+  }
+
   /** See `Host.reconnect`. */
   async reconnect(id: PeerId, signal?: AbortSignal, goal: Goal = ANY_CONNECTION): Promise<RedialOutcome> {
-    if (this.#has(id, goal.accepts)) return 'connected'
+    if (this.#find(id, goal.accepts) !== undefined) return 'connected'
     const { promise, resolve } = Promise.withResolvers<RedialOutcome>()
     const waiter = { ...goal, resolve }
     const target = this.#target(id)
     target.waiters.add(waiter)
-    if (!signal?.aborted) this.#step(target)
+    if (!signal?.aborted) void target.race.step()
     return untilAborted(promise, `Dialling ${id}`, signal).finally(() => target.waiters.delete(waiter))
   }
 
@@ -75,64 +103,62 @@ export class Redialer {
     if (target !== undefined) target.directUntil = 0
   }
 
-  wasRelayed(peer: string): boolean {
-    return !this.#routes.paths.of(peer).worked.every(isDirect)
-  }
-
   /** Closes the sockets of all attempts, which would keep the process alive. */
   stop(): void {
     for (const target of this.#targets.values()) {
       target.directUntil = 0
-      target.redial.cancel(true)
+      for (const pass of target.passes.keys()) pass.fail(stopped())
+      target.passes.clear()
+      target.race.cancel()
     }
   }
 
   #target(id: PeerId): Target {
     const known = this.#targets.get(id.toString())
-    if (known?.redial.isIdle === false || (known !== undefined && this.#isWanted(known, true))) return known
-    const redial = new Redial(id, {
+    if (known !== undefined && this.#isBusy(known)) return known
+    const passes: Target['passes'] = new Map()
+    const race = new Race(id, {
       routes: this.#routes,
       dialTimeout: this.#dialTimeout,
       inFlight: this.#inFlight,
-      isWanted: (route) => this.#isWanted(target, isDirect(route)),
+      passes: () => [...passes.keys()],
+      repeats: (route) => this.#repeats(target, isDirect(route)),
       needsRelay: (relay) => this.seek(relay, LINGER_MS),
+      dialRelay: (relay, signal) => this.direct(relay, signal),
       refused: () => {
         for (const waiter of target.waiters) waiter.resolve('refused')
       }
     })
-    const target: Target = { id, redial, waiters: known?.waiters ?? new Set(), directUntil: 0 }
+    const target: Target = { id, race, passes, waiters: known?.waiters ?? new Set(), directUntil: 0 }
     this.#targets.set(id.toString(), target)
-    this.#timer ??= setInterval(() => this.#tick(), STEP_MS).unref()
+    // After a stall, timers fire before sockets are polled, so a response may be waiting.
+    this.#timer ??= setInterval(() => setImmediate(() => this.#tick()), STEP_MS).unref()
     return target
   }
 
-  #has(id: PeerId, accepts: Goal['accepts']): boolean {
-    return this.#libp2p.getConnections(id).some((connection) => connection.status === 'open' && accepts(connection))
+  #find(id: PeerId, accepts: Goal['accepts']): Connection | undefined {
+    return this.#libp2p.getConnections(id).find((connection) => connection.status === 'open' && accepts(connection))
   }
 
-  #isWanted({ id, waiters, directUntil }: Target, isDirectRoute: boolean): boolean {
+  #isBusy(target: Target): boolean {
+    return !target.race.isIdle || target.passes.size > 0 || this.#repeats(target, true)
+  }
+
+  #repeats({ id, waiters, directUntil }: Target, isDirectRoute: boolean): boolean {
     if (this.#libp2p.status !== 'started') return false
     if (waiters.values().some((waiter) => waiter.isNeeded())) return true
-    return isDirectRoute && performance.now() < directUntil && !this.#has(id, ({ direct }) => direct)
+    return isDirectRoute && performance.now() < directUntil && !this.#find(id, ({ direct }) => direct)
   }
 
   #tick(): void {
     for (const [peer, target] of this.#targets) {
       for (const waiter of target.waiters) if (!waiter.isNeeded()) waiter.resolve('connected')
-      if (!this.#step(target) && target.waiters.size === 0 && target.redial.isIdle) this.#targets.delete(peer)
+      if (this.#isBusy(target)) void target.race.step()
+      else if (target.waiters.size === 0) this.#targets.delete(peer)
     }
     if (this.#targets.size > 0) return
     clearInterval(this.#timer)
     this.#timer = undefined
-  }
-
-  /** Returns whether the peer is still dialled. */
-  #step(target: Target): boolean {
-    const isWanted = this.#isWanted(target, true)
-    // A step fails only on a malformed address that the peer has announced.
-    if (isWanted) target.redial.step().catch(() => {})
-    else target.redial.cancel(false)
-    return isWanted
   }
 
   #opened(connection: Connection): void {
@@ -141,5 +167,10 @@ export class Redialer {
     if (connection.direct) target.directUntil = 0
     else if (target.waiters.size > 0) this.seek(target.id, LINGER_MS)
     for (const waiter of target.waiters) if (waiter.accepts(connection)) waiter.resolve('connected')
+    for (const opened of target.passes.values()) opened(connection)
   }
+}
+
+function stopped(): Error {
+  return new Error('this node has stopped')
 }
