@@ -94,7 +94,8 @@ describe('the WebSocket transport', () => {
     const [large, unmasked] = [await rawClient(port), await rawClient(port)]
     large.send(Buffer.alloc(MAX_MESSAGE_BYTES + 1), { fin: false })
     unmasked.send('text', { mask: false })
-    await Promise.all([once(large, 'close'), once(unmasked, 'close')])
+    const codes = await Promise.all([large, unmasked].map(async (client) => (await once(client, 'close'))[0]))
+    assert.deepEqual(codes, [1009, 1002])
   })
 
   it('closes sockets that do not finish their handshake', async () => {
@@ -169,7 +170,10 @@ describe('the WebSocket transport', () => {
     const added = { nat: true, libp2p: { transports: [webSockets()] } }
     await using old = await released.createNode({ ...added, listen: WS })
     const [tcp, ws] = [`127.0.0.1:${await freePort()}`, `ws://127.0.0.1:${await freePort()}`]
-    const bootstrap = `ws://localhost:${portOf(old.multiaddrs[0])}`
+    // AutoNAT would take any name but localhost for the node's public IP address.
+    const { lookup } = dns
+    mock.method(dns, 'lookup', (_: string, options: object, done: () => void) => lookup('127.0.0.1', options, done))
+    const bootstrap = `ws://mesh.test:${portOf(old.multiaddrs[0])}`
     await using hub = await createNode({ nat: true, listen: [tcp, ws], announce: [`${ws}/mesh`, tcp], bootstrap })
     await using hidden = await createNode({ ...added, listen: [], bootstrap: `${ws}/mesh` })
     await using plain = await released.createNode({ bootstrap: tcp })
