@@ -24,6 +24,7 @@ import {
 } from '../protocols/publish-subscribe/constants.ts'
 import { Kind as Raft } from '../protocols/raft/constants.ts'
 import { ENTRY_PREFIX as RATE_PREFIX, Kind as RateLimits } from '../protocols/rate-limits/constants.ts'
+import { TAG_ENTRY } from '../protocols/rejoin/constants.ts'
 import { Kind as RequestResponse } from '../protocols/request-response/constants.ts'
 import { Kind as Sealed } from '../protocols/sealed/constants.ts'
 import { Kind as SecureChannel } from '../protocols/secure-channel/constants.ts'
@@ -107,6 +108,7 @@ describe('the documents', () => {
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,
+      TAG_ENTRY,
       DATAGRAM,
       ANNOUNCEMENT_KEY,
       PUBLISHING_KEY,

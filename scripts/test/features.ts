@@ -4,7 +4,7 @@
  */
 export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   base: [],
-  system: ['certificates', 'ports'],
+  system: ['certificates', 'ports', 'typed-files'],
   telemetry: ['tracing'],
   storage: ['disk', 'data-faults', 'folder', 'restore', 'spill', 'upgrade/data', 'cli/data', 'rollback'],
   network: ['connection', 'nat', 'quic\\b', 'integration/relay', 'transports', 'network', 'garbage', 'attacks/streams'],
@@ -12,6 +12,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   membership: [
     'slow-handshake',
     'membership',
+    'remembered-peers',
     'joining',
     'liveness',
     'partial-views',

@@ -5,9 +5,10 @@ import type { Clock, Host, RandomSource, Rejoining, Timer } from '../base/ports.
 import type { Store } from '../storage/types.ts'
 import { bootstrapFile } from './bootstrap.ts'
 import { PeerMemory, seedsOf } from './core/rejoin/peer-memory.ts'
-import { decodePeerRecord, encodePeerRecord, PEERS_KEY, type RememberedPeer } from './core/rejoin/peer-record.ts'
+import type { RememberedPeer } from './core/rejoin/peer-record.ts'
 import { PeerSearch } from './core/rejoin/peer-search.ts'
 import type { MembershipDriver } from './driver.ts'
+import { decodePeerRecord, encodePeerRecord, PEERS_KEY } from './stored-peers.ts'
 import type { PeersForgottenEvent } from './types.ts'
 
 /** The head start of a silent bootstrap peer. It leaves time to rejoin while a node's first calls are held. */

@@ -12,7 +12,7 @@ import * as rates from '../../../protocols/rate-limits/codec.ts'
 import { Kind as RATES } from '../../../protocols/rate-limits/constants.ts'
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import { decodeNotice, encodeNotice } from '../../../protocols/relay-notice/codec.ts'
-import { decodePeerRecord, encodePeerRecord } from '../../../src/membership/core/rejoin/peer-record.ts'
+import { decodePeerRecord, encodePeerRecord } from '../../../src/membership/stored-peers.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const peer = '12D3KooWPeer'

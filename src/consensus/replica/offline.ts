@@ -1,4 +1,4 @@
-import { PEERS_KEY } from '../../membership/core/rejoin/peer-record.ts'
+import { PEERS_KEY } from '../../membership/stored-peers.ts'
 import { FileDisk } from '../../storage/file-disk.ts'
 import { FolderFiles } from '../../storage/folder/folder-files.ts'
 import { lockFolder } from '../../storage/folder/folder-lock.ts'

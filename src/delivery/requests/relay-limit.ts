@@ -1,4 +1,4 @@
-import { MeshError, wasThrown } from '../../../protocols/errors.ts'
+import { type ErrorCode, MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { CallerComponents } from './outgoing-request.ts'
 
 const CONNECTION_CODES = new Set([
@@ -16,7 +16,10 @@ export function withRelayLimit({ host, router }: CallerComponents, agent: string
     const limit = host.relayLimitOf?.(target.locality.peer)
     if (limit === undefined) continue
     const { code, message, cause, details } = error
-    return new MeshError(code, `${message.replace(/\.$/, '')}. ${limit}`, { cause, ...(details && { details }) })
+    return new MeshError(code as ErrorCode, `${message.replace(/\.$/, '')}. ${limit}`, {
+      cause,
+      ...(details && { details })
+    })
   }
   return error
 }
