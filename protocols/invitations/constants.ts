@@ -20,12 +20,3 @@ export const CALLS = { burst: 256, perSecond: 8 } as const
 
 /** Why the issuer gives a peer no certificate. */
 export const REFUSALS = ['wrong', 'used', 'expired', 'withdrawn', 'full', 'removed', 'unknown'] as const
-
-/** Hides every ticket in a text that is about to be shown. */
-export function withoutTickets(text: string): string {
-  return text.replace(new RegExp(`${TICKET_PREFIX}\\d+_[\\w-]*`, 'g'), '(ticket)')
-}
-
-export function hasTicket(text: string): boolean {
-  return withoutTickets(text) !== text
-}

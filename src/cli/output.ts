@@ -4,8 +4,8 @@ import { toPlainText } from '../../protocols/envelope/json/json.ts'
 import { lower } from '../../protocols/envelope/values/tags.ts'
 import { TYPED_ARRAY_KEY } from '../../protocols/envelope/values/typed-arrays.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
-import { withoutTickets } from '../../protocols/invitations/constants.ts'
 import { escapeControls } from '../telemetry/escape.ts'
+import { withoutTickets } from '../telemetry/ticket-text.ts'
 import type { Cli } from './cli.ts'
 
 /** CLI-specific hints appended to error messages, by code. */

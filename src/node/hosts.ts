@@ -2,17 +2,13 @@
 
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
-import {
-  MAX_ADDRESS_BYTES,
-  MAX_ADDRESSES,
-  MAX_ROLE_BYTES,
-  withoutTickets
-} from '../../protocols/invitations/constants.ts'
+import { MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_ROLE_BYTES } from '../../protocols/invitations/constants.ts'
 import { flag, keyOf, whole } from '../base/config-schema.ts'
 import { unknownOption } from '../base/core/option-errors.ts'
 import { idOfTicket } from '../security/hosts/digests.ts'
 import type { Enrolment } from '../security/hosts/enrolment.ts'
 import type { Hosts } from '../security/hosts/types.ts'
+import { withoutTickets } from '../telemetry/ticket-text.ts'
 import { announce } from './config/addresses.ts'
 import { mapValues } from './config/shape.ts'
 import { readUnit } from './config/values.ts'
