@@ -12,7 +12,7 @@ export interface Block extends Fence {
 export const SCRIPT_LANGUAGES = ['ts', 'tsx', 'js']
 const CHECKED_LANGUAGES = [...SCRIPT_LANGUAGES, 'python']
 /** The list is closed, so that a block cannot avoid its check as `typescript` or `py`. */
-const LANGUAGES = [...CHECKED_LANGUAGES, 'console', 'diff', 'erlang', 'json', 'mermaid', 'sh', 'text', 'yaml']
+const LANGUAGES = [...CHECKED_LANGUAGES, 'console', 'diff', 'erlang', 'json', 'mermaid', 'nginx', 'sh', 'text', 'yaml']
 const SUPPRESSION = /@ts-(ignore|nocheck)|# *(type: *ignore|mypy:)/
 
 /** Has the declarations of the free variables of each page. */
