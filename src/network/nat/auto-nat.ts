@@ -2,14 +2,13 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Connection } from '@libp2p/interface'
-import { isPrivate } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import type { Reachability } from '../../base/ports.ts'
 import { transportOf } from '../dialing/transports.ts'
 import type { NatComponents } from './components.ts'
 import type { ReceivedDialBacks } from './dial-back.ts'
 import { DIAL_REQUEST, Dialled, NatStream, Response, readResponse, requestFields } from './messages.ts'
-import { hostOf, withoutPeer } from './observed-addresses.ts'
+import { hostOf, isPublicIp, withoutPeer } from './observed-addresses.ts'
 
 /** Longer than the server's 8 s timeout. */
 const TIMEOUT_MS = 10_000
@@ -40,7 +39,7 @@ export class AutoNat {
     this.#heard = heard
     components.events.addEventListener('peer:identify', ({ detail: { connection, protocols, observedAddr } }) => {
       if (!connection.direct || observedAddr === undefined || !protocols.includes(DIAL_REQUEST)) return
-      if (isPrivate(observedAddr)) return
+      if (!isPublicIp(observedAddr)) return
       const peer = connection.remotePeer.toString()
       const known = this.#servers.get(peer)
       if (known?.connection.status === 'open') return

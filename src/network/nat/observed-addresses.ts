@@ -24,7 +24,7 @@ export class ObservedAddresses {
       const transport = transportOf(connection.remoteAddr.toString())
       if (transport !== 'tcp' && transport !== 'quic') return
       const address = withoutPeer(observedAddr)
-      if (!isPrivate(address)) this.#seen.set(connection.id, { address, transport, port: localPortOf(connection) })
+      if (isPublicIp(address)) this.#seen.set(connection.id, { address, transport, port: localPortOf(connection) })
     })
     events.addEventListener('connection:close', ({ detail }) => this.#seen.delete(detail.id))
   }
@@ -33,6 +33,11 @@ export class ObservedAddresses {
   last(transport?: 'tcp' | 'quic'): ObservedAddress | undefined {
     return [...this.#seen.values()].findLast((seen) => transport === undefined || seen.transport === transport)
   }
+}
+
+/** A peer can report any multiaddr as the one that it observes, such as a name. */
+export function isPublicIp(address: Multiaddr): boolean {
+  return /^\/ip[46]\//.test(address.toString()) && !isPrivate(address)
 }
 
 export function hostOf(address: Multiaddr): string {

@@ -67,6 +67,19 @@ describe('AutoNat', () => {
     assert.ok(told('/ip4/127.0.0.1/tcp/'))
   })
 
+  it('ignores a peer that observes a name', async () => {
+    const { addressManager } = ((await loopback.start()).libp2p as unknown as { components: NatComponents }).components
+    const transportManager = { getAddrs: () => [multiaddr('/ip4/192.168.1.5/tcp/4001')] }
+    autoNat = new AutoNat({ events, addressManager, transportManager }, { expect: () => {}, settle: () => true })
+    const verdict = new Promise((resolve) => (autoNat.onVerdict = resolve))
+    const connection = await witness()
+    for (const host of ['/dns/mesh.example.com', '/ip4/55.0.0.1']) {
+      const detail = { connection, protocols: [DIAL_REQUEST], observedAddr: multiaddr(`${host}/tcp/443`) }
+      events.dispatchEvent(new CustomEvent('peer:identify', { detail }))
+    }
+    assert.deepEqual((await verdict).addresses, ['/ip4/55.0.0.1/tcp/4001'])
+  })
+
   it('keeps its verdict while probing again', async () => {
     const { addressManager } = ((await loopback.start()).libp2p as unknown as { components: NatComponents }).components
     const transportManager = { getAddrs: () => [multiaddr('/ip4/192.168.1.5/tcp/4001')] }
