@@ -1,6 +1,7 @@
 /** Reads and parses files of bootstrap addresses. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { splitList } from '../base/comma-list.ts'
 import { expandHostPort } from '../network/dialing/host-port.ts'
 import { readTextFile } from '../system/text-file.ts'
 
@@ -29,5 +30,8 @@ export function bootstrapFile(path: string): BootstrapSource {
 
 export function parseAddresses(text: string): string[] {
   const lines = text.split(/[\r\n]/).map((line) => line.replace(/\s#.*/, '').trim())
-  return lines.filter((line) => line !== '' && !line.startsWith('#')).map(expandHostPort)
+  return lines
+    .filter((line) => line !== '' && !line.startsWith('#'))
+    .flatMap(splitList)
+    .map(expandHostPort)
 }

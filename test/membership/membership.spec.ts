@@ -302,6 +302,6 @@ describe('bootstrap file', () => {
   })
 
   it('skips comments and blank lines', () => {
-    assert.deepEqual(parseAddresses(' a \n#b\n\nc'), ['a', 'c'])
+    assert.deepEqual(parseAddresses(' a \n#b\n\nc, d,'), ['a', 'c', 'd'])
   })
 })

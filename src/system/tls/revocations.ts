@@ -1,13 +1,11 @@
-import { constants, type KeyObject, verify, type X509Certificate } from 'node:crypto'
-import { type Certificate, KeyUsageFlags } from '@peculiar/asn1-x509'
-import { type ListSignature, type RevocationList, readRevocationList, serialKey } from './crl-reader.ts'
+import type { X509Certificate } from 'node:crypto'
+import type { Certificate } from '@peculiar/asn1-x509'
+import { type RevocationList, readRevocationList, serialKey } from './crl-reader.ts'
 import { gapIn } from './crl-scope.ts'
-import { nameKey, parseCertificate, permitsUsage } from './der.ts'
+import { isListOf, isSignedBy } from './crl-signature.ts'
+import { nameKey, parseCertificate } from './der.ts'
 
 const PEM_LABELS = /-----[^-]+-----/g
-
-/** The `nameKey` of each authority, or false if it may not sign lists. */
-const listIssuers = new WeakMap<X509Certificate, string | false>()
 
 /** Parsed certificate revocation lists (CRLs). */
 export class RevocationLists {
@@ -77,24 +75,4 @@ export function serialOf(certificate: X509Certificate): string {
   const value = -BigInt(`0x${serialNumber.slice(1)}`)
   const bytes = Math.floor((~value).toString(2).length / 8) + 1
   return BigInt.asUintN(8 * bytes, value).toString(16)
-}
-
-/** Whether the list names the authority, and the authority may sign lists. */
-export function isListOf({ issuer }: ListSignature, authority: X509Certificate): boolean {
-  if (!listIssuers.has(authority)) {
-    const parsed = parseCertificate(authority)
-    listIssuers.set(authority, permitsUsage(parsed, KeyUsageFlags.cRLSign) && nameKey(parsed.tbsCertificate.subject))
-  }
-  return listIssuers.get(authority) === issuer
-}
-
-export function isSignedBy({ scheme, signed, signature }: ListSignature, key: KeyObject): boolean {
-  if (scheme === undefined) return false
-  const padding = scheme.isPss ? { padding: constants.RSA_PKCS1_PSS_PADDING } : {}
-  try {
-    return verify(scheme.hash, signed, { key, ...padding }, signature)
-  } catch {
-    // The algorithm does not fit the key.
-    return false
-  }
 }

@@ -3,7 +3,8 @@
 import { createHash, type X509Certificate } from 'node:crypto'
 import type { ListSummary } from '../../../../protocols/roles/messages.ts'
 import { type RevocationList, readRevocationList, readSignature } from '../../../system/tls/crl-reader.ts'
-import { isListOf, isSignedBy, serialOf } from '../../../system/tls/revocations.ts'
+import { isListOf, isSignedBy } from '../../../system/tls/crl-signature.ts'
+import { serialOf } from '../../../system/tls/revocations.ts'
 import { type AuthorityPath, isIssuedBy } from '../../../system/tls/trust-store.ts'
 
 export interface SignedList extends ListSummary {
