@@ -11,10 +11,18 @@ export function hostIn(address: string): string {
   return address.split('/', 3)[2] ?? ''
 }
 
+export function portIn(address: string): string | undefined {
+  return address.split('/', 5)[4]
+}
+
+export function isLoopback(address: string): boolean {
+  return LOOPBACK.test(hostIn(address))
+}
+
 /** Lower is better: names and public addresses, private ones, those of container networks, and loopback. */
 export function scopeOf(address: string): number {
   const host = hostIn(address)
-  if (LOOPBACK.test(host)) return 3
+  if (isLoopback(address)) return 3
   if (isPrivateIp(host) !== true) return 0
   return GATEWAY.test(host) ? 2 : 1
 }

@@ -43,9 +43,11 @@ export class DirectUpgrades {
     this.#libp2p = libp2p
     this.#races = races
     this.#hooks = hooks
-    libp2p.addEventListener('connection:open', ({ detail }) =>
-      this.#review(detail.remotePeer, detail.direction === 'inbound' ? INBOUND_DELAY_MS : 0)
-    )
+    libp2p.addEventListener('connection:open', ({ detail: { remotePeer, direct, direction } }) => {
+      // If both sides have dialled, this connection may decide which of them starts the hole punch.
+      if (!direct) this.#end(remotePeer.toString())
+      this.#review(remotePeer, direction === 'inbound' ? INBOUND_DELAY_MS : 0)
+    })
     libp2p.addEventListener('connection:close', ({ detail }) => this.#review(detail.remotePeer, PAUSE_MS.first))
   }
 

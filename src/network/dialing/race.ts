@@ -3,6 +3,7 @@
 import { type PeerId, TimeoutError } from '@libp2p/interface'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import { backoff } from '../../base/core/retry.ts'
+import { isLoopback, portIn } from './address-order.ts'
 import { DETOUR_ROUTE, isDirect } from './known-paths.ts'
 import { isTcp, type Pass, routesOf } from './pass.ts'
 import type { Routes } from './routes.ts'
@@ -13,13 +14,18 @@ const INTERVAL_MS = 450
 const HEAD_START_MS = 200
 /** Its head start in a pass once a socket has connected. The peer is then probably just busy. */
 const ACCEPTED_HEAD_START_MS = 700
+/**
+ * How long an open socket delays a pass's other addresses with the same port, and its relays. Those addresses probably
+ * lead to the same listener, where further sockets would only lengthen the queue. A loopback socket is often a tunnel's.
+ */
+const BUSY_PEER_MS = { samePort: 4_000, relay: 2_000 }
 /** The attempts that one step starts, besides those on relays. The routes of a peer with many addresses take turns. */
 const ATTEMPTS_PER_STEP = 4
 /** Attempts in flight. A peer's best route and its relays may exceed the limit per peer, and use the `reserve`. */
 const MAX_ATTEMPTS = { route: 4, peer: 64, background: 128, node: 256, reserve: 512 }
 /**
  * How long a handshake holds back other attempts before the peer has proved its identity. It grows with the time of the
- * response, and doubles with each repetition, so that slow handshakes are left alone.
+ * response, and doubles with each further handshake, so that slow handshakes are left alone.
  */
 const HANDSHAKE = { ms: 1_000, responseTimes: 8 }
 /** The pause after repeated handshakes without a result. A gate charges a second of its rate for each rejection. */
@@ -32,6 +38,8 @@ export interface RaceContext {
   readonly dialTimeout: number
   /** The attempts in flight to all peers. */
   readonly inFlight: Set<object>
+  /** Monotonic ms, without the stalls of this process. */
+  now(): number
   passes(): readonly Pass[]
   /** Whether the route is to be tried again and again. */
   repeats(route: string): boolean
@@ -42,15 +50,16 @@ export interface RaceContext {
   refused(): void
 }
 
-/** Times are monotonic ms. */
+/** Times are those of `RaceContext.now`. */
 interface Attempt {
   readonly route: string
   readonly rank: number
   readonly abort: AbortController
   readonly startedAt: number
   isAccepted?: boolean
-  /** Set once a process has responded: until when this handshake holds back others. */
-  leadsUntil?: number
+  respondedAt?: number
+  /** How long after the response this handshake holds back others. */
+  lead?: number
   /** The process is the peer. Only admission remains. */
   isAuthenticated?: boolean
 }
@@ -65,12 +74,13 @@ export class Race {
   readonly #context: RaceContext
   readonly #attempts = new Set<Attempt>()
   readonly #triedAt = new Map<string, number>()
-  readonly #since = performance.now()
+  readonly #since: number
 
   constructor(id: PeerId, context: RaceContext) {
     this.#id = id
     this.#peer = id.toString()
     this.#context = context
+    this.#since = context.now()
   }
 
   /**
@@ -85,9 +95,9 @@ export class Race {
     const all = [...new Set([...known.filter((route) => this.#repeats(route)), ...routesOf(passes())])]
     for (const route of this.#triedAt.keys()) if (!all.includes(route)) this.#triedAt.delete(route)
     for (const attempt of this.#attempts) {
-      if (attempt.leadsUntil === undefined && !this.#isWanted(attempt.route)) this.#drop(attempt)
+      if (attempt.respondedAt === undefined && !this.#isWanted(attempt.route)) this.#drop(attempt)
     }
-    const now = performance.now()
+    const now = this.#context.now()
     const due = all
       .map((route, index) => ({ route, index, at: Math.min(this.#repeatAt(route, index), this.#passAt(route, index)) }))
       .filter(({ at }) => at <= now)
@@ -148,17 +158,26 @@ export class Race {
     const pass = this.#passesOver(route).find((each) => !same.some((attempt) => countsFor(each, attempt)))
     if (pass === undefined) return Number.POSITIVE_INFINITY
     if (index === 0) return pass.since
-    const isAccepted = this.#attempts.values().some((attempt) => attempt.isAccepted)
-    return pass.since + (isAccepted ? ACCEPTED_HEAD_START_MS : HEAD_START_MS) + (isTcp(route) ? 0 : HEAD_START_MS)
+    const accepted = [...this.#attempts].filter(({ isAccepted }) => isAccepted)
+    const headStart =
+      (accepted.length > 0 ? ACCEPTED_HEAD_START_MS : HEAD_START_MS) + (isTcp(route) ? 0 : HEAD_START_MS)
+    const busy = accepted.filter((other) => other.respondedAt === undefined && !isLoopback(other.route))
+    if (!isDirect(route)) return pass.since + (busy.length > 0 ? BUSY_PEER_MS.relay : headStart)
+    const queued = busy.filter((other) => portIn(other.route) === portIn(route))
+    return Math.max(pass.since + headStart, ...queued.map(({ startedAt }) => startedAt + BUSY_PEER_MS.samePort))
   }
 
-  /** A circuit that `hasResponded` is sure to lead to the peer, so it yields to no handshake with an unknown process. */
+  /** A circuit that `hasResponded` is sure to lead to the peer, so wrong nodes at many addresses must not hold it back. */
   #isHeldBack(route: string, rank: number, hasResponded: boolean): boolean {
-    const now = performance.now()
+    const now = this.#context.now()
     return this.#attempts.values().some((other) => {
-      const leads = (other.leadsUntil ?? 0) > now
-      if (other.isAuthenticated) return replaces(other.route, route) && (leads || !this.#repeats(route))
-      return leads && (hasResponded && rank === RANK.relay ? other.rank === rank : other.rank <= rank)
+      const { respondedAt, lead = 0, isAuthenticated } = other
+      if (respondedAt === undefined) return false
+      // An outage may have interrupted the handshake.
+      if (now - respondedAt > BACKOFF.max && this.#repeats(route)) return false
+      if (isAuthenticated) return replaces(other.route, route)
+      if (hasResponded && rank === RANK.relay && other.rank === RANK.direct) return false
+      return now < respondedAt + lead && other.rank <= rank
     })
   }
 
@@ -166,7 +185,7 @@ export class Race {
   #makeRoom(route: string, rank: number): boolean {
     const same = this.#attemptsOn(route)
     if (!this.#isFull(route, rank) && same.length < MAX_ATTEMPTS.route) return true
-    const stale = same.slice(1).find(({ leadsUntil }) => leadsUntil === undefined)
+    const stale = same.slice(1).find(({ respondedAt }) => respondedAt === undefined)
     if (stale !== undefined) this.#drop(stale)
     return stale !== undefined
   }
@@ -190,7 +209,7 @@ export class Race {
       return false
     }
     if (!this.#makeRoom(route, rank) || (relay === undefined && !routes.takeQuota(route))) return false
-    void this.#try({ route, rank, abort: new AbortController(), startedAt: performance.now() }, relay)
+    void this.#try({ route, rank, abort: new AbortController(), startedAt: this.#context.now() }, relay)
     return true
   }
 
@@ -230,17 +249,18 @@ export class Race {
   #responded(attempt: Attempt): void {
     const { route, rank, abort, startedAt } = attempt
     // Several hosts may answer for one name.
-    if (attempt.leadsUntil !== undefined) return
+    if (attempt.respondedAt !== undefined) return
     if (abort.signal.aborted || !this.#isWanted(route) || this.#isHeldBack(route, rank, true)) {
       this.#drop(attempt)
       return
     }
-    const at = performance.now()
-    const lead = this.#repeats(route)
+    const at = this.#context.now()
+    const handshakes = [...this.#attempts].filter(({ respondedAt }) => respondedAt !== undefined).length
+    attempt.respondedAt = at
+    attempt.lead = this.#repeats(route)
       ? backoff(HANDSHAKE.ms, this.#countHandshake(route, at))
-      : HANDSHAKE.ms + HANDSHAKE.responseTimes * (at - startedAt)
-    attempt.leadsUntil = at + Math.min(lead, BACKOFF.max)
-    for (const other of this.#attemptsOn(route)) if (other.leadsUntil === undefined) this.#drop(other)
+      : backoff(HANDSHAKE.ms + HANDSHAKE.responseTimes * (at - startedAt), handshakes)
+    for (const other of this.#attemptsOn(route)) if (other.respondedAt === undefined) this.#drop(other)
   }
 
   /** Returns the number of earlier ones. */
@@ -256,7 +276,7 @@ export class Race {
   #authenticated(attempt: Attempt): void {
     if (attempt.abort.signal.aborted) return
     attempt.isAuthenticated = true
-    attempt.leadsUntil = performance.now() + BACKOFF.max
+    attempt.respondedAt = this.#context.now()
     for (const other of this.#attempts) {
       if (!other.isAuthenticated && replaces(attempt.route, other.route)) this.#drop(other)
     }
@@ -270,7 +290,7 @@ export class Race {
     if (isForbidden || routes.provesRefusal(this.#peer, route, error)) refused()
     // Admission would give the same verdict on every route.
     if (isAuthenticated && isForbidden) for (const pass of this.#context.passes()) pass.fail(error)
-    if (this.#attemptsOn(route).some(({ leadsUntil }) => leadsUntil !== undefined)) return
+    if (this.#attemptsOn(route).some(({ respondedAt }) => respondedAt !== undefined)) return
     for (const pass of this.#context.passes()) if (countsFor(pass, attempt)) pass.routeFailed(route, error)
   }
 
@@ -282,8 +302,8 @@ export class Race {
 }
 
 /** An older attempt without a response may have lost its packets in an outage that is over. */
-function countsFor({ since }: Pass, { startedAt, leadsUntil }: Attempt): boolean {
-  return leadsUntil !== undefined || startedAt > since - HANDSHAKE.ms
+function countsFor({ since }: Pass, { startedAt, respondedAt }: Attempt): boolean {
+  return respondedAt !== undefined || startedAt > since - HANDSHAKE.ms
 }
 
 /** Whether a connection on `route` makes one on `other` needless. */

@@ -9,6 +9,8 @@ import { Race } from './race.ts'
 import type { Routes } from './routes.ts'
 
 const STEP_MS = 100
+/** Time between two steps beyond this is a stall. */
+const MAX_STEP_MS = 120
 /** How long direct routes are tried after a relay has won, and how long a relay is dialled after it was last needed. */
 const LINGER_MS = 2_000
 
@@ -48,6 +50,9 @@ export class Races {
   readonly #targets = new Map<string, Target>()
   readonly #inFlight = new Set<object>()
   #timer: NodeJS.Timeout | undefined
+  /** The latest step, in monotonic ms, and the sum of the stalls before it. */
+  #steppedAt = 0
+  #stalled = 0
 
   constructor(libp2p: Libp2p, routes: Routes, dialTimeout: number) {
     this.#libp2p = libp2p
@@ -62,7 +67,7 @@ export class Races {
     if (open !== undefined) return open
     if (this.#libp2p.status !== 'started') throw stopped()
     const { promise, resolve, reject } = Promise.withResolvers<Connection>()
-    const pass = new Pass(options, performance.now(), reject)
+    const pass = new Pass(options, this.#now(), reject)
     const { passes, race } = this.#target(id)
     passes.set(pass, (connection) => {
       if (options.accepts(connection) && passes.delete(pass)) resolve(connection)
@@ -121,6 +126,7 @@ export class Races {
       routes: this.#routes,
       dialTimeout: this.#dialTimeout,
       inFlight: this.#inFlight,
+      now: () => this.#now(),
       passes: () => [...passes.keys()],
       repeats: (route) => this.#repeats(target, isDirect(route)),
       needsRelay: (relay) => this.seek(relay, LINGER_MS),
@@ -131,6 +137,7 @@ export class Races {
     })
     const target: Target = { id, race, passes, waiters: known?.waiters ?? new Set(), directUntil: 0 }
     this.#targets.set(id.toString(), target)
+    if (this.#timer === undefined) this.#steppedAt = performance.now()
     // After a stall, timers fire before sockets are polled, so a response may be waiting.
     this.#timer ??= setInterval(() => setImmediate(() => this.#tick()), STEP_MS).unref()
     return target
@@ -150,7 +157,15 @@ export class Races {
     return isDirectRoute && performance.now() < directUntil && !this.#find(id, ({ direct }) => direct)
   }
 
+  /** Leaves out stalls. A busy process would take its own delay for dead addresses, and add further handshakes. */
+  #now(at: number = performance.now()): number {
+    return (this.#timer === undefined ? at : Math.min(at, this.#steppedAt + MAX_STEP_MS)) - this.#stalled
+  }
+
   #tick(): void {
+    const at = performance.now()
+    this.#stalled = at - this.#now(at)
+    this.#steppedAt = at
     for (const [peer, target] of this.#targets) {
       for (const waiter of target.waiters) if (!waiter.isNeeded()) waiter.resolve('connected')
       if (this.#isBusy(target)) void target.race.step()
