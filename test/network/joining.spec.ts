@@ -122,6 +122,23 @@ describe('joining a mesh', () => {
     })
   }
 
+  it('makes one connection to a name with many silent addresses [slow]', async () => {
+    using stack = new DisposableStack()
+    const port = await closedPort()
+    const ips = Array.from({ length: 14 }, (_, i) => `127.0.0.${i + 2}`)
+    const server = await loopback.start(ips.slice(0, 2).map((ip) => `/ip4/${ip}/tcp/${port}`))
+    for (const ip of ips.slice(2)) {
+      const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(port, ip)
+      stack.defer(() => silent.close())
+    }
+    mockDns(ips)
+    for (const suffix of ['', `/p2p/${server.host.peer}`, '']) {
+      const { host } = await loopback.start([])
+      assert.equal(await host.dial(`/dns4/mesh.test/tcp/${port}${suffix}`), server.host.peer)
+      assert.equal(host.connections(server.host.peer).length, 1)
+    }
+  })
+
   it('joins all separate hosts behind a name that also lists the node itself', async () => {
     await using first = await createNode({ listen: ['127.0.0.2:0'] })
     const port = portOf(first.multiaddrs[0])

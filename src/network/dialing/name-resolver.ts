@@ -4,6 +4,7 @@ import dns, { type LookupAddress } from 'node:dns'
 import type { Connection, Transport } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { untilAborted } from '../errors.ts'
+import { raceIps } from './ip-race.ts'
 
 const DNS_FAMILIES: Readonly<Record<string, number>> = { dns: 0, dns4: 4, dns6: 6 }
 /** Protocols that check the server's certificate against the name. */
@@ -35,7 +36,7 @@ export class NameResolver {
     this.#checkDial = checkDial
   }
 
-  /** Makes the transport try each permitted address of a name until a handshake succeeds. */
+  /** Makes the transport race the permitted addresses of a name. */
   attach(transport: Transport | VirtualHostTransport): Transport {
     const dial: (address: Multiaddr, options: VirtualHostDialOptions) => Promise<Connection> =
       transport.dial.bind(transport)
@@ -50,18 +51,11 @@ export class NameResolver {
         for (const record of records) this.#checkDial(name.host, record.address)
         return dial(address, options)
       }
-      const errors: unknown[] = []
-      for (const record of dialOrder(records)) {
-        try {
-          this.#checkDial(name.host, record.address)
-          if (keepsName) return await dial(address, { ...options, ip: record.address })
-          return await dial(withIp(address, record), options)
-        } catch (error) {
-          errors.push(error)
-          if (options.signal.aborted) break
-        }
-      }
-      throw errors.length === 1 ? errors[0] : new AggregateError(errors, `no address of ${name.host} answered`)
+      const dials = dialOrder(records).map((record) => async (each: VirtualHostDialOptions) => {
+        this.#checkDial(name.host, record.address)
+        return keepsName ? dial(address, { ...each, ip: record.address }) : dial(withIp(address, record), each)
+      })
+      return dials.length === 1 ? dials[0]!(options) : raceIps(dials, options)
     }
     return transport
   }
@@ -112,7 +106,7 @@ function withIp(address: Multiaddr, record: LookupAddress): Multiaddr {
   return multiaddr(`/ip${record.family}/${record.address}`).encapsulate(multiaddr(address.getComponents().slice(1)))
 }
 
-/** IPv4 first, from a random start, so that the same silent addresses do not use up the timeout of every dial. */
+/** IPv4 first, from a random start, which spreads the dials over the hosts. */
 function dialOrder(records: readonly LookupAddress[]): LookupAddress[] {
   const start = Math.floor(Math.random() * records.length)
   return [...records.slice(start), ...records.slice(0, start)].sort((a, b) => a.family - b.family)
