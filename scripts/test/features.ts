@@ -7,7 +7,17 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   system: ['certificates', 'ports', 'typed-files'],
   telemetry: ['tracing'],
   storage: ['disk', 'data-faults', 'folder', 'restore', 'spill', 'upgrade/data', 'cli/data', 'rollback'],
-  network: ['connection', 'nat', 'quic\\b', 'integration/relay', 'transports', 'network', 'garbage', 'attacks/streams'],
+  network: [
+    'connection',
+    'nat',
+    'direct-paths',
+    'quic\\b',
+    'integration/relay',
+    'transports',
+    'network',
+    'garbage',
+    'attacks/streams'
+  ],
   links: ['framing', 'flow', 'lanes', 'long-links', 'resumption'],
   membership: [
     'slow-handshake',
@@ -40,6 +50,7 @@ export const FEATURES: Readonly<Record<string, readonly string[]>> = {
   ],
   routing: ['routing', 'throttle'],
   security: [
+    'tickets',
     'attacks',
     'budgets/',
     'authority',

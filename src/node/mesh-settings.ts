@@ -7,6 +7,7 @@ import type { EnrolmentOptions } from '../security/hosts/enrolment.ts'
 import { MESH_MARKER, readMeshFile } from '../security/hosts/mesh-file.ts'
 import { FileDisk } from '../storage/file-disk.ts'
 import type { Store } from '../storage/types.ts'
+import { probePort } from '../system/port-probe.ts'
 import { type NodeConfig, type NodeOptions, resolveConfig } from './config/config.ts'
 import { parses } from './config/transports.ts'
 
@@ -40,9 +41,11 @@ export async function meshSettings(options: NodeOptions, given: NodeConfig): Pro
   const issuer = (stored ?? ticket)?.issuer
   const known = new Set([...(ticket?.addresses ?? []), ...(stored?.addresses ?? [])])
   const addresses = [...known].filter((address) => parses(`${address}/p2p/${issuer}`)).slice(0, MAX_ADDRESSES)
-  const port = issuer === undefined ? ISSUER_PORT : 0
+  const [tcp, udp] = issuer === undefined ? [ISSUER_PORT, ISSUER_PORT] : [await formerPort(stored?.port), 0]
   // Only members are served, so the node can listen on every interface, which gives it direct paths.
-  const everywhere = given.listen.map((address) => address.replace(/127\.0\.0\.1\/(\w+)\/0/, `0.0.0.0/$1/${port}`))
+  const everywhere = given.listen.map((address) =>
+    address.replace('127.0.0.1', '0.0.0.0').replace('/tcp/0', `/tcp/${tcp}`).replace('/udp/0', `/udp/${udp}`)
+  )
   const config = resolveConfig({
     ...options,
     join: undefined,
@@ -55,6 +58,11 @@ export async function meshSettings(options: NodeOptions, given: NodeConfig): Pro
   const mesh = issuer === undefined ? { name, addresses, listen, announce } : { ...stored, name, addresses, issuer }
   const bootstrap = [...config.bootstrap, ...addresses.map((address) => `${address}/p2p/${issuer}`)]
   return { config: { ...config, bootstrap }, enrolment: { mesh, ticket } }
+}
+
+/** Hosts that all restart while the issuer is down find each other only at their former ports. */
+async function formerPort(port = 0): Promise<number> {
+  return port > 0 && (await probePort({ host: '0.0.0.0', transport: 'tcp', port })) === undefined ? port : 0
 }
 
 /** Keeps a node that should admit only invited hosts from starting as an open one. Throws `ERR_CONFIG`. */

@@ -1,7 +1,5 @@
 /** `phoenix doctor` checks of listen ports, reachability and bootstrap peers. */
 
-import { createSocket } from 'node:dgram'
-import { createServer } from 'node:net'
 import type { Ping } from '@libp2p/ping'
 import { multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -10,6 +8,7 @@ import type { Reachability } from '../../base/ports.ts'
 import { bootstrapFile } from '../../membership/bootstrap.ts'
 import { targetOf } from '../../network/websocket/address.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
+import { type Endpoint, probePort } from '../../system/port-probe.ts'
 import { askRunningNode } from './running-node.ts'
 import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
 
@@ -20,12 +19,6 @@ const WEBSOCKET_TIMEOUT_MS = 10_000
 const REMEDY = 'check that the node is running, its port is open, and its PeerId matches the one after /p2p/'
 const WEBSOCKET_REMEDY =
   "check the URL, this host's HTTPS_PROXY and NO_PROXY, and the reverse proxy in front of the node"
-
-interface Endpoint {
-  readonly host: string
-  readonly transport: 'tcp' | 'udp'
-  readonly port: number
-}
 
 /** Part of the running node's reply to `info`. */
 interface Running {
@@ -49,7 +42,7 @@ async function port(address: string, held: readonly string[]): Promise<Finding> 
   const check = `port ${port}`
   if (port !== 0 && held.some((other) => `${other}/`.includes(`/${transport}/${port}/`)))
     return ok(check, "in use by this data folder's node")
-  const code = await bind(endpoint)
+  const code = await probePort(endpoint)
   if (code === undefined) return ok(check, port === 0 ? 'the system chooses one' : `${address} is free`)
   if (code === 'EADDRINUSE')
     return failure(
@@ -63,21 +56,6 @@ async function port(address: string, held: readonly string[]): Promise<Finding> 
     `cannot listen on ${address} (${code})`,
     'listen on an address of this machine, for example /ip4/0.0.0.0/tcp/4001'
   )
-}
-
-/** Resolves with the error code, or undefined on success. */
-function bind({ host, transport, port }: Endpoint): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const failed = (error: NodeJS.ErrnoException): void => resolve(error.code ?? error.message)
-    if (transport === 'udp') {
-      const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
-      socket.once('error', (error) => socket.close(() => failed(error)))
-      socket.bind({ port, address: host, exclusive: true }, () => socket.close(() => resolve(undefined)))
-      return
-    }
-    const server = createServer().once('error', failed)
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)))
-  })
 }
 
 function endpointOf(address: string): Endpoint {

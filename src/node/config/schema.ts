@@ -81,7 +81,7 @@ const options = v.strictObject(
     listen: v.optional(listen),
     announce: v.optional(announce, []),
     bootstrap: v.optional(bootstrap, []),
-    createMesh: v.optional(flag),
+    createMesh: v.optional(flag, false),
     join: v.optional(v.string('must be a ticket from `phoenix invite`')),
     region: label,
     zone: label,

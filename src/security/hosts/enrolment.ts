@@ -100,7 +100,9 @@ export class Enrolment {
 
   /** Resolves once the node has a certificate. Rejects with `ERR_UNTRUSTED` if the issuer refuses it. */
   async join(): Promise<void> {
-    const { clock } = this.#components
+    const { clock, host } = this.#components
+    const port = /^\/ip4\/127\.0\.0\.1\/tcp\/(\d+)\/p2p\/\w+$/m.exec(host.addresses().join('\n'))?.[1]
+    if (port !== undefined && this.#issuer === undefined) this.#mesh = { ...this.#mesh, port: Number(port) }
     const deadline = clock.monotonic() + JOIN_TIMEOUT_MS
     while (!this.#hasJoined) {
       const error = await this.#certify()
@@ -115,8 +117,14 @@ export class Enrolment {
     if (!this.#isValid || this.#hasOtherTicket) await this.#attempt()
     if (this.#stopped.signal.aborted) throw stoppedError()
     this.removal.throwIfAborted()
-    // A host that forgot its first certificate would start outside the mesh next time.
-    if (this.#components.store().version(MESH_MARKER) === 0) await this.#updates.run(() => this.#store())
+    await this.#updates
+      .run(() => this.#store())
+      .catch((error: unknown) => {
+        // A host that forgot its first certificate would start outside the mesh next time.
+        if (this.#components.store().version(MESH_MARKER) === 0) throw error
+        this.#report(error)
+      })
+    if (this.#stopped.signal.aborted) throw stoppedError()
     this.#ticks.start()
   }
 
@@ -235,9 +243,10 @@ export class Enrolment {
   async #store(): Promise<void> {
     const { groups, store } = this.#components
     if (groups === undefined || this.#stored === this.#mesh) return
-    await writeMeshFile(groups, this.#mesh)
+    const mesh = this.#mesh
+    await writeMeshFile(groups, mesh)
     if (store().version(MESH_MARKER) === 0) await store().write([{ key: MESH_MARKER, value: Uint8Array.of(1) }])
-    this.#stored = this.#mesh
+    this.#stored = mesh
   }
 
   #report(error: unknown): void {

@@ -8,11 +8,13 @@ import {
   randomBytes,
   X509Certificate
 } from 'node:crypto'
-import { readFile, rename, writeFile } from 'node:fs/promises'
+import { rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { MeshError } from '../../../protocols/errors.ts'
 import { makeFolder, syncFolder } from '../folder.ts'
+import { readTextFile } from '../text-file.ts'
 import { serialKey } from './crl-reader.ts'
+import { derOf } from './revocations.ts'
 import {
   type CertificateFields,
   certificateFor,
@@ -52,8 +54,8 @@ export class CertificateAuthority {
   /** Rejects with `ERR_IDENTITY` if the folder has no authority. */
   static async open(folder: string): Promise<CertificateAuthority> {
     try {
-      const certificate = new X509Certificate(await readFile(join(folder, AUTHORITY.cert), 'utf8'))
-      const key = createPrivateKey(await readFile(join(folder, AUTHORITY.key), 'utf8'))
+      const certificate = new X509Certificate(await readTextFile(join(folder, AUTHORITY.cert)))
+      const key = createPrivateKey(await readTextFile(join(folder, AUTHORITY.key)))
       if (key.asymmetricKeyType !== 'ec') throw new TypeError(`${AUTHORITY.key} is not an ECDSA key`)
       return new CertificateAuthority(folder, { certificate, key })
     } catch (cause) {
@@ -85,8 +87,8 @@ export class CertificateAuthority {
     if (!certificate.verify(this.#signer.certificate.publicKey))
       throw new MeshError('ERR_USAGE', `${file} is a certificate of another authority`)
     const serial = certificate.serialNumber.toLowerCase()
-    const pem = await readFile(join(this.#folder, AUTHORITY.crl), 'utf8')
-    const { number, entries } = contentOf(Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64'))
+    const pem = await readTextFile(join(this.#folder, AUTHORITY.crl))
+    const { number, entries } = contentOf(derOf(pem))
     const former = entries.filter((entry) => serialKey(entry.serial) !== serialKey(serial))
     await this.#publish({ number, entries: [...former, { serial, at: Date.now() }] })
     return serial
@@ -103,7 +105,7 @@ export class CertificateAuthority {
 
 async function readCertificate(file: string): Promise<X509Certificate> {
   try {
-    return new X509Certificate(await readFile(file, 'utf8'))
+    return new X509Certificate(await readTextFile(file))
   } catch (cause) {
     throw new MeshError('ERR_USAGE', `${file} is not a readable certificate`, { cause })
   }

@@ -46,13 +46,14 @@ describe('a host that joined with a ticket [slow]', () => {
 
   it('works and restarts while the issuer is down, and a join waits for it', async () => {
     await using mesh = await ticketMesh()
-    await mesh.add('office')
+    const office = await mesh.add('office')
     const laptop = await mesh.add('laptop', { role: 'admin' })
     const join = await mesh.ticket()
     await mesh.reaches(laptop, 'office')
     await mesh.cloud.stop()
     await assert.rejects(laptop.hosts.remove('office'), { code: 'ERR_PEER_UNREACHABLE' })
-    await laptop.stop()
+    await Promise.all([laptop.stop(), office.stop()])
+    await mesh.start('office')
     await mesh.reaches(await mesh.start('laptop'), 'office')
 
     const interrupted = new Phoenix(['start', '--no-data'], {
@@ -138,6 +139,17 @@ describe('a host that joined with a ticket [slow]', () => {
     const before = await mesh.start('before', { join })
     await mesh.reaches(before, 'cloud')
     await assert.rejects(before.hosts.invite(), { code: 'ERR_FORBIDDEN' })
+  })
+
+  it('takes another port if its former one is in use', async () => {
+    await using mesh = await ticketMesh()
+    const laptop = await mesh.add('laptop')
+    const port = laptop.multiaddrs[0].getComponents()[1].value
+    await laptop.stop()
+    await using _other = await createNode({ listen: [`0.0.0.0:${port}`], nat: true, logger: false })
+    const again = await mesh.start('laptop')
+    assert.notEqual(again.multiaddrs[0].getComponents()[1].value, port)
+    await mesh.reaches(again, 'cloud')
   })
 
   it('follows the issuer to a new address', async () => {
