@@ -17,7 +17,7 @@ const HEADER_BYTES = 6
 const PADDING = /[\s\p{Cf}"'`‘’“”]/gu
 
 const PROBLEMS = {
-  empty: 'The ticket is empty. Pass the output of `phoenix invite`.',
+  empty: 'The ticket is empty. Pass the output of `phoenix invite` as --join, PHOENIX_JOIN or `join`.',
   invalid: `This is not a ticket, or its beginning is cut off. A ticket comes from \`phoenix invite\` and starts with "${TICKET_PREFIX}".`,
   newer: 'The ticket is from a newer version of phoenix-mesh. Upgrade this host.',
   cut: 'The ticket is cut short. Copy the whole line that `phoenix invite` printed.',

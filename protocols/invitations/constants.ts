@@ -12,7 +12,7 @@ export const MAX_ADDRESS_BYTES = 512
 export const MAX_ROLE_BYTES = 128
 
 /** The largest request from a peer that is not admitted, and from one that is. */
-export const MAX_STRANGER_BYTES = 1_024
+export const MAX_STRANGER_BYTES = 2_048
 export const MAX_REQUEST_BYTES = 32_768
 export const MAX_REPLY_BYTES = 16 * 2 ** 20
 /** The rate of calls from one admitted peer. */

@@ -69,7 +69,12 @@ const TICKET_INFO: f.Field<TicketInfo> = f.map({
 
 export const REQUEST = f.variant('kind', {
   /** Joins or renews. The connection identifies the host, so only a newcomer needs the secret. */
-  certify: f.map({ secret: f.optional(secret), name: hostName, hasFolder: f.flag }),
+  certify: f.map({
+    secret: f.optional(secret),
+    certificate: f.optional(f.copiedBytes(MAX_CHAIN_BYTES)),
+    name: hostName,
+    hasFolder: f.flag
+  }),
   /** `lifetime` is in ms. Without `addresses`, the ticket has the issuer's own. */
   invite: f.map({ role, reusable: f.flag, lifetime: f.integer(1, 2 ** 40), addresses }),
   hosts: f.map({ all: f.flag }),
@@ -80,8 +85,8 @@ export const REQUEST = f.variant('kind', {
 
 /** A successful reply has the kind of its request. */
 export const REPLY = f.variant('kind', {
-  /** `list` is the revocation list in DER, for a host that may not have it. */
-  certify: f.map({ cert: pem, ca: pem, list: f.optional(f.bytes()) }),
+  /** `list` is the revocation list in DER, for a host that may not have it. `ignored` says why a ticket is unusable. */
+  certify: f.map({ cert: pem, ca: pem, list: f.optional(f.bytes()), ignored: f.lenient(f.oneOf(REFUSALS)) }),
   invite: f.map({ ticket: f.string, addresses, info: TICKET_INFO }),
   hosts: f.map({ hosts: f.array(HOST) }),
   remove: f.map({ hosts: f.array(HOST) }),

@@ -1,5 +1,6 @@
 import { CommanderError } from 'commander'
 import { MeshError } from '../../protocols/errors.ts'
+import { hasTicket } from '../telemetry/ticket-text.ts'
 import { type Cli, ExitError } from './cli.ts'
 import { escapeKeyId } from './key-id-argument.ts'
 import { mistypedCommand } from './mistyped-command.ts'
@@ -16,6 +17,8 @@ export async function run(args: string[], cli: Cli): Promise<number> {
   } catch (error) {
     const mistyped = mistypedCommand(program, args)
     if (error instanceof CommanderError) {
+      if (args.some(hasTicket) && !args.some((arg) => /^(--join\b|withdraw)/.test(arg)))
+        return usage(error, output, 'To use a ticket, run "phoenix start --join TICKET".')
       const isMistyped = mistyped?.isClose || error.code === 'commander.excessArguments'
       return usage(error, output, isMistyped ? mistyped?.message : undefined)
     }

@@ -22,6 +22,7 @@ export const DIAL_TIMED_OUT = 'no handshake in time; check firewalls and private
 const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, 'the connection was refused'],
   [/ENOTFOUND|EAI_AGAIN/, 'the name does not resolve'],
+  [/^AbortError/, 'it did not answer in time'],
   [/TimeoutError/, DIAL_TIMED_OUT],
   [
     /NO_RESERVATION/,

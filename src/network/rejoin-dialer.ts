@@ -5,6 +5,7 @@ import type { Connection, ConnectionGater, Libp2p, Stream } from '@libp2p/interf
 import { lpStream } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../protocols/errors.ts'
+import { INVITATIONS } from '../../protocols/invitations/constants.ts'
 import { MAX_TAG_BYTES, REJOIN } from '../../protocols/rejoin/constants.ts'
 import { ADMISSION } from '../../protocols/roles/constants.ts'
 import type { FormerPeer, Rejoining, RejoinOutcome } from '../base/ports.ts'
@@ -14,6 +15,9 @@ import { dialUnqueued } from './patches/internals.ts'
 
 /** The head start of each address over the next, as in Happy Eyeballs (RFC 8305). */
 const ADDRESS_DELAY_MS = 250
+
+/** The protocols that run before a connection opens. The peer's admission may wait for a renewal. */
+const CHECKS: readonly string[] = [REJOIN, ADMISSION, INVITATIONS]
 
 interface Expectation {
   readonly tag: string | undefined
@@ -45,7 +49,7 @@ export class RejoinDialer implements Rejoining, ConnectionCheck {
     const options = { maxInboundStreams: 1, runOnLimitedConnection: true }
     libp2p.handle(REJOIN, (stream) => this.#answer(stream), options).catch(() => {})
     libp2p.use(async (stream, connection, next) => {
-      const held = stream.protocol === REJOIN || stream.protocol === ADMISSION ? undefined : this.#held.get(connection)
+      const held = CHECKS.includes(stream.protocol) ? undefined : this.#held.get(connection)
       if (held !== undefined && !(await held.opened.promise)) throw notRejoined()
       next(stream, connection)
     })

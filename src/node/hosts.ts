@@ -69,5 +69,9 @@ function parse<Schema extends v.GenericSchema>(call: string, schema: Schema, giv
   const [issue] = result.issues
   const key = keyOf(issue)
   if (issue.expected === 'never') throw unknownOption(call, key)
-  throw new MeshError('ERR_CONFIG', `${key || `The options of ${call}`} ${issue.message}`, { details: { key } })
+  throw new MeshError(
+    'ERR_CONFIG',
+    `${key || `The options of ${call}`} ${issue.message}${key === 'expires' ? ', or have a unit as in 15m or 90d' : ''}`,
+    { details: { key } }
+  )
 }

@@ -42,7 +42,7 @@ export class Lifecycle {
     await services.persistence.open()
     await services.roles?.open()
     if (services.enrolment === undefined) assertOutsideMesh(services.config, services.store)
-    else await services.enrolment.open()
+    else await services.enrolment.open(await latestRestore(services.persistence.marks))
     if (node !== undefined) await this.#openControl(node)
     await services.keys.open()
     await services.delivery.load()

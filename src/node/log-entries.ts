@@ -51,6 +51,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'revocation-list-applied': 'info',
   'authority-changed': 'info',
   'key-revoked': 'info',
+  'mesh-role': 'info',
   'ticket-created': 'info',
   'host-joined': 'info',
   'host-removed': 'info',
@@ -237,7 +238,11 @@ export function messageOf(event: NodeEvent): string {
     case 'certificate-reloaded':
       return `${event.key} was reloaded and applies to ${event.key === 'security.certificate' ? 'all' : 'new'} connections`
     case 'revocation-list-applied':
-      return `A revocation list of ${event.authority} from ${event.source} is in force (revoked certificates: ${event.entries})`
+      return `A revocation list of ${event.authority} from ${event.source} is in force (entries: ${event.entries})`
+    case 'mesh-role':
+      return event.role === 'issuer'
+        ? `${event.isNew ? 'created a new mesh' : 'this node is the issuer of its mesh'}; add hosts with phoenix invite`
+        : `this host has the role "${event.role}" in the mesh of the issuer ${event.issuer}`
     case 'certificate-unavailable':
       return `certificate-unavailable: ${event.message}`
     case 'certificate-refused':

@@ -41,11 +41,9 @@ export async function meshSettings(options: NodeOptions, given: NodeConfig): Pro
   const issuer = (stored ?? ticket)?.issuer
   const known = new Set([...(ticket?.addresses ?? []), ...(stored?.addresses ?? [])])
   const addresses = [...known].filter((address) => parses(`${address}/p2p/${issuer}`)).slice(0, MAX_ADDRESSES)
-  const [tcp, udp] = issuer === undefined ? [ISSUER_PORT, ISSUER_PORT] : [await formerPort(stored?.port), 0]
+  const port = issuer === undefined ? ISSUER_PORT : 0
   // Only members are served, so the node can listen on every interface, which gives it direct paths.
-  const everywhere = given.listen.map((address) =>
-    address.replace('127.0.0.1', '0.0.0.0').replace('/tcp/0', `/tcp/${tcp}`).replace('/udp/0', `/udp/${udp}`)
-  )
+  const everywhere = given.listen.map((address) => address.replace(/127\.0\.0\.1\/(\w+)\/0/, `0.0.0.0/$1/${port}`))
   const config = resolveConfig({
     ...options,
     join: undefined,
@@ -57,12 +55,18 @@ export async function meshSettings(options: NodeOptions, given: NodeConfig): Pro
   const { name, listen, announce } = config
   const mesh = issuer === undefined ? { name, addresses, listen, announce } : { ...stored, name, addresses, issuer }
   const bootstrap = [...config.bootstrap, ...addresses.map((address) => `${address}/p2p/${issuer}`)]
-  return { config: { ...config, bootstrap }, enrolment: { mesh, ticket } }
+  return {
+    config: { ...config, bootstrap, listen: await withFormerPort(listen, stored?.port) },
+    enrolment: { mesh, ticket }
+  }
 }
 
-/** Hosts that all restart while the issuer is down find each other only at their former ports. */
-async function formerPort(port = 0): Promise<number> {
-  return port > 0 && (await probePort({ host: '0.0.0.0', transport: 'tcp', port })) === undefined ? port : 0
+/** Prefers the former port to a random one, because tickets and the memories of peers lead there. */
+async function withFormerPort(listen: readonly string[], port: number | undefined): Promise<readonly string[]> {
+  const host = /^\/ip4\/([\d.]+)\/tcp\/0$/.exec(listen[0] ?? '')?.[1]
+  if (host === undefined || port === undefined || listen.join().includes(`/tcp/${port}`)) return listen
+  const isFree = (await probePort({ host, transport: 'tcp', port })) === undefined
+  return isFree ? listen.with(0, `/ip4/${host}/tcp/${port}`) : listen
 }
 
 /** Keeps a node that should admit only invited hosts from starting as an open one. Throws `ERR_CONFIG`. */

@@ -368,6 +368,8 @@ export class Services {
   }
 
   readonly emit = (event: NodeEventBody): void => {
+    // A removed host has reported why it no longer dials.
+    if (event.kind === 'bootstrap-failed' && this.enrolment?.removal.aborted) return
     const stamped = { at: this.clock.now(), ...event }
     this.platform.log?.(stamped)
     this.log.write(stamped)

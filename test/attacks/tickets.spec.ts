@@ -53,7 +53,7 @@ describe('a stranger at a mesh with tickets [slow]', () => {
     assert.deepEqual(await call(guesser, GUESS), { kind: 'refused', reason: 'wrong' })
     assert.equal(await Promise.race([call(guesser, GUESS).catch(() => {}), sleep(500)]), undefined)
     await using large = await strangerAt(mesh.cloud)
-    await assert.rejects(call(large, new Uint8Array(1_025)))
+    await assert.rejects(call(large, new Uint8Array(2_049)))
     await using inviter = await strangerAt(mesh.cloud)
     const invite = encodeRequest({ kind: 'invite', role: 'admin', reusable: true, lifetime: 1e6, addresses: [] })
     assert.equal((await call(inviter, invite)).code, 'ERR_FORBIDDEN')

@@ -118,7 +118,7 @@ class Play {
       roles: { addList, onList: () => {}, chainOf: () => undefined, knownRoleOf: () => undefined },
       store: () => services.store
     })
-    await this.#cluster.run(this.#issuer.start())
+    await this.#cluster.run(this.#issuer.start(''))
     // A starting issuer gets its stored list with its own certificate.
     this.#call(peer, { kind: 'certify', name: 'issuer', hasFolder: true }, (reply) => {
       if (reply.kind === 'certify' && reply.list !== undefined) this.#published(reply.list)

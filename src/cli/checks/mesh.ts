@@ -16,7 +16,10 @@ function findingOf({ mesh: { issuer, certificate, isRemoved }, ticket }: Enrolme
   if (certificate === undefined) {
     const expiry = new Date(ticket!.expiresAt).toISOString()
     if (ticket!.expiresAt <= Date.now()) return failure('mesh', `the ticket expired at ${expiry}`, NEW_TICKET)
-    return ok('mesh', `the ticket is whole, and expires at ${expiry}`)
+    return ok(
+      'mesh',
+      `the ticket is readable and expires at ${expiry}; only a join shows whether it is used or withdrawn`
+    )
   }
   const own = new X509Certificate(certificate.cert)
   const [from, until] = [own.validFromDate.getTime(), own.validToDate.getTime()]

@@ -85,7 +85,9 @@ export const bootstrap: Check = async (config, signal, enrolment) => {
   } catch (error) {
     return [failure('bootstrap', reasonOf(error), 'correct the --bootstrap file: one multiaddr per line')]
   }
-  if (addresses.length === 0) return [await runningBootstrap(config.dataDir)]
+  // The issuer would log the temporary node as a stranger.
+  const hasJoined = enrolment !== undefined && (await askRunningNode<unknown[]>(config.dataDir, 'peers'))?.length
+  if (addresses.length === 0 || hasJoined) return [await runningBootstrap(config.dataDir)]
   const { createNode } = await import('../../node/create.ts')
   const { tcp, quic, implementation } = config.transports
   const { certificate, clockSkew } = config.security
@@ -117,6 +119,8 @@ export const bootstrap: Check = async (config, signal, enrolment) => {
       // A mesh with tickets refuses the temporary node, which is not this host.
       if (refusal !== undefined && enrolment === undefined)
         return failure('bootstrap', refusal, 'correct security.certificate')
+      // Concurrent dials of one peer share a connection.
+      if (enrolment !== undefined) return ok('bootstrap', `the mesh answers at ${connection.remoteAddr}`)
       return ok('bootstrap', `${address} answers as ${connection.remotePeer}`)
     } catch (error) {
       const reason =
@@ -127,7 +131,7 @@ export const bootstrap: Check = async (config, signal, enrolment) => {
   const findings = await Promise.all(addresses.map(dial))
   // A ticket holds the issuer's addresses for every kind of network, and one is enough.
   const reached = findings.filter(({ status }) => status === 'ok')
-  return enrolment !== undefined && reached.length > 0 ? reached : findings
+  return enrolment !== undefined && reached.length > 0 ? reached.slice(0, 1) : findings
 }
 
 /** The running node may have been started with other flags. Its peers show whether it has joined. */

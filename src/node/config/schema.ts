@@ -82,7 +82,9 @@ const options = v.strictObject(
     announce: v.optional(announce, []),
     bootstrap: v.optional(bootstrap, []),
     createMesh: v.optional(flag, false),
-    join: v.optional(v.string('must be a ticket from `phoenix invite`')),
+    join: v.optional(
+      v.string('must be the text of a ticket: the output of `phoenix invite`, or `ticket` from `hosts.invite()`')
+    ),
     region: label,
     zone: label,
     start: v.optional(flag, true),

@@ -10,29 +10,20 @@ import { Limiter } from '../../base/limiter.ts'
 import { PeriodicCheck } from '../../base/periodic-check.ts'
 import type { Admission, Disk, Host, IssuerCall } from '../../base/ports.ts'
 import { stoppedError } from '../../base/stopped-error.ts'
+import { certifiedName } from '../../system/tls/names.ts'
 import type { Roles } from '../roles/roles.ts'
 import type { RoleEvent } from '../roles/types.ts'
 import { ticketIdOf, ticketOf } from './core/ledger.ts'
 import { RenewalSchedule } from './core/renewal-schedule.ts'
 import { digestOf } from './digests.ts'
 import { Issuer, type IssuerComponents } from './issuer.ts'
+import { refusalError, unreachableError } from './join-errors.ts'
 import { MESH_MARKER, type MeshFile, writeMeshFile } from './mesh-file.ts'
 import type { HostEvent } from './types.ts'
 
 /** How long a host without a certificate waits for the issuer. It covers a restart of the issuer. */
 const JOIN_TIMEOUT_MS = 60_000
 const TICK_MS = 1_000
-const NEW_TICKET = 'Get a new ticket with `phoenix invite`'
-
-const REFUSALS: Readonly<Record<JoinRefusal, string>> = {
-  wrong: `The ticket is wrong: the issuer does not know it. ${NEW_TICKET}.`,
-  used: `The ticket was already used. ${NEW_TICKET}, and add --reusable for hosts without a data folder.`,
-  expired: `The ticket has expired. ${NEW_TICKET}.`,
-  withdrawn: `The ticket was withdrawn. ${NEW_TICKET}.`,
-  full: `The ticket has reached its limit of hosts. ${NEW_TICKET}, and look for a container that keeps restarting.`,
-  removed: `This host was removed from the mesh. ${NEW_TICKET} to join again.`,
-  unknown: `The issuer has no record of this host. ${NEW_TICKET} to join again.`
-}
 
 export interface EnrolmentOptions {
   /** The folder's mesh file, updated with the node's options. */
@@ -68,6 +59,10 @@ export class Enrolment {
   /** The issuer's last answer, if it was a refusal. The connection then fails too, with a less helpful error. */
   #refusal: MeshError | undefined
   #reported: string | undefined
+  #role: string | undefined
+  #hasFailed = false
+  #hasReached = false
+  #hasRenewed = false
 
   constructor({ mesh, ticket }: EnrolmentOptions, components: EnrolmentComponents) {
     const { clock, admission } = components
@@ -90,42 +85,46 @@ export class Enrolment {
     return this.#removal.signal
   }
 
-  /** Call it once the store is open, and before the host starts. */
-  async open(): Promise<void> {
+  /** Call it once the store is open, and before the host starts. `restore` is the id of the folder's latest restore. */
+  async open(restore: string): Promise<void> {
     if (this.#issuer !== undefined) {
-      await this.#issuer.start()
+      await this.#issuer.start(restore)
       await this.#renew(await this.#connect())
     } else if (this.#mesh.certificate !== undefined) await this.#use(this.#mesh.certificate)
   }
 
   /** Resolves once the node has a certificate. Rejects with `ERR_UNTRUSTED` if the issuer refuses it. */
   async join(): Promise<void> {
-    const { clock, host } = this.#components
-    const port = /^\/ip4\/127\.0\.0\.1\/tcp\/(\d+)\/p2p\/\w+$/m.exec(host.addresses().join('\n'))?.[1]
-    if (port !== undefined && this.#issuer === undefined) this.#mesh = { ...this.#mesh, port: Number(port) }
+    const { host, store } = this.#components
+    const port = /^\/ip4\/[\d.]+\/tcp\/(\d+)\/p2p\/\w+$/m.exec(host.addresses().join('\n'))?.[1]
+    if (port !== undefined) this.#mesh = { ...this.#mesh, port: Number(port) }
+    await this.#firstCertificate()
+    // The application's first calls need the role that the answer brings.
+    if (!this.#isValid || this.#hasOtherTicket) await this.#attempt()
+    // A change of role revokes the former certificate, which can close the connection before the reply.
+    if (this.#hasFailed && this.#hasReached && !this.removal.aborted) await this.#certify()
+    this.removal.throwIfAborted()
+    await this.#update(() => this.#store()).catch((error: unknown) => {
+      // A host that forgot its first certificate would start outside the mesh next time.
+      if (store().version(MESH_MARKER) === 0) throw error
+      this.#report(error)
+    })
+    if (this.#stopped.signal.aborted) throw stoppedError()
+    this.#ticks.start()
+  }
+
+  async #firstCertificate(): Promise<void> {
+    const { clock } = this.#components
     const deadline = clock.monotonic() + JOIN_TIMEOUT_MS
     while (!this.#hasJoined) {
       const error = await this.#certify()
-      if (error === undefined || this.#hasJoined) break
+      if (error === undefined || this.#hasJoined) return
       if (this.#refusal !== undefined) throw this.#refusal
       if (this.#stopped.signal.aborted || clock.monotonic() >= deadline) throw error
       this.#report(error)
       // Unlike the node's timers, this one keeps a process without listeners alive.
       await sleep(TICK_MS)
     }
-    // The application's first calls need the role that the answer brings.
-    if (!this.#isValid || this.#hasOtherTicket) await this.#attempt()
-    if (this.#stopped.signal.aborted) throw stoppedError()
-    this.removal.throwIfAborted()
-    await this.#updates
-      .run(() => this.#store())
-      .catch((error: unknown) => {
-        // A host that forgot its first certificate would start outside the mesh next time.
-        if (this.#components.store().version(MESH_MARKER) === 0) throw error
-        this.#report(error)
-      })
-    if (this.#stopped.signal.aborted) throw stoppedError()
-    this.#ticks.start()
   }
 
   async stop(): Promise<void> {
@@ -143,18 +142,15 @@ export class Enrolment {
     throw new MeshError('ERR_PROTOCOL', `The issuer answered "${request.kind}" with "${reply.kind}".`)
   }
 
-  async #refused(given: JoinRefusal): Promise<MeshError> {
-    // The issuer forgets a ticket a day after it has expired.
-    const hasExpired = this.#ticket !== undefined && this.#ticket.expiresAt <= this.#components.clock.now()
-    const reason = given === 'wrong' && hasExpired ? 'expired' : given
-    const error = new MeshError('ERR_UNTRUSTED', REFUSALS[reason], { details: { key: 'join', reason } })
+  async #refused(reason: JoinRefusal): Promise<MeshError> {
+    const error = refusalError(reason, this.#ticket, this.#components.clock.now())
     this.#refusal = error
     if (reason !== 'removed' || !this.#hasJoined || this.#stopped.signal.aborted) return error
     this.#mesh = { ...this.#mesh, isRemoved: true }
     this.#ticks.stop()
     this.#removal.abort(error)
     this.#components.emit({ kind: 'certificate-invalid', key: 'host.cert', reason: 'revoked', message: error.message })
-    await this.#updates.run(() => this.#store()).catch((failure: unknown) => this.#report(failure))
+    await this.#update(() => this.#store()).catch((failure: unknown) => this.#report(failure))
     return error
   }
 
@@ -173,7 +169,7 @@ export class Enrolment {
 
   get #hasOtherTicket(): boolean {
     const serial = new X509Certificate(this.#mesh.certificate!.cert).serialNumber.toLowerCase()
-    return this.#ticket !== undefined && ticketIdOf(digestOf(this.#ticket.secret)) !== ticketOf({ serial })
+    return this.#ticket !== undefined && ticketIdOf(digestOf(this.#ticket.secret)) !== ticketOf(serial)
   }
 
   /** The handshake has proved `peer`, so only the issuer ever sees the secret. */
@@ -189,7 +185,9 @@ export class Enrolment {
     this.#isTrying = true
     const error = await this.#certify()
     this.#isTrying = false
-    if (error !== undefined && !this.removal.aborted) this.#report(error)
+    // A single failure is usually a connection that closed at that moment.
+    if (error !== undefined && this.#hasFailed && !this.removal.aborted) this.#report(error)
+    this.#hasFailed = error !== undefined
   }
 
   /** Returns the error of a failed attempt. A new connection has renewed the certificate by the time it opens. */
@@ -209,9 +207,7 @@ export class Enrolment {
         addresses.map((address) => `${address}/p2p/${issuer}`)
       )
       await host.dial(issuer, { signal: this.#stopped.signal }).catch((cause: MeshError) => {
-        const advice = certificate === undefined ? ' Check that it runs, and that its port is open.' : ''
-        const message = `The mesh's issuer cannot be reached at ${addresses.join(', ')}: ${cause.details?.['reason'] ?? cause.message}.${advice}`
-        throw this.#refusal ?? new MeshError('ERR_PEER_UNREACHABLE', message, { cause, details: { peer: issuer } })
+        throw this.#refusal ?? unreachableError(addresses, cause, certificate === undefined)
       })
     }
     return (request) => admission.issuer.call(issuer, request)
@@ -219,25 +215,53 @@ export class Enrolment {
 
   async #renew(call: IssuerCall): Promise<void> {
     const { name, groups, clock, roles } = this.#components
-    const request = { kind: 'certify', secret: this.#ticket?.secret, name, hasFolder: groups !== undefined } as const
-    const { cert, ca, list } = await this.call(request, call)
+    this.#hasReached = true
+    const current = this.#mesh.certificate && new X509Certificate(this.#mesh.certificate.cert)
+    const request = {
+      kind: 'certify',
+      certificate: current?.raw,
+      secret: this.#ticket?.secret,
+      name,
+      hasFolder: groups !== undefined
+    } as const
+    const { cert, ca, list, ignored } = await this.call(request, call)
     this.#refusal = undefined
-    await this.#updates.run(async () => {
-      if (this.#stopped.signal.aborted) throw stoppedError()
+    const { validFromDate, serialNumber } = new X509Certificate(cert)
+    if (this.#isValid && serialNumber === current?.serialNumber && validFromDate.getTime() > clock.now())
+      throw new MeshError(
+        'ERR_UNTRUSTED',
+        "This host keeps its certificate, because the issuer's clock is far ahead of its own."
+      )
+    await this.#update(async () => {
       await this.#use({ cert, ca })
       if (list !== undefined) await roles.addList(list)
       if (cert !== this.#mesh.certificate?.cert || this.#mesh.isRemoved)
         this.#mesh = { ...this.#mesh, certificate: { cert, ca }, isRemoved: undefined }
       this.#schedule.renewed(clock.now())
-      this.#reported = undefined
+      if (this.#isValid) this.#reported = undefined
+      if (ignored !== undefined && !this.#hasRenewed) {
+        const reason = ignored === 'removed' ? 'used' : ignored
+        const message = `This host keeps the role "${this.#role}". ${refusalError(reason, this.#ticket, clock.now()).message}`
+        this.#components.emit({ kind: 'certificate-unavailable', code: 'ERR_UNTRUSTED', message })
+      }
+      this.#hasRenewed = true
       // The stored certificate only serves a start while the issuer is down, so a full disk must not stop a renewal.
       await this.#store().catch((error: unknown) => this.#report(error))
     })
   }
 
-  #use({ cert, ca }: { cert: string; ca: string }): Promise<void> {
-    const { roles, identity } = this.#components
-    return roles.use({ cert, ca, key: identity.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() })
+  /** Runs changes of the certificate and its file one at a time, and none after `stop`. */
+  #update(change: () => Promise<void>): Promise<void> {
+    return this.#updates.run(() => (this.#stopped.signal.aborted ? Promise.reject(stoppedError()) : change()))
+  }
+
+  async #use({ cert, ca }: { cert: string; ca: string }): Promise<void> {
+    const { roles, identity, host, store, emit } = this.#components
+    await roles.use({ cert, ca, key: identity.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString() })
+    const role = certifiedName(new X509Certificate(cert))!
+    if (role === this.#role) return
+    this.#role = role
+    emit({ kind: 'mesh-role', role, issuer: this.#mesh.issuer ?? host.peer, isNew: store().version(MESH_MARKER) === 0 })
   }
 
   async #store(): Promise<void> {

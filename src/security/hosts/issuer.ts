@@ -4,7 +4,13 @@ import { pack, unpack } from '../../../protocols/envelope/messagepack/messagepac
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { decodeRequest, encodeReply, encodeTicket } from '../../../protocols/invitations/codec.ts'
 import { CALLS, MAX_ADDRESSES, SECRET_BYTES } from '../../../protocols/invitations/constants.ts'
-import type { HostInfo, IssuerReply, IssuerRequest, RequestOf } from '../../../protocols/invitations/messages.ts'
+import type {
+  HostInfo,
+  IssuerReply,
+  IssuerRequest,
+  ReplyOf,
+  RequestOf
+} from '../../../protocols/invitations/messages.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
 import { Limiter } from '../../base/limiter.ts'
 import type { Timer } from '../../base/ports.ts'
@@ -15,7 +21,7 @@ import type { FeatureContext } from '../../telemetry/feature-context.ts'
 import type { Authorizer } from '../authorization/authorizer.ts'
 import { type HostKey, isHost } from '../keys/host-key.ts'
 import type { Roles } from '../roles/roles.ts'
-import { type HostRecord, Ledger, type LedgerChange, renewed, ticketIdOf, ticketOf } from './core/ledger.ts'
+import { type HostRecord, Ledger, type LedgerChange, renewed, ticketIdOf } from './core/ledger.ts'
 import { digestOf } from './digests.ts'
 import { MeshAuthority } from './mesh-authority.ts'
 import type { HostEvent } from './types.ts'
@@ -52,10 +58,20 @@ export class Issuer {
     this.#authority = new MeshAuthority(host.peer, identity)
     this.#calls = new PeerQuota(CALLS, clock.monotonic())
     const period = { from: 0, until: 0, seenAt: 0 }
-    this.#own = { peer: host.peer, name, role: 'issuer', serial: '02', hasFolder: true, isReplica: false, ...period }
+    this.#own = {
+      peer: host.peer,
+      name,
+      role: 'issuer',
+      serial: '02',
+      ticket: '',
+      hasFolder: true,
+      isReplica: false,
+      ...period
+    }
   }
 
-  async start(): Promise<void> {
+  async start(restore: string): Promise<void> {
+    this.#ledger.restore = restore
     const { store, roles, membership } = this.#components
     for await (const [key, value] of store().entries(LEDGER_PREFIX))
       this.#ledger.apply([[...key.slice(LEDGER_PREFIX.length).split('/'), unpack(value)] as unknown as LedgerChange])
@@ -63,7 +79,7 @@ export class Issuer {
     // After a restore, the members know the hosts and the removals that the backup lacks.
     roles.onList = ({ serials }) => this.#inBackground((now) => this.#ledger.revoke(serials, now))
     membership.subscribe(({ kind, member: { record } }) => {
-      if (kind === 'member-up') this.#inBackground((now) => this.#adopt(record.peer, now))
+      if (kind === 'member-up') this.#inBackground((now) => this.#adopt(roles.chainOf(record.peer)?.[0], now))
       else if (kind === 'member-down') this.#inBackground((now) => this.#ledger.seen(record.peer, now))
     })
     this.#pruneLater()
@@ -129,45 +145,63 @@ export class Issuer {
     throw new MeshError('ERR_FORBIDDEN', `Hosts and tickets are managed on the issuer, or on a host ${admin}.`)
   }
 
-  async #certify(peer: string, { secret, name, hasFolder }: RequestOf<'certify'>, now: number): Promise<IssuerReply> {
+  async #certify(
+    peer: string,
+    { secret, certificate, name, hasFolder }: RequestOf<'certify'>,
+    now: number
+  ): Promise<IssuerReply> {
     const { coalescer, emit } = this.#components
     if (peer === this.#own.peer) return this.#certificateOf((this.#own = renewed(this.#own, now)))
     if (!isHost(peer)) throw new MeshError('ERR_IDENTITY', 'A host needs an Ed25519 identity.')
-    await this.#commit(this.#adopt(peer, now))
+    await this.#commit(this.#adopt(certificate, now, peer))
     const before = this.#ledger.hosts.get(peer)
-    const digests = { peerDigest: digestOf(peer), secretDigest: secret && digestOf(secret) }
-    const outcome = this.#ledger.certify({ peer, name, hasFolder, ...digests }, now)
+    const applicant = { peer, name, hasFolder, peerDigest: digestOf(peer), secretDigest: secret && digestOf(secret) }
+    const outcome = this.#ledger.certify(applicant, now)
     if (typeof outcome === 'string') {
       coalescer.note(`host ${outcome}`, 0, (count) => emit({ kind: 'host-refused', peer, reason: outcome, count }))
       return { kind: 'refused', reason: outcome }
     }
     await this.#commit(outcome)
     const host = this.#ledger.hosts.get(peer)!
-    if (host.serial !== before?.serial)
-      emit({ kind: 'host-joined', peer, name, role: host.role, ticket: ticketOf(host) })
-    return this.#certificateOf(host)
+    if (host.serial !== before?.serial) emit({ kind: 'host-joined', peer, name, role: host.role, ticket: host.ticket })
+    const isOther = secret !== undefined && ticketIdOf(digestOf(secret)) !== host.ticket
+    const ticket = isOther && this.#ledger.ticketFor(applicant, now)
+    return { ...this.#certificateOf(host), ignored: typeof ticket === 'string' ? ticket : undefined }
   }
 
   /** A newcomer gets the list with its certificate, so that it never admits a removed host. */
-  #certificateOf(host: HostRecord): IssuerReply {
+  #certificateOf(host: HostRecord): ReplyOf<'certify'> {
     const list = this.#components.host.isConnected(host.peer) ? undefined : this.#list
     return { kind: 'certify', cert: this.#authority.certificateOf(host).toString(), ca: this.#authority.ca, list }
   }
 
-  #adopt(peer: string, now: number): LedgerChange[] {
-    const der = this.#components.roles.chainOf(peer)?.[0]
-    return der === undefined || peer === this.#own.peer ? [] : this.#ledger.adopt(this.#authority.recordOf(der, now))
+  /** Certificates are public, so one without a proof counts only if it is that of its `sender`. */
+  #adopt(der: Uint8Array | undefined, now: number, sender?: string): LedgerChange[] {
+    const host = der && this.#authority.recordOf(der, now)
+    if (host === undefined || host.peer === this.#own.peer) return []
+    return host.peer === (sender ?? host.peer) ? this.#ledger.adopt(host) : []
   }
 
   async #invite(by: string, request: RequestOf<'invite'>, now: number): Promise<IssuerReply> {
     const { role, reusable, lifetime } = request
+    if (role === this.#own.role) throw invalidOption('role', `another name than "${role}", which is the first node's`)
     if (!this.#authority.canCertify({ ...this.#own, role }))
       throw invalidOption('role', `a name such as worker, team-a.web or spiffe://example/worker, not "${role}"`)
     const addresses = request.addresses.length > 0 ? request.addresses : this.#addresses()
     const secret = this.#components.rng.bytes(SECRET_BYTES)
     const digest = digestOf(secret)
     const expiresAt = now + lifetime
-    const record = { id: ticketIdOf(digest), digest, role, reusable, createdBy: by, createdAt: now, expiresAt, uses: 0 }
+    const record = {
+      id: ticketIdOf(digest),
+      digest,
+      role,
+      reusable,
+      createdBy: by,
+      createdAt: now,
+      expiresAt,
+      uses: 0,
+      restore: this.#ledger.restore
+    }
     await this.#commit(this.#ledger.invite(record))
     this.#components.emit({ kind: 'ticket-created', ticket: record.id, role, by })
     const ticket = encodeTicket({ secret, issuer: this.#own.peer, expiresAt, addresses })
@@ -201,8 +235,11 @@ export class Issuer {
   }
 
   async #remove(by: string, hosts: HostRecord[], more: LedgerChange[], now: number): Promise<HostInfo[]> {
+    // The caller would lose its connection before the reply.
+    if (hosts.some(({ peer }) => peer === by))
+      throw new MeshError('ERR_CONFIG', 'A host cannot remove itself, so nothing has changed. Run this on the issuer.')
     const members = hosts.filter(({ serial }) => !this.#ledger.revoked.has(serial))
-    await this.#commit([...more, ...this.#ledger.remove(members, now)])
+    await this.#commit([...more, ...this.#ledger.remove(hosts, now)])
     for (const { peer, name } of members) this.#components.emit({ kind: 'host-removed', peer, name, by })
     return (members.length > 0 ? members : hosts).map((host) => this.#ledger.describeHost(host, false, now))
   }

@@ -10,8 +10,10 @@ import { validityOf } from '../../system/tls/trust-store.ts'
 import { BACKDATE_MS, certificateFor, revocationList, rootCertificate, type Signer } from '../../system/tls/x509.ts'
 import { canBeRole } from '../authorization/core/names.ts'
 import { type HostKey, publicKeyOf } from '../keys/host-key.ts'
-import { DISKLESS_LIFETIME_MS, type HostRecord } from './core/ledger.ts'
+import { DISKLESS_LIFETIME_MS, type HostRecord, ticketOf } from './core/ledger.ts'
 
+/** A certificate starts this early, which covers a clock that is set to the wrong time zone. */
+const LEAD_MS = 86_400_000
 /** The end means "no expiry" (RFC 5280 §4.1.2.5). */
 const FOREVER = { from: Date.UTC(2000, 0), until: Date.UTC(9999, 11, 31, 23, 59, 59) }
 
@@ -31,7 +33,8 @@ export class MeshAuthority {
   }
 
   certificateOf(host: HostRecord): X509Certificate {
-    return certificateFor({ ...host, subject: host.name }, [host.role], publicKeyOf(host.peer)!, this.#signer)
+    const from = host.from - Math.min(LEAD_MS, host.until - host.from)
+    return certificateFor({ ...host, from, subject: host.name }, [host.role], publicKeyOf(host.peer)!, this.#signer)
   }
 
   /** Whether peers would read the host's role from its certificate. */
@@ -43,18 +46,23 @@ export class MeshAuthority {
     }
   }
 
-  /** The inverse of `certificateOf`, for a certificate that has been verified. */
-  recordOf(der: Uint8Array, seenAt: number): Omit<HostRecord, 'isReplica'> {
+  /** The inverse of `certificateOf`. Undefined unless this authority has signed the certificate. */
+  recordOf(der: Uint8Array, seenAt: number): Omit<HostRecord, 'isReplica'> | undefined {
     const certificate = new X509Certificate(der)
+    if (certificate.ca || !certificate.verify(this.#signer.certificate.publicKey)) return undefined
     const { subject, subjectPublicKeyInfo } = parseCertificate(certificate).tbsCertificate
-    const { from, until } = validityOf([certificate])
+    const { from: notBefore, until } = validityOf([certificate])
+    const start = notBefore + BACKDATE_MS
+    const from = start + Math.min(LEAD_MS, (until - start) / 2)
+    const serial = certificate.serialNumber.toLowerCase()
     return {
       peer: peerIdFromPublicKey(publicKeyFromRaw(new Uint8Array(subjectPublicKeyInfo.subjectPublicKey))).toString(),
       name: subject[0]![0]!.value.toString(),
       role: certifiedName(certificate)!,
-      serial: certificate.serialNumber.toLowerCase(),
-      hasFolder: until - from - BACKDATE_MS > DISKLESS_LIFETIME_MS,
-      from: from + BACKDATE_MS,
+      serial,
+      ticket: ticketOf(serial),
+      hasFolder: until - from > DISKLESS_LIFETIME_MS,
+      from,
       until,
       seenAt
     }

@@ -21,7 +21,7 @@ const MESH = f.map({
   /** Only the issuer keeps these two, because its hosts and tickets depend on them. */
   listen: f.optional(strings),
   announce: f.optional(strings),
-  /** The TCP port that another host last listened on. */
+  /** The TCP port that the node last listened on. */
   port: f.optional(f.integer(1, 65_535)),
   /** In PEM. The key is the node's identity. */
   certificate: f.optional(f.map({ cert: f.string, ca: f.string })),

@@ -46,6 +46,8 @@ export interface Hosts {
 
 /** `ticket` is a ticket's id, and `by` the peer ID of the node that gave the order. */
 export type HostEvent =
+  /** This node's role, at its start and after a change. `isNew` is true if it has just created or joined the mesh. */
+  | { kind: 'mesh-role'; role: string; issuer: string; isNew: boolean }
   /** The issuer has created a ticket. */
   | { kind: 'ticket-created'; ticket: string; role: string; by: string }
   /** The issuer has given a host its first certificate. */
@@ -54,5 +56,5 @@ export type HostEvent =
   | { kind: 'host-removed'; peer: string; name: string; by: string }
   /** The issuer has refused `count` requests for a certificate. `peer` made one of them. */
   | { kind: 'host-refused'; peer: string; reason: string; count: number }
-  /** This node could not get, renew or store its certificate, and keeps trying. Emitted when the cause changes. */
+  /** This node could not get, renew or store a certificate. Emitted when the cause changes. */
   | { kind: 'certificate-unavailable'; code: string; message: string }

@@ -18,7 +18,7 @@ import type { CertificateOptions, RoleEvent, SuppliedCredentials } from './types
 /** What each lapse means for a host that joined by ticket. */
 const HOST_LAPSES: Readonly<Partial<Record<AdmissionRefusal['reason'], string>>> = {
   revoked: 'this host was removed from the mesh; start it with a new ticket to join again',
-  expired: 'it renews once the issuer can be reached',
+  expired: 'it renews once the issuer can be reached and the clocks agree',
   premature: "the host has no role until then; check its clock and the issuer's"
 }
 

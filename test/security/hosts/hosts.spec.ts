@@ -4,6 +4,7 @@ import { createNode } from '../../../src/index.ts'
 import { repairData, restoreData } from '../../../src/node/data-folder.ts'
 import { Phoenix, within } from '../../cli/phoenix.ts'
 import { freePort } from '../../kit/free-port.ts'
+import { recordingLogger } from '../../kit/logger.ts'
 import { record } from '../../kit/record.ts'
 import { until } from '../../kit/until.ts'
 import { DAY, refusal, ticketMesh } from './kit.ts'
@@ -60,7 +61,7 @@ describe('a host that joined with a ticket [slow]', () => {
       cwd: mesh.folder(''),
       env: { PHOENIX_JOIN: join, PHOENIX_LISTEN: '' }
     })
-    await interrupted.printed(/issuer cannot be reached/)
+    await interrupted.printed(/issuer cannot be reached.*only private addresses/)
     assert.equal((await interrupted.stop()).code, 0)
     await using late = await createNode({ join, start: false, logger: false })
     const starting = late.start()
@@ -141,6 +142,19 @@ describe('a host that joined with a ticket [slow]', () => {
     await assert.rejects(before.hosts.invite(), { code: 'ERR_FORBIDDEN' })
   })
 
+  it('says that it keeps its role if a new ticket is unusable', async () => {
+    await using mesh = await ticketMesh({ listen: ['127.0.0.1:0'] })
+    await (await mesh.add('laptop', { role: 'worker' })).stop()
+    const join = await mesh.ticket({ role: 'admin' })
+    await mesh.cloud.stop()
+    mesh.setClock(DAY)
+    await mesh.start('cloud')
+    const { logger, entries } = recordingLogger()
+    await mesh.start('laptop', { join, logger })
+    assert.match(entries('certificate-unavailable')[0].message, /keeps the role "worker". The ticket has expired/)
+    assert.match(entries('mesh-role')[0].message, /has the role "worker"/)
+  })
+
   it('takes another port if its former one is in use', async () => {
     await using mesh = await ticketMesh()
     const laptop = await mesh.add('laptop')
@@ -151,6 +165,40 @@ describe('a host that joined with a ticket [slow]', () => {
     assert.notEqual(again.multiaddrs[0].getComponents()[1].value, port)
     await mesh.reaches(again, 'cloud')
   })
+
+  it('renews at an address of the issuer that it only remembers', async () => {
+    await using mesh = await ticketMesh()
+    const laptop = await mesh.add('laptop')
+    await mesh.reaches(mesh.cloud, 'laptop')
+    await mesh.cloud.stop()
+    await mesh.start('cloud', { listen: [`127.0.0.1:${await freePort()}`] })
+    await mesh.reaches(laptop, 'cloud')
+    await laptop.stop()
+    await mesh.reaches(await mesh.start('laptop', { listen: [] }), 'cloud')
+  })
+
+  for (const days of [0.5, 20]) {
+    it(`keeps a usable certificate if the issuer's clock is ${days} days ahead`, async () => {
+      await using mesh = await ticketMesh()
+      mesh.setClock(-5 * DAY)
+      await mesh.cloud.stop()
+      mesh.cloud = await mesh.start('cloud')
+      const laptop = await mesh.add('laptop')
+      const events = record(laptop.events())
+      await mesh.cloud.stop()
+      mesh.setClock(0)
+      await writeFile(mesh.folder('clock.cjs'), `const { now } = Date; Date.now = () => now() + ${days * DAY}`)
+      const env = { NODE_OPTIONS: '--require ./clock.cjs' }
+      const issuer = new Phoenix(['start', '--data', 'cloud'], { cwd: mesh.folder(''), env })
+      await using _ = { [Symbol.asyncDispose]: () => issuer.stop() }
+      if (days < 1) await issuer.printed(/joined by laptop/)
+      else await issuer.printed(/not yet valid/)
+      assert.deepEqual(
+        events.all.filter(({ kind }) => kind === 'certificate-invalid'),
+        []
+      )
+    })
+  }
 
   it('follows the issuer to a new address', async () => {
     await using mesh = await ticketMesh()
@@ -182,6 +230,7 @@ describe('the issuer [slow]', () => {
     await assertForbidden(admin)
     await assert.rejects(ops.hosts.remove('cloud'), /is the issuer/)
     await assert.rejects(ops.hosts.remove('bos'), /There is no host "bos"/)
+    await assert.rejects(ops.hosts.remove('desk'), /cannot remove itself/)
     await ops.hosts.remove('boss')
     await assert.rejects(mesh.start('back', { join: ticket }), refusal('withdrawn'))
   })
@@ -198,12 +247,27 @@ describe('the issuer [slow]', () => {
     await rm(mesh.folder('cloud'), { recursive: true })
     await restoreData(mesh.folder('cloud'), mesh.folder('backup.tgz'))
     mesh.cloud = await mesh.start('cloud')
+    await assert.rejects(mesh.start('a', { join: single }), refusal('withdrawn'))
     await mesh.cloud.hosts.remove('old')
     const later = await mesh.start('later')
     await until('the merge', async () => String(await mesh.names()) === 'cloud,later')
     await assert.rejects(mesh.start('a', { join: leaked }), refusal('withdrawn'))
     await assert.rejects(mesh.start('a', { join: single }), refusal('used'))
     await Promise.all([toldOfRemoval(later), mesh.cloud.hosts.remove('later')])
+  })
+
+  it('accepts a host that was invited again after its backup, unless it is removed once more', async () => {
+    await using mesh = await ticketMesh()
+    for (const name of ['back', 'promoted']) await (await mesh.add(name)).stop()
+    await mesh.cloud.hosts.remove('back')
+    await mesh.cloud.backup(mesh.folder('backup.tgz'))
+    for (const name of ['back', 'promoted']) await (await mesh.add(name, { role: 'admin' })).stop()
+    await mesh.cloud.stop()
+    await rm(mesh.folder('cloud'), { recursive: true })
+    await restoreData(mesh.folder('cloud'), mesh.folder('backup.tgz'))
+    await mesh.start('cloud')
+    await (await mesh.start('back')).hosts.remove('promoted')
+    await assert.rejects((await mesh.start('promoted')).ready(), refusal('removed'))
   })
 
   it('does not start as an open node after it has lost its mesh file', async () => {

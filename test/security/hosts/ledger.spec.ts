@@ -56,6 +56,28 @@ describe('the ledger of hosts', () => {
     )
   })
 
+  it('takes a removed host back with a later ticket, although the clock has gone back', () => {
+    const { ledger, invite, certify } = setUp()
+    certify('laptop', 0)
+    ledger.apply(ledger.remove([ledger.hosts.get('laptop')], DAY))
+    invite('b')
+    assert.deepEqual([certify('laptop', 0), certify('laptop', 0, true, 'b')], ['removed', undefined])
+  })
+
+  it('moves a member to a replacement ticket once, without a revocation', () => {
+    const { ledger, invite, certify } = setUp()
+    invite('b')
+    for (const secret of ['a', 'b', 'b']) certify('laptop', 0, true, secret)
+    assert.deepEqual(
+      ledger.tickets(0).map(({ id, uses }) => [uses, ledger.hostsOf(id).length]),
+      [
+        [1, 0],
+        [1, 1]
+      ]
+    )
+    assert.equal(ledger.revoked.size, 0)
+  })
+
   it('replaces a certificate that was issued under a clock in the future', () => {
     const { ledger, certify } = setUp()
     certify('laptop', 500 * DAY)

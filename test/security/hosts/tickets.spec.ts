@@ -127,7 +127,7 @@ describe('a ticket', () => {
 
   it('is refused for bad options, before anything is stored', async () => {
     await using mesh = await ticketMesh()
-    const roles = ['', '*', '*.web', 'two words', 'bär', String(mesh.cloud.peerId)].map((role) => ({ role }))
+    const roles = ['', 'issuer', '*', '*.web', 'two words', 'bär', String(mesh.cloud.peerId)].map((role) => ({ role }))
     for (const options of [...roles, { expires: 'soon' }, { expires: 0 }, { addresses: ['0.0.0.0:1'] }, { uses: 2 }])
       await assert.rejects(mesh.cloud.hosts.invite(options), { code: 'ERR_CONFIG' }, inspect(options))
     assert.deepEqual(await mesh.cloud.hosts.tickets(), [])

@@ -37,7 +37,8 @@ export const invite: Register = (program, cli) => {
       const whom = `${reusable ? 'any number of hosts' : 'one host'} with the role ${invitation.role}`
       output.note(`Ticket ${invitation.id} admits ${whom} until ${timeOf(invitation.expiresAt)}. Keep it secret.`)
       output.note(`Run "phoenix start --join TICKET" on a host that can reach ${invitation.addresses.join(' or ')}.`)
-      if (addresses === undefined) output.note('If it must use a public address or a name instead, pass --address.')
+      if (addresses === undefined && invitation.addresses.every((address) => address.startsWith('/ip')))
+        output.note('If it must use a public address or a name instead, pass --address.')
     })
 }
 
@@ -56,7 +57,6 @@ export const hosts: Register = (program, cli) => {
     .addHelpText('after', examples('hosts remove laptop'))
     .action(async (host: string, flags: Flags) => {
       const output = new Output(cli, flags)
-      // An admin that removes itself could not ask afterwards.
       const known = await call<TicketInfo[]>(cli, flags, 'tickets', {})
       const removed = await call<HostInfo[]>(cli, flags, 'removeHost', { host })
       output.value(removed, removed.map(({ name, peerId }) => `removed ${name} (${peerId})`).join('\n'))

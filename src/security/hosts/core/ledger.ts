@@ -32,6 +32,8 @@ export interface TicketRecord {
   readonly createdAt: number
   readonly expiresAt: number
   readonly uses: number
+  /** The `restore` of the ledger that created it. */
+  readonly restore: string
 }
 
 export interface HostRecord {
@@ -39,6 +41,10 @@ export interface HostRecord {
   readonly name: string
   readonly role: string
   readonly serial: string
+  /** The id of the latest ticket that it has used. */
+  readonly ticket: string
+  /** The ledger's `restore` at its removal, which covers every certificate from before that restore. */
+  readonly removedAfter?: string
   readonly hasFolder: boolean
   /** Whether its ticket is reusable. */
   readonly isReplica: boolean
@@ -63,17 +69,21 @@ export interface Applicant extends Pick<HostRecord, 'peer' | 'name' | 'hasFolder
 export const ticketIdOf = (secretDigest: string): string => secretDigest.slice(0, 12)
 /** Without a peer, it is the number under which the ticket itself is revoked. */
 export const serialOf = (ticket: string, peerDigest = ''): string => `40${ticket}${peerDigest.slice(0, 20)}`
-export const ticketOf = ({ serial }: { serial: string }): string => serial.slice(2, 14)
+export const ticketOf = (serial: string): string => serial.slice(2, 14)
 
 /**
  * Decisions return changes, which the driver stores and then applies, one decision at a time. Every valid certificate
  * has a record or is revoked, so every host can be removed. A revocation is never deleted.
  */
 export class Ledger {
+  /** The id of the folder's latest restore. A single-use ticket from before it may have been used since the backup. */
+  restore = ''
   readonly #tickets = new Map<string, TicketRecord>()
   readonly #hosts = new Map<string, HostRecord>()
   readonly #revoked = new Map<string, number>()
   readonly #limits: LedgerLimits
+  /** The earliest time for the next ticket or revocation, which keeps them in order if the clock goes back. */
+  #next = 0
 
   constructor(limits: LedgerLimits = { crowded: 1_000, full: 10_000, tickets: 10_000 }) {
     this.#limits = limits
@@ -93,34 +103,49 @@ export class Ledger {
       const table: Map<string, unknown> = tables[name]
       if (row === undefined) table.delete(key)
       else table.set(key, row)
+      if (name !== 'hosts') this.#next = Math.max(this.#next, 1 + (name === 'revoked' ? row : (row?.createdAt ?? 0)))
     }
   }
 
   // ---- certificates ------------------------------------------------------------------------------------------------
 
-  /** A member uses a ticket only to change its role. A removed host needs one that is newer than its removal. */
+  /**
+   * A member renews, and moves to any other valid ticket that it shows. A removed host needs a ticket that is newer than
+   * its removal.
+   */
   certify(applicant: Applicant, now: number): LedgerChange[] | JoinRefusal {
     const known = this.#hosts.get(applicant.peer)
     const removedAt = known && this.#revoked.get(known.serial)
-    const ticket = this.#ticketFor(applicant, now)
-    if (known !== undefined && removedAt === undefined && (typeof ticket === 'string' || ticket.role === known.role))
-      return [['hosts', known.peer, renewed(known, now)]]
+    const ticket = this.ticketFor(applicant, now)
+    if (known !== undefined && removedAt === undefined) {
+      if (typeof ticket === 'string' || ticket.id === known.ticket) return [['hosts', known.peer, renewed(known, now)]]
+      // The serial number stays, so that a new ticket at each deployment does not lengthen the revocation list.
+      if (ticket.role === known.role) return this.#add({ ...renewed(known, now), ticket: ticket.id })
+    }
     const createdAt = this.#tickets.get(ticketIdOf(applicant.secretDigest ?? ''))?.createdAt ?? 0
     if (createdAt < (removedAt ?? 0)) return 'removed'
     if (typeof ticket === 'string') return ticket
+    return this.#admit(applicant, ticket, known, now)
+  }
 
-    const records = this.hostsOf(ticket.id).length
+  #admit(
+    applicant: Applicant,
+    { id, role }: TicketRecord,
+    former: HostRecord | undefined,
+    now: number
+  ): LedgerChange[] | 'full' {
+    const records = this.hostsOf(id).length
     if (records >= this.#limits.full) return 'full'
     const { peer, name, hasFolder, peerDigest } = applicant
     const until = now + (records >= this.#limits.crowded ? CROWDED_LIFETIME_MS : lifetimeOf(applicant))
-    const serial = serialOf(ticket.id, peerDigest)
+    const serial = serialOf(id, peerDigest)
     return [
-      ...this.revoke(known === undefined ? [] : [known.serial], now),
-      ...this.#add({ peer, name, hasFolder, serial, role: ticket.role, from: now, until, seenAt: now })
+      ...this.remove(former === undefined ? [] : [former], now),
+      ...this.#add({ peer, name, hasFolder, serial, ticket: id, role, from: now, until, seenAt: now })
     ]
   }
 
-  #ticketFor({ secretDigest, peerDigest }: Applicant, now: number): TicketRecord | JoinRefusal {
+  ticketFor({ secretDigest, peerDigest }: Applicant, now: number): TicketRecord | JoinRefusal {
     if (secretDigest === undefined) return 'unknown'
     const id = ticketIdOf(secretDigest)
     if (this.#revoked.has(serialOf(id, peerDigest))) return 'removed'
@@ -130,17 +155,19 @@ export class Ledger {
     return state === 'valid' ? ticket : state
   }
 
-  /** Records a valid certificate that a member has shown. An issuer that was restored from a backup may not know it. */
+  /** Records a genuine certificate that a host has shown. An issuer that was restored from a backup may not know it. */
   adopt(host: Omit<HostRecord, 'isReplica'>): LedgerChange[] {
     const known = this.#hosts.get(host.peer)
     if (this.#revoked.has(host.serial)) return []
-    if (known === undefined || this.#revoked.has(known.serial)) return this.#add(host)
+    // A host whose record was pruned could not be removed meanwhile, so it may not return.
+    if (known === undefined) return host.until > host.seenAt ? this.#add(host) : []
+    if (known.removedAfter === this.restore) return this.revoke([host.serial], host.seenAt)
     if (known.serial !== host.serial) return [...this.revoke([known.serial], host.seenAt), ...this.#add(host)]
     return host.until > known.until ? [['hosts', host.peer, { ...known, from: host.from, until: host.until }]] : []
   }
 
   #add(host: Omit<HostRecord, 'isReplica'>): LedgerChange[] {
-    const ticket = this.#tickets.get(ticketOf(host))
+    const ticket = this.#tickets.get(host.ticket)
     const added: LedgerChange = ['hosts', host.peer, { ...host, isReplica: ticket?.reusable === true }]
     return ticket === undefined ? [added] : [added, ['tickets', ticket.id, { ...ticket, uses: ticket.uses + 1 }]]
   }
@@ -157,13 +184,16 @@ export class Ledger {
     const { tickets } = this.#limits
     if (this.#validTicketsOf(new Set([ticket.createdBy]), ticket.createdAt).length >= tickets)
       throw new MeshError('ERR_LIMIT', `This host has ${tickets} valid tickets. Withdraw some, or use a reusable one.`)
-    return [['tickets', ticket.id, ticket]]
+    return [['tickets', ticket.id, { ...ticket, createdAt: Math.max(this.#next, ticket.createdAt) }]]
   }
 
   /** Also withdraws the tickets that the hosts have created, which would let them back in. */
   remove(hosts: readonly HostRecord[], now: number): LedgerChange[] {
     const tickets = this.#validTicketsOf(new Set(hosts.map(({ peer }) => peer)), now)
-    return this.revoke([...hosts.map(({ serial }) => serial), ...tickets.map(({ id }) => serialOf(id))], now)
+    return [
+      ...hosts.map((host): LedgerChange => ['hosts', host.peer, { ...host, removedAfter: this.restore }]),
+      ...this.revoke([...hosts.map(({ serial }) => serial), ...tickets.map(({ id }) => serialOf(id))], now)
+    ]
   }
 
   /** Throws `ERR_CONFIG` for an unknown id. */
@@ -174,7 +204,9 @@ export class Ledger {
   }
 
   revoke(serials: Iterable<string>, now: number): LedgerChange[] {
-    return [...serials].filter((serial) => !this.#revoked.has(serial)).map((serial) => ['revoked', serial, now])
+    return [...serials]
+      .filter((serial) => !this.#revoked.has(serial))
+      .map((serial) => ['revoked', serial, Math.max(this.#next, now)])
   }
 
   /** Deletes old tickets, and the records of containers whose certificates have expired. */
@@ -182,7 +214,7 @@ export class Ledger {
     const changes: LedgerChange[] = []
     for (const { id, expiresAt } of this.#tickets.values())
       if (now - expiresAt > DAY_MS) changes.push(['tickets', id, undefined])
-    for (const hosts of Map.groupBy(this.#hosts.values(), ticketOf).values()) {
+    for (const hosts of Map.groupBy(this.#hosts.values(), ({ ticket }) => ticket).values()) {
       for (const [rank, { peer, until, hasFolder, isReplica }] of hosts.sort((a, b) => b.until - a.until).entries()) {
         const isSurplus = rank >= this.#limits.crowded || (isReplica && now - until > ABSENCE_MS)
         if (until <= now && (!hasFolder || isSurplus)) changes.push(['hosts', peer, undefined])
@@ -214,7 +246,7 @@ export class Ledger {
   }
 
   hostsOf(ticket: string): HostRecord[] {
-    return [...this.#hosts.values()].filter((host) => ticketOf(host) === ticket)
+    return [...this.#hosts.values()].filter((host) => host.ticket === ticket)
   }
 
   describeHost(host: HostRecord, isOnline: boolean, now: number): HostInfo {
@@ -222,7 +254,7 @@ export class Ledger {
     const removedAt = this.#revoked.get(host.serial)
     const online = isOnline && removedAt === undefined
     const lastSeenAt = online ? now : host.seenAt
-    return { peerId, name, role, online, lastSeenAt, expiresAt, ticket: ticketOf(host), removedAt }
+    return { peerId, name, role, online, lastSeenAt, expiresAt, ticket: host.ticket, removedAt }
   }
 
   tickets(now: number): TicketInfo[] {
@@ -230,11 +262,12 @@ export class Ledger {
     return tickets.map((ticket) => this.describeTicket(ticket, now))
   }
 
-  describeTicket({ id, role, reusable, uses, expiresAt }: TicketRecord, now: number): TicketInfo {
+  describeTicket({ id, role, reusable, uses, expiresAt, restore }: TicketRecord, now: number): TicketInfo {
     const info = { id, role, reusable, uses, expiresAt }
     if (this.#revoked.has(serialOf(id))) return { ...info, state: 'withdrawn' }
     if (!reusable && uses > 0) return { ...info, state: 'used' }
-    return { ...info, state: expiresAt <= now ? 'expired' : 'valid' }
+    if (expiresAt <= now) return { ...info, state: 'expired' }
+    return { ...info, state: reusable || restore === this.restore ? 'valid' : 'withdrawn' }
   }
 
   #validTicketsOf(inviters: ReadonlySet<string>, now: number): TicketRecord[] {
