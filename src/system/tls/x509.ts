@@ -102,7 +102,7 @@ export function contentOf(der: Uint8Array): ListContent {
 }
 
 /** Throws `ERR_USAGE` for a value that no certificate can have as its name. */
-export function alternativeNames(value: string): asn.GeneralName[] {
+function alternativeNames(value: string): asn.GeneralName[] {
   // Erlang matches IP addresses against DNS names.
   const dns = new asn.GeneralName({ dNSName: value })
   if (isIP(value) > 0) return [new asn.GeneralName({ iPAddress: value }), dns]

@@ -5,7 +5,7 @@ import type { HostInfo, JoinRefusal, TicketInfo } from '../../../../protocols/in
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
-export const LIFETIME_MS = 30 * DAY_MS
+const LIFETIME_MS = 30 * DAY_MS
 /** Shorter, because a record must outlive its certificate, and such a host leaves one behind at each restart. */
 export const DISKLESS_LIFETIME_MS = 7 * DAY_MS
 /** The first certificate from a crowded ticket, so that short-lived containers release their records soon. */
@@ -68,7 +68,7 @@ export interface Applicant extends Pick<HostRecord, 'peer' | 'name' | 'hasFolder
 
 export const ticketIdOf = (secretDigest: string): string => secretDigest.slice(0, 12)
 /** Without a peer, it is the number under which the ticket itself is revoked. */
-export const serialOf = (ticket: string, peerDigest = ''): string => `40${ticket}${peerDigest.slice(0, 20)}`
+const serialOf = (ticket: string, peerDigest = ''): string => `40${ticket}${peerDigest.slice(0, 20)}`
 export const ticketOf = (serial: string): string => serial.slice(2, 14)
 
 /**
