@@ -7,7 +7,7 @@ export const INVITATIONS = '/phoenix/invitations/1.0.0'
 export const TICKET_PREFIX = 'phxticket'
 export const TICKET_VERSION = 1
 export const SECRET_BYTES = 16
-export const MAX_ADDRESSES = 32
+export const MAX_ADDRESSES = 16
 export const MAX_ADDRESS_BYTES = 512
 export const MAX_ROLE_BYTES = 128
 

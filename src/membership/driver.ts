@@ -5,6 +5,7 @@ import type { Timer, WaitOptions } from '../base/ports.ts'
 import { DIAL_TIMED_OUT } from '../network/errors.ts'
 import type { BootstrapSource } from './bootstrap.ts'
 import type { AnnouncementTracker } from './core/announcement-tracker.ts'
+import { peerOf } from './core/dial-scheduler.ts'
 import type { MembershipEffect, MembershipInput } from './core/effects.ts'
 import { MembershipMachine } from './core/machine.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './core/options.ts'
@@ -337,7 +338,7 @@ export class MembershipDriver implements Membership, Pinning {
     const abort = new AbortController()
     const timer = clock.after(2 * this.#options.failureTimeout, () => abort.abort())
     const options = { signal: abort.signal, detour: this.#needsDetour(target) }
-    const reached = await host.dial(target, options).catch((cause: unknown) => {
+    const reached = await host.dial(this.#withAlternatives(target), options).catch((cause: unknown) => {
       this.#dialFailed(target, abort.signal.aborted ? DIAL_TIMED_OUT : reasonOf(cause), cause)
       return undefined
     })
@@ -345,6 +346,13 @@ export class MembershipDriver implements Membership, Pinning {
     timer.cancel()
     this.#handle({ kind: 'dialled', target, reached })
     if (reached !== undefined && host.isConnected(reached)) this.connected(reached)
+  }
+
+  /** Adds the other bootstrap addresses of the same peer, so that the host races them. */
+  #withAlternatives(target: string): string | string[] {
+    const suffix = `/p2p/${peerOf(target)}`
+    const same = [...(this.#diagnostics.targets?.keys() ?? [])].filter((address) => address.endsWith(suffix))
+    return same.length > 1 ? same : target
   }
 
   /**

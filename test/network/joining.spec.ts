@@ -13,6 +13,7 @@ import { makeSwarmKey } from '../../src/network/private-network.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { until } from '../kit/until.ts'
 import { Loopback } from './loopback.ts'
+import { routerTo } from './router.ts'
 
 const portOf = (address: unknown): number => Number(String(address).split('/')[4])
 
@@ -138,6 +139,25 @@ describe('joining a mesh', () => {
       assert.equal(host.connections(server.host.peer).length, 1)
     }
   })
+
+  for (const [title, count, hasId] of [
+    ['with', 30, true],
+    ['without', 12, false]
+  ] as const) {
+    it(`passes silent bootstrap addresses ${title} a peer ID [slow]`, async () => {
+      using stack = new DisposableStack()
+      // No dial times out before `ready()` does.
+      const limits = { failureTimeout: 10_000 }
+      await using seed = await createNode({ limits })
+      const routers = await Promise.all(Array.from({ length: count }, () => routerTo(`${seed.multiaddrs[0]}`)))
+      // Only the address that is dialled last works.
+      const isDown = { get: () => routers.some(({ accepted }) => accepted === 0) }
+      for (const router of routers) Object.defineProperty(stack.use(router), 'isDown', isDown)
+      const bootstrap = routers.map(({ address }) => (hasId ? address : address.split('/p2p/')[0]!))
+      await using node = await createNode({ bootstrap, limits })
+      await node.ready({ timeout: 19_000 })
+    })
+  }
 
   it('joins all separate hosts behind a name that also lists the node itself', async () => {
     await using first = await createNode({ listen: ['127.0.0.2:0'] })

@@ -39,9 +39,9 @@ interface Attempt {
 }
 
 /**
- * At most one dial per target and `maxDials` in total are in flight. Every delay is jittered, so nodes that start
- * together do not dial together. While the event loop lags, dials run one at a time, because handshakes that compete
- * for a CPU time out and waste their work.
+ * At most one dial per target and `maxDials` in total are in flight, apart from an isolated node's bootstrap dials.
+ * Every delay is jittered, so nodes that start together do not dial together. While the event loop lags, dials run one
+ * at a time, because handshakes that compete for a CPU time out and waste their work.
  */
 export class DialScheduler {
   readonly #view: MembershipView
@@ -112,11 +112,14 @@ export class DialScheduler {
       return peer !== view.own.peer && !view.contacts.has(peer) && !known
     })
     const count = view.contacts.size === 0 ? MAX_BOOTSTRAP : 1
+    const { maxDials } = view.options
+    // Silent addresses must not keep an isolated node from the others, so each attempt allows more dials.
+    const extra = view.contacts.size === 0 && this.#dials > 1 ? Math.min(2 * this.#inFlight, MAX_BOOTSTRAP) : 0
     const begun = new Set<string>()
     for (let i = 0; i < count && open.length > 0; i++) {
       const [address] = open.splice(Math.floor(view.random() * open.length), 1)
       const attempt = this.#attempt(address!, 0)
-      this.#dial(address!, attempt, this.#view.options.maxDials)
+      this.#dial(address!, attempt, maxDials + extra)
       if (attempt.inFlight) begun.add(address!)
     }
     this.#first ??= begun
@@ -293,7 +296,7 @@ function dialsFirst(own: string, other: string): boolean {
 }
 
 /** The PeerId that a multiaddr ends in. */
-function peerOf(address: string): string | undefined {
+export function peerOf(address: string): string | undefined {
   const at = address.lastIndexOf('/p2p/')
   return at === -1 ? undefined : address.slice(at + 5).split('/')[0]
 }
