@@ -484,6 +484,8 @@ export interface StepsReply {
   readonly isFull: boolean
   /** The next steps, encoded. One that is lost, or that the worker's version lacks, is empty. */
   readonly steps: readonly Uint8Array[]
+  /** Every run of the job is over, except one that undoes it. 0.4.0 leaves it out. */
+  readonly isUndoing?: boolean | undefined
   /** The version of the group. 0.3.0 leaves it out. */
   readonly version?: number | undefined
   /** 0.3.0 leaves it out. It has no `unread`. */

@@ -86,6 +86,7 @@ export async function loadSteps(
     version: state.version,
     hasBudget: state.table.usage.hasBudget(row),
     isLimited: scheduler.isLimited(row),
+    ...(state.table.undoing.has(row) && { isUndoing: true }),
     steps: [] as Uint8Array[]
   }
   let size = 0

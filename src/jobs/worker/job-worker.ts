@@ -409,9 +409,17 @@ export class JobWorker implements RunHost {
     else this.#reporter.reportSoon(run)
   }
 
-  readSteps(run: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
+  async readSteps(run: JobRun, from: number, signal: AbortSignal): Promise<StepsReply> {
     const { agent, id, attempt } = run
-    return this.#read(run, { op: 'steps', agent, id, attempt, from, version: COMMAND_VERSION }, signal)
+    const reply = await this.#read<StepsReply>(
+      run,
+      { op: 'steps', agent, id, attempt, from, version: COMMAND_VERSION },
+      signal
+    )
+    // Until the leader has loaded a job for its undo, it cannot tell which attempt is current.
+    if (reply.isUndoing !== true || run.isUndo) return reply
+    if (!signal.aborted) this.#drop(run, false)
+    throw new MeshError('ERR_ABORTED', `Job "${id}" has ended, and is being undone.`)
   }
 
   readInbox(run: JobRun, after: number, signal: AbortSignal): Promise<InboxReply> {
