@@ -86,6 +86,7 @@ export class Roles implements FetchingRoleSource {
     this.#isStrict = this.checksPeers && options?.transitional !== true
     this.lists = new MeshLists({
       ...components,
+      onlyGrows: options === undefined,
       serialOf: (peer) =>
         this.isCertified(peer) ? new X509Certificate(this.chainOf(peer)![0]!).serialNumber : undefined,
       received: (list) => this.onList(list)

@@ -256,6 +256,37 @@ describe('the issuer [slow]', () => {
     await Promise.all([toldOfRemoval(later), mesh.cloud.hosts.remove('later')])
   })
 
+  it('cannot undo a removal with a list that it signs after a restore', async () => {
+    await using mesh = await ticketMesh()
+    for (const name of ['stolen', 'old', 'bridge']) await (await mesh.add(name)).stop()
+    await mesh.cloud.backup(mesh.folder('backup.tgz'))
+    await mesh.cloud.hosts.remove('stolen')
+    await (await mesh.add('witness')).stop()
+    await mesh.cloud.stop()
+    await rm(mesh.folder('cloud'), { recursive: true })
+    await restoreData(mesh.folder('cloud'), mesh.folder('backup.tgz'))
+    const restored = await mesh.start('cloud')
+    await restored.hosts.remove('old')
+    const bridge = await mesh.start('bridge')
+    await bridge.ready()
+    await restored.stop()
+
+    const witness = await mesh.start('witness', { bootstrap: bridge.multiaddrs })
+    await until('both lists', () =>
+      [bridge, witness].every(({ authority }) => authority.revocationLists().lists.length === 2)
+    )
+    const stolen = await mesh.start('stolen', { bootstrap: bridge.multiaddrs })
+    await record(stolen.events()).first(({ kind }) => kind === 'admission-refused')
+    await Promise.all([bridge.stop(), witness.stop(), stolen.stop()])
+    mesh.cloud = await mesh.start('cloud')
+    const { authority } = await mesh.start('bridge')
+    await until(
+      'one merged list',
+      () => String(authority.revocationLists().lists.map(({ entries }) => entries)) === '2'
+    )
+    assert.deepEqual(await mesh.names(), ['cloud', 'bridge'])
+  })
+
   it('accepts a host that was invited again after its backup, unless it is removed once more', async () => {
     await using mesh = await ticketMesh()
     for (const name of ['back', 'promoted']) await (await mesh.add(name)).stop()

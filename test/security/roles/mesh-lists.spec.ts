@@ -104,6 +104,9 @@ describe('revocation lists in a simulated mesh', () => {
   })
 
   it('travel back to an issuer that has lost an entry, once and over two hops', async () => {
+    cluster.onlyGrows = true
+    cluster.crash('b')
+    await cluster.startWithLists('b', [root])
     for (const label of ['a', 'b']) cluster.world.cut(label, 'c')
     const c = await cluster.startWithLists('c', [root])
     await add(c, root.list(['x'], { number: 1 }))
@@ -114,7 +117,7 @@ describe('revocation lists in a simulated mesh', () => {
       a.received.map(({ number }) => number),
       ['1']
     )
-    assert.ok(refuses(a, 'y') && refuses(c, 'y'))
+    assert.ok(refuses(a, 'y') && refuses(c, 'y') && refuses(c, 'x'))
   })
 
   it('cross a slow link once, although several peers offer them [slow]', async () => {

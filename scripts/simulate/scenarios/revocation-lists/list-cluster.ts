@@ -15,6 +15,8 @@ export interface ListNode extends Pick<ClusterNode, 'peer' | 'services'> {
 
 /** A node from `start` takes no lists, like one of an earlier release. */
 export class ListCluster extends Cluster {
+  /** Whether the nodes that start from now on are in a mesh with tickets. */
+  onlyGrows = false
   readonly uncertified = new Set<string>()
 
   async startWithLists(label: string, ca: readonly SeededCertificate[], options?: StartOptions): Promise<ListNode> {
@@ -24,6 +26,7 @@ export class ListCluster extends Cluster {
     const received: RevocationList[] = []
     const lists = new MeshLists({
       ...{ host, clock, links, membership, rng: platform.rng },
+      onlyGrows: this.onlyGrows,
       store: () => services.store,
       emit: (event) => events.push(event),
       serialOf: (other) => (this.uncertified.has(other) ? undefined : other),

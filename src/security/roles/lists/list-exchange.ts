@@ -23,7 +23,7 @@ export interface ListExchangeComponents {
   readonly links: Links
   /** The serial number of the peer's certificate, if that is valid. */
   serialOf(peer: string): string | undefined
-  listsFor(peer: string): { held: readonly SignedList[]; returned: readonly SignedList[] }
+  lists(): { held: readonly SignedList[]; returned: readonly SignedList[] }
   wants(list: OfferedList): boolean
   /** Whether the rest of a list with this signer is worth fetching. */
   trusts(signer: Chain): boolean
@@ -59,7 +59,7 @@ export class ListExchange implements LinkHandler {
     this.#due.delete(peer)
     this.#offering.add(peer)
     try {
-      const answer = await this.#call(peer, { kind: 'offer', id: 0, ...this.#components.listsFor(peer) })
+      const answer = await this.#call(peer, { kind: 'offer', id: 0, ...this.#components.lists() })
       if (answer.kind === 'offer') this.#onOffer(peer, answer)
       return true
     } catch (error) {
@@ -87,7 +87,7 @@ export class ListExchange implements LinkHandler {
     if (link.direction === 'outbound') this.#calls.get(link, message.id)?.resolve(message)
     else if (message.kind === 'fetch') this.#onFetch(link, message)
     else if (message.kind === 'offer') {
-      send(link, { kind: 'offer', id: message.id, ...this.#components.listsFor(peer) })
+      send(link, { kind: 'offer', id: message.id, ...this.#components.lists() })
       this.#onOffer(peer, message)
     } else throw new MeshError('ERR_PROTOCOL', `Peer ${peer} sent a revocation list that was not requested.`)
   }
@@ -109,7 +109,7 @@ export class ListExchange implements LinkHandler {
   }
 
   #onFetch(link: Link, { id, list: wanted, offset }: Extract<ListMessage, { kind: 'fetch' }>): void {
-    const { held, returned } = this.#components.listsFor(link.peer)
+    const { held, returned } = this.#components.lists()
     const list = [...held, ...returned].find((one) => one.id === wanted)
     const signer = list !== undefined && offset === 0 ? list.signer.map(({ raw }) => raw) : []
     const data = list?.content.der.subarray(offset, offset + LIST_PART_BYTES) ?? new Uint8Array()

@@ -8,14 +8,13 @@ import type { Clock } from '../../../base/ports.ts'
 import { RetryingWriter } from '../../../storage/store/retrying-writer.ts'
 import type { Store } from '../../../storage/types.ts'
 import type { AuthorityPath } from '../../../system/tls/trust-store.ts'
-import { replaces } from '../core/list-order.ts'
 import { revokes, type SignedList, verifyList } from './signed-list.ts'
 
 const PREFIX = 'roles/lists/'
 /** The authorities in `ca` share one budget and intermediates another, so that none can block its own revocation. */
 const BUDGET = { lists: MAX_LISTS / 2, bytes: 2 * MAX_LIST_BYTES } as const
 
-/** No list in the store replaces another. The lists of an authority that has left `ca` stay until room is needed. */
+/** The lists of an authority that has left `ca` stay until room is needed. */
 export class ListStore {
   all: readonly SignedList[] = []
   readonly #store: () => Store
@@ -42,9 +41,9 @@ export class ListStore {
     return this.all.some((list) => revokes(list, certificate))
   }
 
-  /** Adds a list that is news. Returns false if there is no room. A failed write is retried. */
-  add(list: SignedList, isTrusted: (signer: AuthorityPath) => boolean): boolean {
-    let kept = [...this.all.filter((other) => !replaces(list, other)), list]
+  /** Adds a list in place of others. Returns false if there is no room. A failed write is retried. */
+  add(list: SignedList, obsolete: readonly SignedList[], isTrusted: (signer: AuthorityPath) => boolean): boolean {
+    let kept = [...this.all.filter((other) => !obsolete.includes(other)), list]
     if (!fits(kept, list)) kept = kept.filter(({ signer }) => isTrusted(signer))
     if (!fits(kept, list)) return false
     const dropped = this.all.filter((other) => !kept.includes(other))

@@ -22,8 +22,6 @@ import { ListStore } from './list-store.ts'
 import { digestOf, hasExtraEntries, type SignedList, verifyList } from './signed-list.ts'
 
 const CRL_OPTION = 'security.certificate.crl'
-/** How long a replaced list is offered to the peer that sent its replacement. */
-const RETURN_MS = 60_000
 const MAX_COMPARED = 1_024
 const DIGEST_DIGITS = 16
 
@@ -40,6 +38,8 @@ export interface MeshListsComponents extends Pick<FeatureContext<RoleEvent>, 'ho
   links: Links
   membership: Pick<Membership, 'members' | 'set'>
   store: () => Store
+  /** The authority never takes an entry back, so an older list stays in force until a newer one has all its entries. */
+  onlyGrows?: boolean
   /** The serial number of the peer's certificate, if that is valid. */
   serialOf(peer: string): string | undefined
   /** Called for each correctly signed list from a peer. */
@@ -57,9 +57,6 @@ export class MeshLists implements SharedRevocations {
   /** By file or option: the lists whose signer is not known yet, and what was last found wrong. */
   readonly #unsigned = new Map<string, readonly Uint8Array[]>()
   readonly #problems = new Map<string, Problem>()
-  /** The peer that sent each list. */
-  readonly #senders = new WeakMap<SignedList, string>()
-  readonly #returns = new BoundedMap<SignedList, { peer: string; until: number }>(MAX_RETURNED_LISTS)
   /** The ids of the lists that peers need not return. */
   readonly #seen = new BoundedSet<string>(8 * MAX_LISTS)
   /** Both digests at the last comparison with each member. */
@@ -75,9 +72,11 @@ export class MeshLists implements SharedRevocations {
     this.#store = new ListStore(components.store, components.clock)
     this.#exchange = new ListExchange({
       ...components,
-      listsFor: (peer) => ({
+      lists: () => ({
         held: this.#held,
-        returned: [...this.#returns].flatMap(([list, to]) => (to.peer === peer ? [list] : []))
+        returned: this.#held
+          .filter((list) => this.#held.some((other) => replaces(other, list)))
+          .slice(0, MAX_RETURNED_LISTS)
       }),
       wants: (list) => (list.isReturned ? !this.#seen.has(list.id) : isNews(list, this.#store.all)),
       trusts: (signer) => {
@@ -196,16 +195,18 @@ export class MeshLists implements SharedRevocations {
 
   #take(list: SignedList, source: string): Problem | undefined {
     const before = this.#store.all
-    if (!isNews(list, before)) {
+    const isKept = (older: SignedList, newer: SignedList): boolean =>
+      this.#components.onlyGrows === true && hasExtraEntries(older, newer)
+    if (!isNews(list, before) && !before.every((other) => isKept(list, other))) {
       const newer = before.find((other) => replaces(other, list))
-      return newer !== undefined && this.#returnIfLonger(list, newer) ? 'older' : undefined
+      return newer !== undefined && hasExtraEntries(list, newer) ? 'older' : undefined
     }
-    if (!this.#store.add(list, this.#isTrusted)) return 'full'
+    const obsolete = before.filter((older) => replaces(list, older) && !isKept(older, list))
+    if (!this.#store.add(list, obsolete, this.#isTrusted)) return 'full'
     if (list.entries > 0 || before.length > 0)
       this.#components.emit({ kind: 'revocation-list-applied', ...describe(list), source })
     for (const listener of this.#listeners) listener()
     this.#announce()
-    for (const older of before) if (replaces(list, older)) this.#returnIfLonger(older, list)
     return undefined
   }
 
@@ -222,8 +223,7 @@ export class MeshLists implements SharedRevocations {
   /** Call it once a second. Anti-entropy with a random member carries lists past nodes that cannot forward them. */
   tick(): void {
     if (this.#state !== 'open') return
-    const { clock, rng } = this.#components
-    for (const [list, { until }] of this.#returns) if (until < clock.monotonic()) this.#returns.delete(list)
+    const { rng } = this.#components
     const members = this.#members().filter(({ digest }) => digest !== undefined)
     if (members.every(({ digest }) => digest === this.#digest)) return
     const { peer, digest } = members[Math.floor(rng.random() * members.length)]!
@@ -257,24 +257,10 @@ export class MeshLists implements SharedRevocations {
     // A summary that overstates a genuine list must not have it fetched again and again.
     const isUseful = offered.isReturned || isNews(list, this.#store.all)
     this.#seen.add(list.id)
-    this.#senders.set(list, peer)
     const isFull = this.#take(list, peer) === 'full'
     if (isFull) this.#refuse(peer, 'full')
     this.#components.received(list.content)
     return isUseful && !isFull ? 'done' : 'unusable'
-  }
-
-  /**
-   * An issuer that was restored from a backup may have lost entries. The older list travels back along the path of the
-   * newer one, so that the issuer can merge them.
-   */
-  #returnIfLonger(older: SignedList, newer: SignedList): boolean {
-    if (!hasExtraEntries(older, newer)) return false
-    const peer = this.#senders.get(newer)
-    if (peer === undefined) return true
-    this.#returns.set(older, { peer, until: this.#components.clock.monotonic() + RETURN_MS })
-    void this.#exchange.offer(peer)
-    return true
   }
 }
 
