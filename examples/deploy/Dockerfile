@@ -23,12 +23,16 @@ HEALTHCHECK --start-period=5m CMD ["node", "-e", "fetch('http://127.0.0.1:9464/h
 ENTRYPOINT ["phoenix"]
 CMD ["start", "--json", "--drain-timeout", "300s"]
 
-# Neither image starts without its credentials, so an open port never means an open mesh.
+# No image starts without its credentials, so an open port never means an open mesh.
 # Select this one with `--target certificate`.
 FROM base AS certificate
 ENV PHOENIX_SECURITY_CERTIFICATE_CERT=/run/secrets/role/tls.crt
 ENV PHOENIX_SECURITY_CERTIFICATE_KEY=/run/secrets/role/tls.key
 ENV PHOENIX_SECURITY_CERTIFICATE_CA=/run/secrets/role/ca.crt
+
+# Select this one with `--target ticket`. A new host does not start while the variable is empty.
+FROM base AS ticket
+ENV PHOENIX_JOIN=
 
 # The default.
 FROM base AS swarm-key

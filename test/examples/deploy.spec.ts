@@ -12,7 +12,7 @@ const read = (name: string): string => readFileSync(join(ROOT, 'examples', 'depl
 const drainSeconds = (args: string[]): number => Number.parseInt(args[args.indexOf('--drain-timeout') + 1]!, 10)
 
 function variablesIn(text: string): Record<string, string> {
-  return Object.fromEntries(Array.from(text.matchAll(/(PHOENIX_\w+)=(\S+)/g), ([, name, value]) => [name!, value!]))
+  return Object.fromEntries(Array.from(text.matchAll(/(PHOENIX_\w+)=(\S*)/g), ([, name, value]) => [name!, value!]))
 }
 
 /** `guard` is the variable that keeps strangers out. */
@@ -40,6 +40,11 @@ describe('the deployment examples', () => {
       assert.match(stderr, /ERR_CONFIG.*"key":"(privateNetwork|security\.certificate\.cert)"/)
     })
   }
+
+  it('Dockerfile: the ticket image does not start without a ticket', async () => {
+    const { stderr } = await within(['start', '--no-data'], variablesOf('ticket'))
+    assert.match(stderr, /The ticket is empty/)
+  })
 
   it('systemd unit: has valid settings and waits for the drain', async () => {
     const unit = read('phoenix.service')
