@@ -350,6 +350,10 @@ export interface RunFailure extends Pick<RunSuccess, 'trace'> {
   readonly isFinal?: boolean | undefined
   /** The run has ended to wait for its `steps.awaited`. This is the number of notifications that it knew of. */
   readonly parked?: number | undefined
+  /** With `parked`: the worker keeps the handler in memory, so the job should come back to it. */
+  readonly isKept?: boolean | undefined
+  /** Like `parked`, for an attempt that has failed or was postponed. Its `steps.awaited` may end the retry delay. */
+  readonly wakesAfter?: number | undefined
 }
 
 /** One part of a job's progress. */
@@ -562,6 +566,11 @@ export interface ReportReply {
   readonly places?: readonly (readonly [position: number, mayGoOn: boolean])[] | undefined
 }
 
+/** `moved`: the job has gone on or succeeded elsewhere. `ended`: it has failed, was cancelled or is unknown. */
+export interface WakeReply {
+  readonly status: 'woken' | 'moved' | 'ended'
+}
+
 /** `run` is set if the caller has become the holder. */
 export interface TakeoverReply {
   readonly holder: string
@@ -576,6 +585,7 @@ export interface MovedRun extends Pick<RunReport, 'time' | 'attempt'> {
   readonly nextPart: number
   readonly wakes?: Wakes | undefined
   readonly redoneAt?: number | undefined
+  readonly retryAt?: number | undefined
   /** The latest parts of the attempt, oldest first. Undefined if the job has no steps, and from 0.3.0. */
   readonly parts?: readonly Part[] | undefined
 }
@@ -702,6 +712,10 @@ export const OPERATIONS = {
   acquire: { ...ADDRESS, attempt: f.count, ...ESTIMATE, isNested: optionalFlag },
   /** The leader tells a worker to ask again: for the step with this `key`, or for the run's place if that is empty. */
   proceed: { agent: TEXT, id: TEXT, time: f.count, key: TEXT },
+  /** A worker asks for the job that this attempt has parked, because its handler has gone on. */
+  wake: { ...ADDRESS, time: f.count, attempt: f.count },
+  /** The leader tells a worker that the job which this attempt has parked has ended, or has gone to another worker. */
+  discard: { agent: TEXT, id: TEXT, time: f.count, attempt: f.count, isEnded: f.flag },
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
   takeover: { ...ADDRESS, key: TEXT, from: optionalText },
   cancel: ADDRESS,

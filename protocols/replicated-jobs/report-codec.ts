@@ -48,7 +48,9 @@ function writeOutcome(out: ByteWriter, outcome: RunOutcome): void {
     ...(advice && { advice: RETRY_ADVICE.encode(advice) }),
     ...(trace && { trace }),
     ...flags,
-    ...(!ok && outcome.parked !== undefined && { parked: outcome.parked })
+    ...(!ok && outcome.parked !== undefined && { parked: outcome.parked }),
+    ...(!ok && outcome.isKept && { isKept: true }),
+    ...(!ok && outcome.wakesAfter !== undefined && { wakesAfter: outcome.wakesAfter })
   }
   out.number(Number(ok)).bytes(error === undefined ? EMPTY : pack(members))
   if (outcome.ok) writeValue(out, outcome.result)
@@ -127,6 +129,8 @@ function readOutcome(input: ByteReader): RunOutcome {
     ...(map!.isHome === true && { isHome: true }),
     ...(map!.isFinal === true && { isFinal: true }),
     ...(map!.parked !== undefined && { parked: parse(COUNT, map!.parked, 'wait of a run') }),
+    ...(map!.isKept === true && { isKept: true }),
+    ...(map!.wakesAfter !== undefined && { wakesAfter: parse(COUNT, map!.wakesAfter, 'wait of a run') }),
     delay: delay === 0 ? undefined : delay - 1
   }
 }

@@ -93,6 +93,7 @@ export class ReplicatedJobs implements JobSubmissions {
         if (call.op === 'resync') this.#worker.resync(peer, call.epoch)
         else if (call.op === 'notified') this.#worker.notified(call)
         else if (call.op === 'proceed') this.#worker.proceed(call)
+        else if (call.op === 'discard') this.#worker.discard(call)
       }
     })
     const { leader: client, locator } = this.#group

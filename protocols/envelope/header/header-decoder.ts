@@ -194,10 +194,16 @@ function checkPlace({ sequence, settled = 0, series }: Extra): void {
 }
 
 /** Validates the fields that the leader of replicated jobs sets. */
-function checkJob({ wakes, undo = 0, redoneAt = 0, tenant = '' }: Extra): void {
+function checkJob({ wakes, undo = 0, redoneAt = 0, retryAt = 0, tenant = '' }: Extra): void {
   const hasValidWakes = wakes === undefined || (Array.isArray(wakes) && isWhole(wakes[0], 0) && isWhole(wakes[1], 0))
-  if (!hasValidWakes || !isWhole(undo, 0) || !isWhole(redoneAt, 0) || typeof tenant !== 'string')
-    throw new MeshError('ERR_MALFORMED', 'invalid wakes, undo, redoneAt or tenant of a replicated job')
+  if (
+    !hasValidWakes ||
+    !isWhole(undo, 0) ||
+    !isWhole(redoneAt, 0) ||
+    !isWhole(retryAt, 0) ||
+    typeof tenant !== 'string'
+  )
+    throw new MeshError('ERR_MALFORMED', 'invalid wakes, undo, redoneAt, retryAt or tenant of a replicated job')
 }
 
 function isWhole(value: unknown, least: number): value is number {

@@ -28,6 +28,8 @@ export interface Extra {
   undo?: number | undefined
   /** When a replicated job was retried after an undo. */
   redoneAt?: number | undefined
+  /** The end of a replicated job's retry delay, by the leader's clock, if a wait has woken the job before then. */
+  retryAt?: number | undefined
   /** The tenant of a replicated job. */
   tenant?: string | undefined
   /** Merged with the extensions of the attribute set. */

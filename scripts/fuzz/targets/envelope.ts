@@ -60,7 +60,7 @@ export const outgoing: Outgoing = {
   data: Buffer.from('{"a":1}')
 }
 const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
-const ofJob = { replayed: true, steps: true, wakes: [1, 2], undo: 0, redoneAt: 9, tenant: 'acme' } as const
+const ofJob = { replayed: true, steps: true, wakes: [1, 2], undo: 0, redoneAt: 9, retryAt: 9, tenant: 'acme' } as const
 const sent: readonly Outgoing[] = [
   outgoing,
   { ...outgoing, id: 'own', time: '2024-02-29T23:59:59Z', extra: { key: 'k', sequence: 4, settled: 2 } },
@@ -84,8 +84,8 @@ function readStream(input: Uint8Array): unknown[] {
 /** A worker uses these members without further checks. */
 function readJobHeader(extra: object): void {
   const header = encodeStandalone({ ...outgoing, extra: { ...extra } })
-  const { wakes, undo = 0, redoneAt = 0, tenant = '' } = new StandaloneDecoder().decode(header).extra ?? {}
-  if (![shownAttempt(1, wakes), undo, redoneAt].every(Number.isFinite) || typeof tenant !== 'string')
+  const { wakes, undo = 0, redoneAt = 0, retryAt = 0, tenant = '' } = new StandaloneDecoder().decode(header).extra ?? {}
+  if (![shownAttempt(1, wakes), undo, redoneAt, retryAt].every(Number.isFinite) || typeof tenant !== 'string')
     throw new Error('a member has the wrong type', { cause: extra })
 }
 

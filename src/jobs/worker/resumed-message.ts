@@ -12,7 +12,7 @@ const ignore = (): void => {}
 export function resumedMessage(
   target: string,
   id: string,
-  { attributes, time, attempt, deadline, wakes, redoneAt }: MovedRun
+  { attributes, time, attempt, deadline, wakes, redoneAt, retryAt }: MovedRun
 ): Inbound {
   const set = decodeAttributes(attributes)
   const { job, timeout } = set.guarantee!
@@ -24,7 +24,7 @@ export function resumedMessage(
     time: isoTime(time),
     source: job!.source,
     qos,
-    ...((wakes ?? redoneAt) !== undefined && { extra: { wakes, redoneAt } })
+    ...((wakes ?? redoneAt ?? retryAt) !== undefined && { extra: { wakes, redoneAt, retryAt } })
   } as Message
   const answers = { detach: ignore, release: ignore, done: ignore, again: ignore, refuse: ignore, pause: ignore }
   const delivery = { instance: undefined, position: undefined, peer: '', bytes: 0, bounded: true, orphaned: false }
