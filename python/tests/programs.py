@@ -195,9 +195,9 @@ class Interpreter:
         self._finish("return")
         return result
 
-    def _finish(self, how: str) -> None:
+    def _finish(self, how: str, path: str | None = None) -> None:
         if not self._is_over:
-            self._observer.tell("ended", how)
+            self._observer.tell("ended", how, path)
         self._is_over = True
 
     async def _evaluate(self, expression: Json, place: Place, caught: Exception | None = None) -> Any:
@@ -231,16 +231,16 @@ class Interpreter:
                     raise caught
                 raise HandlerError(place.path) from (caught if expression["error"] == "wrapped" else None)
             case "end":
-                return self._end(expression["verdict"])
+                return self._end(expression["verdict"], place.path)
             case "once":
                 is_first = self._observer.ask("isFirstVisit", place.path)
                 return await self._evaluate(expression["body"], place.within("body"), caught) if is_first else "ready"
         raise AssertionError(f"Unknown expression: {expression}")
 
-    def _end(self, verdict: str) -> None:
+    def _end(self, verdict: str, path: str) -> None:
         if self._is_over:
             raise Interrupted
-        self._finish(verdict)
+        self._finish(verdict, path)
         if verdict == "term":
             self._job.term("given up")
         (self._job.postpone if verdict == "postpone" else self._job.nak)(DELAY_SECONDS)

@@ -65,7 +65,8 @@ export interface Observer {
   settled?(call: Call, outcome: PromiseSettledResult<unknown>): void
   /** A branch has won a race, or was the first to reject. `isFinal` means that not even a retry may change that. */
   decided?(path: string, branch: number, isFinal: boolean): void
-  ended?(how: Ending): void
+  /** A verdict has the `path` of its expression. */
+  ended?(how: Ending, path?: string): void
   /** `rivals` has the paths of the calls in its race. */
   waits?(wait: Wait, place: Place, rivals: readonly string[]): void
   /** Has the effect of an `undo`, and returns whether it fails. */
@@ -120,8 +121,8 @@ export class Interpreter {
     }
   }
 
-  #finish(how: Ending): void {
-    if (!this.#isOver) this.#observer.ended?.(how)
+  #finish(how: Ending, path?: string): void {
+    if (!this.#isOver) this.#observer.ended?.(how, path)
     this.#isOver = true
   }
 
@@ -166,7 +167,7 @@ export class Interpreter {
       }
       case 'end':
         if (this.#isOver) throw ENDED
-        this.#finish(expression.verdict)
+        this.#finish(expression.verdict, place.path)
         this.#runtime.end(expression.verdict)
         throw ENDED
       case 'once':

@@ -82,6 +82,8 @@ export class Ledger {
   readonly decisions = new Map<string, Fact & { branch: number; isFinal: boolean; attempt: Attempt }>()
   /** The errors that the function of each outer step has thrown. */
   readonly thrown = new Map<string, unknown[]>()
+  /** Where each attempt that gave a verdict has ended. */
+  readonly verdicts: { readonly job: string; readonly path: string }[] = []
   readonly visits = new Map<string, Attempt>()
   /** The places at which a crash or a retry has left open what an undisturbed job would have done. */
   readonly doubts: string[] = []
@@ -168,6 +170,7 @@ export class Ledger {
     if (this.doubts.some((doubt) => isWithin(doubt, path))) return 'in doubt'
     const expected = predict(data, {
       branchOf: (at) => this.decisions.get(at)?.branch,
+      hasVerdict: (at) => this.verdicts.some((verdict) => isWithin(verdict.path, at) && isWithin(at, verdict.job)),
       endOfWait: (at) => this.outcomes.get(at)?.outcome
     })
     if (expected === undefined) return 'unpredictable'
@@ -439,8 +442,9 @@ export class Attempt implements Observer {
     this.#facts.push(fact)
   }
 
-  ended(how: Ending): void {
+  ended(how: Ending, path?: string): void {
     if (!this.#isLive) return
+    if (path) this.#ledger.verdicts.push({ job: this.job.data.path, path })
     const asks = how !== 'return'
     this.#isOver = true
     if (asks) {

@@ -28,6 +28,8 @@ export interface Prediction {
 /** What timing has decided, by path. */
 export interface Timing {
   branchOf(path: string): number | undefined
+  /** Whether this branch has ended any attempt of its job. */
+  hasVerdict(path: string): boolean
   endOfWait(path: string): unknown
 }
 
@@ -95,8 +97,7 @@ type Of<Kind> = Extract<Expression, { kind: Kind }>
 type CallExpression = Of<'step' | 'outer' | 'child' | 'wait'>
 
 class Reference {
-  readonly #branchOf: Timing['branchOf']
-  readonly #endOfWait: Timing['endOfWait']
+  readonly #timing: Timing
   readonly #stored = new Map<string, Outcome>()
   readonly #retried = new Set<string>()
   readonly #visited = new Set<string>()
@@ -105,9 +106,8 @@ class Reference {
   readonly #usedRetries = new Map<string, number>()
   readonly #background: string[] = []
 
-  constructor({ branchOf, endOfWait }: Timing) {
-    this.#endOfWait = endOfWait
-    this.#branchOf = branchOf
+  constructor(timing: Timing) {
+    this.#timing = timing
   }
 
   predict(data: JobData): Prediction {
@@ -191,7 +191,7 @@ class Reference {
       case 'allSettled':
         return this.#allSettled(expression, place, branch)
       case 'race': {
-        const winner = this.#branchOf(place.path) ?? 0
+        const winner = this.#timing.branchOf(place.path) ?? 0
         this.#abandon(expression.items, winner, place, branch)
         return [inner(expression.items[winner]!, winner), inner(expression.next[winner]!, `next${winner}`)]
       }
@@ -241,7 +241,7 @@ class Reference {
   }
 
   #perform(expression: CallExpression, place: Place): Outcome {
-    if (expression.kind === 'wait') return { value: this.#endOfWait(place.path) }
+    if (expression.kind === 'wait') return { value: this.#timing.endOfWait(place.path) }
     if (expression.kind === 'outer') return this.#outer(expression, place)
     if (expression.kind === 'child') return this.#job({ ...within(place, 'job'), program: expression.program })
     for (let left = expression.retries ?? 0; left >= 0; left--) {
@@ -268,7 +268,7 @@ class Reference {
   }
 
   #all({ items }: Of<'all'>, place: Place, branch: Branch): unknown {
-    const first = this.#branchOf(place.path) ?? 0
+    const first = this.#timing.branchOf(place.path) ?? 0
     const values: unknown[] = []
     const forks = items.map(() => fork(branch))
     for (const index of new Set([first, ...items.keys()])) {
@@ -276,7 +276,7 @@ class Reference {
       values[index] = value
       if (failure === undefined) continue
       // The supplied branch is the last one that rejected, and says nothing about this attempt.
-      if (index !== first && this.#branchOf(place.path) !== undefined) throw UNPREDICTABLE
+      if (index !== first && this.#timing.branchOf(place.path) !== undefined) throw UNPREDICTABLE
       this.#abandon(items, index, place, branch)
       join(branch, [forks[index]!])
       throw failure
@@ -304,7 +304,10 @@ class Reference {
   }
 
   #abandon(items: readonly Expression[], except: number, place: Place, { scope }: Branch): void {
-    for (const index of items.keys()) if (index !== except) this.#background.push(within(place, index).path)
+    const others = items.flatMap((_, index) => (index === except ? [] : within(place, index).path))
+    // Timing decides how far the other branches had come when one of them ended an attempt.
+    if (others.some((path) => this.#timing.hasVerdict(path))) throw UNPREDICTABLE
+    this.#background.push(...others)
     scope.hasBackground = true
   }
 }
