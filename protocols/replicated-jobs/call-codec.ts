@@ -11,7 +11,7 @@ export const JOB_CALLS: CallProtocol<Call> = {
   id: REPLICATED_JOBS,
   subject: 'replicated jobs',
   fields: OPERATIONS,
-  outside: ['resync', 'notified', 'proceed', 'discard']
+  outside: ['resync', 'notified', 'proceed', 'discard', 'settling']
 }
 
 export const { encode: encodeWaits, decode: decodeWaits } = b.codecOf(b.array(WAIT, MAX_WAITS))

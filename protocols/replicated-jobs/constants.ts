@@ -10,6 +10,9 @@ export const REPLICATED_JOBS_FEATURE = 'replicated-jobs'
 /** The entry of `Hello.features` of a worker that can resume a job after a wait, and undo one. */
 export const JOB_WAITS_FEATURE = 'job-waits'
 
+/** The entry of `Hello.features` of a worker that holds a job's failed calls until its `retryAt`. */
+export const JOB_RETRY_AT_FEATURE = 'job-retry-at'
+
 /** The name of the Raft group. */
 export const JOBS_GROUP = 'jobs'
 
@@ -55,8 +58,10 @@ export const MAX_UNREACHED = 20
 
 /** The deadline of a wait without a timeout, in ms since 1970. */
 export const NEVER = 2 ** 48
-/** The most names in each list of what a job waits for. */
+/** The most names of one wait, and for a leader of 0.4.0 in each list of what a job waits for. */
 export const MAX_AWAITED = 32
+/** The size of each such list for later leaders. */
+export const MAX_AWAITED_LIST = { count: 65_536, bytes: 2 ** 20 } as const
 export const MAX_NOTIFICATION_NAME_BYTES = 256
 export const MAX_NOTIFICATION_BYTES = 2 ** 20
 /** The notifications of one job that no wait has taken. Each is charged `RECORD_OVERHEAD` more than its size. */

@@ -9,7 +9,7 @@ import type { RemoteErrorShape } from '../errors.ts'
 import { ERROR } from '../paged-groups/fields.ts'
 import { type AnyCall, type CallsOf, PAGES, TEXT } from '../paged-groups/messages.ts'
 import {
-  MAX_AWAITED,
+  MAX_AWAITED_LIST,
   MAX_ITEMS,
   MAX_NOTIFICATION_NAME_BYTES,
   MAX_SCHEDULE_BYTES,
@@ -89,7 +89,7 @@ export function shownAttempt(attempt: number, wakes: Wakes | undefined): number 
 }
 
 /** A name has at most 300 characters. */
-const AWAITED_NAMES = b.list(b.text(1_024), MAX_AWAITED)
+const AWAITED_NAMES = b.list(b.text(1_024), MAX_AWAITED_LIST.count)
 
 /** What a run waits for. `until` is the earliest deadline by the leader's clock, or `NEVER`. */
 export const AWAITED = b.struct({ notifications: AWAITED_NAMES, sleeps: AWAITED_NAMES, until: b.integer(0, NEVER) })
@@ -107,6 +107,34 @@ const UNDO = f.map({
 })
 
 export type Undo = Readonly<f.Infer<typeof UNDO>>
+
+const OPEN_WAITS = {
+  notifications: f.list(f.string),
+  sleeps: f.list(f.string),
+  until: f.count,
+  /** The number of notifications that the run knew of, if another one would wake the job. */
+  seen: optionalCount
+}
+
+export type OpenWaits = Readonly<f.MapShape<typeof OPEN_WAITS>>
+
+const PARKING = f.map({
+  ...OPEN_WAITS,
+  /** A member applies `woken` only to a job with `quota`. With `noQuota`, that is the flag's only purpose. */
+  quota: optionalFlag,
+  noQuota: optionalFlag,
+  /** Unless the job `expires`, its ttl starts again when it wakes. */
+  expires: f.flag,
+  /** The attempt has failed, so the next run is a new start. */
+  isRetry: optionalFlag,
+  /** The agent instance that has parked the job, unless the run was portable. Empty if it had left its pool. */
+  instance: f.optional(f.string)
+})
+
+export type Parking = Readonly<f.Infer<typeof PARKING>>
+
+/** The worker that keeps a job's handler in memory, and the attempt that has parked it. */
+export type Keeper = readonly [peer: string, attempt: number]
 
 export const SETBACKS = {
   retries: optionalCount,
@@ -142,20 +170,13 @@ export const SETBACKS = {
   /** For `requeued` in version 3: the job starts no earlier than this time. */
   dueAt: optionalCount,
   wakes: f.optional<Wakes>(f.tuple(f.count, f.count)),
-  /**
-   * For a `delayed` that parks the job. `seen` is the number of notifications that its run knew of, if one would wake
-   * it. Unless it `expires`, its ttl starts again when it wakes.
-   */
-  parked: f.optional(
-    f.map({
-      notifications: f.list(f.string),
-      sleeps: f.list(f.string),
-      until: f.count,
-      seen: optionalCount,
-      quota: optionalFlag,
-      expires: f.flag
-    })
-  ),
+  /** For a `delayed` that parks the job. */
+  parked: f.optional(PARKING),
+  /** Lasts until the job's next run starts. */
+  kept: f.optional<Keeper>(f.tuple(f.string, f.count)),
+  /** The end of a retry delay, and the waits that wake the job before its retry. */
+  retryAt: optionalCount,
+  waits: f.optional(f.map(OPEN_WAITS)),
   /** Set from the first update of an undo on. While a job is being undone, it takes no update without it. */
   undo: f.optional(UNDO),
   /** When the job was last retried after an undo. */
@@ -194,7 +215,7 @@ export const UPDATE_KINDS = [
   'step',
   'cleared',
   'purged',
-  // Only version 3 has the following. `woken` queues a job that waits for a quota.
+  // Only version 3 has the following. `woken` queues a parked job.
   'notified',
   'spent',
   'budgeted',
@@ -538,6 +559,8 @@ const REPORT_HEADER = {
   overtakes: optionalFlag,
   /** The positions of the runs whose values travel in a large report. Their entries only renew their leases. */
   renewals: f.optional(f.list(f.count, MAX_ITEMS)),
+  /** The agent and id of the jobs with a key whose runs are over, but whose steps still execute. */
+  settling: f.optional(f.list(f.tuple(TEXT, TEXT), MAX_ITEMS)),
   /** One entry for each run. */
   portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS)),
   /**
@@ -558,6 +581,8 @@ export interface ReportReply {
   readonly verdicts?: Uint8Array | undefined
   /** The leader accepts a large report beside the small ones. 0.4.0 does not. */
   readonly takesLarge?: boolean | undefined
+  /** The leader accepts more than `MAX_AWAITED` names in a list. 0.4.0 does not. */
+  readonly takesAllNames?: boolean | undefined
   /** The leader has recorded the report's `portables`. 0.2.0 ignores them. */
   readonly portables?: boolean | undefined
   /** For the runs that await notifications: how many their jobs have. */
@@ -716,6 +741,8 @@ export const OPERATIONS = {
   wake: { ...ADDRESS, time: f.count, attempt: f.count },
   /** The leader tells a worker that the job which this attempt has parked has ended, or has gone to another worker. */
   discard: { agent: TEXT, id: TEXT, time: f.count, attempt: f.count, isEnded: f.flag },
+  /** The leader asks a worker under which of these fingerprints of keys a step may still execute. */
+  settling: { epoch: f.count, keys: f.list(f.count, MAX_ITEMS) },
   /** Finds the holder of a portable run. If that is `from`, the caller takes its place. */
   takeover: { ...ADDRESS, key: TEXT, from: optionalText },
   cancel: ADDRESS,

@@ -26,7 +26,11 @@ import {
   RUNS_FEATURE,
   WAIT_PROBES_FEATURE
 } from '../../protocols/publish-subscribe/constants.ts'
-import { JOB_WAITS_FEATURE, REPLICATED_JOBS_FEATURE } from '../../protocols/replicated-jobs/constants.ts'
+import {
+  JOB_RETRY_AT_FEATURE,
+  JOB_WAITS_FEATURE,
+  REPLICATED_JOBS_FEATURE
+} from '../../protocols/replicated-jobs/constants.ts'
 import { RESUMABLE, RESUME_FEATURE } from '../../protocols/resumption/constants.ts'
 import { resumes } from '../../protocols/resumption/handshake.ts'
 import { EXPIRED_KEYS_FEATURE } from '../../protocols/sealed/constants.ts'
@@ -141,6 +145,7 @@ export class LinkTable implements Links, LinkOwner {
         INTERRUPTIONS_FEATURE,
         RETRY_ADVICE_FEATURE,
         JOB_WAITS_FEATURE,
+        JOB_RETRY_AT_FEATURE,
         ERROR_DETAILS_FEATURE,
         TYPED_ARRAYS_FEATURE,
         RUNS_FEATURE,

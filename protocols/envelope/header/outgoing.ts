@@ -30,6 +30,8 @@ export interface Extra {
   redoneAt?: number | undefined
   /** The end of a replicated job's retry delay, by the leader's clock, if a wait has woken the job before then. */
   retryAt?: number | undefined
+  /** A replicated job has overtaken others to reach its parked handler. A worker without that handler returns it. */
+  kept?: boolean | undefined
   /** The tenant of a replicated job. */
   tenant?: string | undefined
   /** Merged with the extensions of the attribute set. */

@@ -87,8 +87,11 @@ export interface AgentUsage {
   progressBytes: number
 }
 
-/** The flags of a job that has left its worker to wait. */
-const Parked = { wakesOnNotification: 1, expires: 2, awaitsQuota: 4 } as const
+/**
+ * The flags of a job that has left its worker to wait. A member of 0.4.0 does not set the last two, so they may only
+ * inform the leader, and must never change what a command does.
+ */
+const Parked = { wakesOnNotification: 1, expires: 2, mayBeWoken: 4, noQuota: 8, isRetry: 16 } as const
 
 /** Lets the leader follow the table. It must not change it. */
 export interface TableObserver {
@@ -203,7 +206,21 @@ export class JobTable {
 
   /** Whether the job is parked until the leader has room for one of its steps. */
   awaitsQuota(row: number): boolean {
-    return this.parked.size > 0 && ((this.parked.get(row) ?? 0) & Parked.awaitsQuota) !== 0
+    return this.mayBeWoken(row) && !(this.parked.get(row)! & Parked.noQuota)
+  }
+
+  /** Whether the update `woken` applies to the job. */
+  mayBeWoken(row: number): boolean {
+    return this.parked.size > 0 && ((this.parked.get(row) ?? 0) & Parked.mayBeWoken) !== 0
+  }
+
+  /** Whether the job is parked in the middle of an attempt, and not for a retry delay. */
+  resumesLater(row: number): boolean {
+    return this.parked.has(row) && !(this.parked.get(row)! & Parked.isRetry)
+  }
+
+  notificationsOf(row: number): number {
+    return this.inboxes.get(row)?.count ?? 0
   }
 
   isFinished(row: number): boolean {
@@ -434,7 +451,7 @@ export class JobTable {
     if (kind === 'notified') return this.#notify(row, update, time, limits, page, item)
     if (kind === 'spent') return this.#spend(row, update, time)
     if (kind === 'budgeted' || kind === 'woken') {
-      if (kind === 'woken' ? !this.awaitsQuota(row) : rows.hasOnlyId(row)) return false
+      if (kind === 'woken' ? !this.mayBeWoken(row) : rows.hasOnlyId(row)) return false
       if (kind === 'woken') this.#wake(row, time + limits.ttl)
       else this.usage.setBudget(row, update.setbacks?.budget ?? [])
       return true
@@ -530,9 +547,10 @@ export class JobTable {
       this.#delay(row, time + amount, Status.retrying)
       return
     }
-    const { until, seen, quota, expires } = parked
-    const wakes = (seen === undefined ? 0 : Parked.wakesOnNotification) | (quota ? Parked.awaitsQuota : 0)
-    this.parked.set(row, wakes | (expires ? Parked.expires : 0))
+    const { until, seen, quota, noQuota, expires, isRetry } = parked
+    const wakes = (seen === undefined ? 0 : Parked.wakesOnNotification) | (quota ? Parked.mayBeWoken : 0)
+    const hints = (noQuota ? Parked.noQuota : 0) | (isRetry ? Parked.isRetry : 0)
+    this.parked.set(row, wakes | hints | (expires ? Parked.expires : 0))
     if (!expires) this.#expireAt(row, Math.max(time, until) + ttl)
     this.#delay(row, until, Status.retrying)
     if (seen !== undefined && seen < (this.inboxes.get(row)?.count ?? 0)) this.#wake(row, time + ttl)
@@ -653,7 +671,7 @@ export class JobTable {
   }
 
   #becomeDue(row: number): void {
-    const wasParked = this.parked.has(row)
+    const wasParked = this.resumesLater(row)
     this.#unlink(row)
     this.rows.dueAt[row] = 0
     if (this.rows.status[row] === Status.retrying) this.#queue(row, wasParked)

@@ -12,6 +12,15 @@ const TAKEN = -2
 /** Added to the order of a job that resumes, which makes it negative. */
 const RESUMES = -(2 ** 52)
 
+/** The urgent jobs that one search passes over because a limit has no room for them. */
+const MAX_PASSED = 16
+
+/**
+ * Why a job is loaded although its flow's window is full. A worker has `kept` its handler, for which the jobs in the
+ * window may be waiting. Or it is `early`: a notification or a deadline has come before its retry.
+ */
+export type Urgency = 'kept' | 'early' | 'keptEarly'
+
 export interface SchedulerComponents {
   readonly table: JobTable
   /** Whether access rules are in force, so that the owners in the table are authenticated names. */
@@ -45,6 +54,8 @@ export class FlowQueue {
   readonly lanes: FairQueue<JobLane> = new FairQueue()
   /** The active lanes with a job that resumes. */
   readonly resuming: Set<JobLane> = new Set()
+  /** The urgent jobs that are not taken. They are in their lanes too. */
+  urgent: Map<Urgency, Set<number>> | undefined
   /** The scopes with limits for its jobs. */
   scopes: readonly Scope[]
   taken = 0
@@ -78,6 +89,8 @@ export class Scheduler {
   readonly #lanes: (JobLane | undefined)[] = []
   /** By row. `order` rises along the flow's queue. */
   #links = { previous: new Int32Array(0), next: new Int32Array(0), order: new Float64Array(0) }
+  readonly #urgencies = new Map<number, Urgency>()
+  #lastPutBack = NONE
   #added = 0
   #served = 0
 
@@ -117,6 +130,39 @@ export class Scheduler {
     }
   }
 
+  /** Like `next`, among the jobs with this urgency. */
+  nextUrgent(queue: FlowQueue, urgency: Urgency, now: number): number {
+    const { table, awaits } = this.#components
+    const rows = queue.urgent!.get(urgency)!
+    if (table.pauses.covers(queue.flow) || (queue.scopes.length > 0 && awaits(queue.flow.agent))) return NONE
+    for (const row of rows.values().take(Math.min(rows.size, MAX_PASSED))) {
+      if (this.#refusal(row, now) === undefined) return row
+      rows.delete(row)
+      rows.add(row)
+    }
+    return NONE
+  }
+
+  /** Sets the urgency of a queued job, until it leaves the queue. */
+  hasten(row: number, urgency: Urgency | undefined): void {
+    const queue = this.#lanes[row]?.queue
+    if (queue === undefined) return
+    this.#urgentWith(row)?.delete(row)
+    if (urgency === undefined) this.#urgencies.delete(row)
+    else this.#urgencies.set(row, urgency)
+    if (urgency === undefined || this.isTaken(row)) return
+    this.#urgentWith(row)!.add(row)
+    this.#components.unblocked(queue)
+  }
+
+  #urgentWith(row: number): Set<number> | undefined {
+    const urgency = this.#urgencies.size === 0 ? undefined : this.#urgencies.get(row)
+    if (urgency === undefined) return undefined
+    const urgent = (this.#lanes[row]!.queue.urgent ??= new Map())
+    if (!urgent.has(urgency)) urgent.set(urgency, new Set())
+    return urgent.get(urgency)
+  }
+
   /** Takes the job that `next` has returned, and gives it a place. */
   take(row: number): void {
     const lane = this.#lanes[row]!
@@ -133,6 +179,7 @@ export class Scheduler {
     if (lane === undefined || this.isTaken(row)) return
     this.#listOf(lane, row).remove(this.#links, row)
     this.#links.previous[row] = TAKEN
+    this.#urgentWith(row)?.delete(row)
     lane.queue.taken++
     if (lane.resuming.size === 0) lane.queue.resuming.delete(lane)
     if (lane.rows.size + lane.resuming.size === 0) this.#deactivate(lane)
@@ -165,6 +212,8 @@ export class Scheduler {
     lane.queue.taken--
     lane.queue.lanes.refund(lane, 1)
     this.#insert(lane, row)
+    this.#lastPutBack = row
+    this.#urgentWith(row)?.add(row)
     this.#components.unblocked(lane.queue)
   }
 
@@ -191,6 +240,7 @@ export class Scheduler {
     this.skip(row)
     this.places.release(row)
     this.#lanes[row] = undefined
+    if (this.#urgencies.size > 0) this.#urgencies.delete(row)
     queue.taken--
     if (--lane.size > 0) return
     queue.lanes.delete(lane)
@@ -258,11 +308,15 @@ export class Scheduler {
     return limits.size === 0 ? [] : limits.scopesOf(flow)
   }
 
-  /** A job that comes back is near the head, and a new one is at the tail. */
+  /** A new job is at the tail. One that comes back is near the head, or if it was urgent near the last that came back. */
   #insert(lane: JobLane, row: number): void {
-    const { next, order } = this.#links
+    const { previous, next, order } = this.#links
     const rows = this.#listOf(lane, row)
     let after = rows.size === 0 || order[rows.tail]! < order[row]! ? NONE : rows.head
+    const last = this.#lastPutBack
+    const isListed = after !== NONE && last !== row && this.#lanes[last] === lane && !this.isTaken(last)
+    if (isListed && this.#listOf(lane, last) === rows && order[last]! - order[row]! < order[row]! - order[after]!)
+      for (after = last; after !== rows.head && order[after]! > order[row]!; ) after = previous[after]!
     while (after !== NONE && order[after]! < order[row]!) after = next[after]!
     rows.insert(this.#links, row, after)
     this.#activate(lane)

@@ -13,6 +13,8 @@ import { MAX_JOBS, Window } from './window.ts'
 /** The loaded jobs of all flows that have not started. Each flow gets the minimum. */
 const TOTAL = { jobs: 32_768, bytes: 32 * 2 ** 20 }
 const MINIMUM = { jobs: 8, bytes: 1 }
+/** The jobs of one urgency that are loaded beside a full window. */
+const BYPASS_JOBS = 64
 /** A new leader waits this long for all workers, so that jobs keep their order. Then later jobs go ahead. */
 const REPORT_GRACE_MS = 300
 /** How long a job whose page cannot be read is passed over. */
@@ -142,9 +144,8 @@ export class Feeder {
   }
 
   #fill(window: Window): void {
-    const { clock, state, roster, scheduler, dispatcher, proposer } = this.#components
+    const { clock, roster, scheduler } = this.#components
     const { queue } = window
-    const { flow } = queue
     if (!this.#isOpen(window) || window.waiting) return
     if (window.held !== undefined && clock.monotonic() - roster.since < REPORT_GRACE_MS) return
     if (queue.scopes.length > 0 && this.#mustYield(window)) return
@@ -156,26 +157,48 @@ export class Feeder {
       if (isProbe && (window.probes === 0 || window.jobs >= 2 * MAX_JOBS)) {
         if (queue.scopes.length > 0 && window.jobs < MAX_JOBS && scheduler.next(queue, now) !== NONE)
           this.#growing.add(window)
+        if (queue.urgent !== undefined) this.#fillBypasses(window, bytes / 4, now)
         return
       }
       const row = scheduler.next(queue, now, isProbe)
       if (row === NONE) return
-      const reach = scheduler.reachOf(row)
-      if (reach > flow.reach) {
-        // A contended flow needs the reach of its whole queue, which may be growing fast.
-        proposer.add({ kind: 'reach', flow: flow.name, reach: reach + (queue.isContended ? reach : 0) + 2 * MAX_JOBS })
-        void this.#wait(window, proposer.committed)
-        return
-      }
+      if (!this.#reaches(window, row)) return
       if (isProbe) window.probes--
-      scheduler.take(row)
-      const stored = state.peek(row)
-      if (stored === undefined) {
-        void this.#wait(window, this.#load(window, row))
-        return
-      }
-      dispatcher.start(row, stored, window)
+      if (!this.#take(window, row, window)) return
     }
+  }
+
+  #fillBypasses(window: Window, bytes: number, now: number): void {
+    for (const urgency of window.queue.urgent!.keys()) {
+      for (const bypass = window.bypassFor(urgency); bypass.jobs < BYPASS_JOBS && bypass.bytes < bytes; ) {
+        const row = this.#components.scheduler.nextUrgent(window.queue, urgency, now)
+        if (row === NONE) break
+        if (!this.#reaches(window, row) || !this.#take(window, row, bypass)) return
+      }
+    }
+  }
+
+  /** Returns false if the window now waits for a longer reach. */
+  #reaches(window: Window, row: number): boolean {
+    const { scheduler, proposer } = this.#components
+    const { queue } = window
+    const { flow } = queue
+    const reach = scheduler.reachOf(row)
+    if (reach <= flow.reach) return true
+    // A contended flow needs the reach of its whole queue, which may be growing fast.
+    proposer.add({ kind: 'reach', flow: flow.name, reach: reach + (queue.isContended ? reach : 0) + 2 * MAX_JOBS })
+    void this.#wait(window, proposer.committed)
+    return false
+  }
+
+  /** Returns false if the window now waits for the job's pages. */
+  #take(window: Window, row: number, occupancy: Occupancy): boolean {
+    const { state, scheduler, dispatcher } = this.#components
+    scheduler.take(row)
+    const stored = state.peek(row)
+    if (stored === undefined) void this.#wait(window, this.#load(window, row, occupancy))
+    else dispatcher.start(row, stored, occupancy)
+    return stored !== undefined
   }
 
   /** Whether the room under its limits is for another flow: one that has a free slot, or a higher priority. */
@@ -233,10 +256,10 @@ export class Feeder {
     return isTaken && dispatcher.get(row) === undefined
   }
 
-  async #load(window: Window, row: number): Promise<void> {
+  async #load(window: Window, row: number, occupancy: Occupancy = window): Promise<void> {
     const { clock, state, scheduler, dispatcher, emit } = this.#components
     try {
-      await state.read(row, (stored) => this.#isSkipped(window, row) && dispatcher.start(row, stored, window))
+      await state.read(row, (stored) => this.#isSkipped(window, row) && dispatcher.start(row, stored, occupancy))
     } catch (error) {
       if (!this.#isSkipped(window, row)) return
       const { code, message } = toRemoteShape(error)

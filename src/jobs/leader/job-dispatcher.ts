@@ -22,6 +22,7 @@ import { hasCode } from '../../delivery/failures.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempts/attempt-runner.ts'
 import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
 import { aliasOf } from '../core/id-index.ts'
+import { afterFailure, hasNews, openWaits, untilRetry } from '../core/open-waits.ts'
 import { seriesOf } from '../core/retry-plan.ts'
 import type { Scheduler } from '../core/scheduler.ts'
 import { childOf, MAY_HAVE_COMMITTED } from '../records.ts'
@@ -29,10 +30,12 @@ import type { StoredJob } from '../replica/job-state.ts'
 import { findAttempt, withAttempt, withoutAttempt } from './attempt-log.ts'
 import { DataBudget } from './data-budget.ts'
 import { draftOf, JobSend, JobTemplates, type Occupancy } from './job-send.ts'
+import { Keepers } from './keepers.ts'
 import { KeyAffinity } from './key-affinity.ts'
 import { StartGate } from './start-gate.ts'
 import type { Term } from './term.ts'
 import { undoOf, withFailure } from './undo-log.ts'
+import { Bypass } from './window.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
 /** A leadership with the parts that hand out jobs. */
@@ -40,6 +43,11 @@ export interface Dispatching extends Term {
   readonly roster: WorkerRoster
   readonly scheduler: Scheduler
   readonly dispatcher: JobDispatcher
+}
+
+interface JobDispatcherComponents extends Omit<Dispatching, 'dispatcher'> {
+  /** The update with which this agent instance has parked the job is committed. */
+  onParked(row: number, peer: string, instance: string): void
 }
 
 const OLD_WORKER = new MeshError(
@@ -50,6 +58,10 @@ const CANNOT_RESUME = new MeshError(
   'ERR_UNSUPPORTED',
   'A job that has waited or is being undone needs a worker of phoenix-mesh 0.4.0 or later.'
 )
+const AWAITS_KEEPER = new MeshError('ERR_PEER_UNREACHABLE', 'The worker that has parked the job has not reported.')
+const CANNOT_HOLD = new MeshError('ERR_UNSUPPORTED', 'A worker of 0.4.0 cannot take a job during its retry delay.')
+/** How long a job that is woken while its pool is failing puts off a retry that is due. */
+const OUTAGE_HOLD_MS = 30_000
 const LEASE_EXPIRED = new MeshError('ERR_WORKER_LOST', 'The worker stopped reporting the job.')
 /** After these outcomes, a job runs again whatever its `maxRetries`. */
 const REPEATED_OUTCOMES: readonly Outcome[] = ['interrupted', 'crashed', 'unreported', 'shed']
@@ -82,9 +94,10 @@ const TURN_LOST = new MeshError(
 export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keys: KeyAffinity
   readonly gate: StartGate
+  readonly keepers: Keepers
   /** The running jobs that only wait. */
   readonly idle: Set<JobSend> = new Set()
-  readonly #components: Omit<Dispatching, 'dispatcher'>
+  readonly #components: JobDispatcherComponents
   readonly #templates: JobTemplates
   readonly #runner: AttemptRunner<JobSend>
   readonly #sends = new ShortLivedMap<number, JobSend>()
@@ -98,21 +111,23 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   #leasesCheckedAt = 0
   #stopped = false
 
-  constructor(components: Omit<Dispatching, 'dispatcher'>) {
+  constructor(components: JobDispatcherComponents) {
     this.#components = components
     this.#templates = new JobTemplates(components)
     this.#runner = new AttemptRunner(components.sending, this)
     this.keys = new KeyAffinity(components.sending.router)
     this.gate = new StartGate({ ...components, sends: this.#sends, putBack: (send) => this.#putBack(send) })
+    this.keepers = new Keepers(components)
   }
 
   get(row: number): JobSend | undefined {
     return this.#sends.get(row)
   }
 
-  /** The agent and worker of each job that a worker holds. */
+  /** The agent and worker of each job that a worker holds, or may execute a step of. */
   *holders(): Iterable<[agent: string, peer: string]> {
     for (const { template, holder } of this.#sends.values()) if (holder !== undefined) yield [template.name, holder]
+    yield* this.gate.settling.workers()
   }
 
   /** Builds the send of a job. It is in no queue yet. */
@@ -131,6 +146,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (update?.kind === 'running') send.startedAt = updatedAt
     if (state.table.steps.has(row)) send.announceSteps()
     if (send.undo === undefined && state.table.undoing.has(row)) send.restart(undoOf(state.table, row, update))
+    if (send.wakes !== undefined) send.kept ??= this.keepers.wakers.get(row)
     send.announceRun()
     send.tenant = state.table.tenantOf(row)
     if (send.tenant !== '') draft.extra = { ...draft.extra, tenant: send.tenant }
@@ -210,6 +226,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** Returns a job that no worker holds to the scheduler, once the table has everything that its next send needs. */
   #putBack(send: JobSend): void {
     const { proposer, scheduler } = this.#components
+    const settling = this.gate.settling.holdOf(send.row)
+    // That wait may take minutes, and concerns only one key.
+    if (settling !== undefined) send.leaveWindow()
     const { row, window, bytes, recorded } = send
     const isStale = recorded.kind === 'running' || send.attemptsMade > recorded.attempt
     if (isStale || send.bound !== recorded.setbacks?.bound) this.record(send, 'waiting')
@@ -223,7 +242,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       }
       window?.leave(bytes)
     }
-    const hold = this.gate.holdOf(row)
+    const hold = settling ?? this.gate.holdOf(row)
     if (send.hasUpdates || hold !== undefined) Promise.all([proposer.committed, hold]).then(finish, () => {})
     else finish()
   }
@@ -270,6 +289,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   running(send: JobSend, portable?: Portable): void {
     const isNews = portable !== undefined && String(portable) !== String(send.portable)
     if (isNews) send.portable = portable
+    this.keepers.release(send)
     this.gate.started(send)
     this.#unload(send)
     if (isNews || send.recorded.kind !== 'running' || send.recorded.worker !== send.worker) this.record(send, 'running')
@@ -310,6 +330,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** `send.error` is kept with the result. It says why there is none, or that the handler did not finish. */
   succeeded(send: JobSend, result: Value, trace?: string): void {
     const { attempt, error } = send
+    send.kept = send.retryAt = send.waits = undefined
     const unfinished = error?.code === 'ERR_UNFINISHED'
     this.gate.started(send)
     if (send.attempts > 1 || (send.log ?? error) !== undefined)
@@ -328,8 +349,9 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** The holder has reported that its attempt failed or never started. */
-  refused(send: JobSend, error: unknown, { delay, trace, isFinal, parked }: RunFailure): void {
-    const { attempt, recorded, aborting, awaited } = send
+  refused(send: JobSend, error: unknown, { delay, trace, isFinal, parked, isKept, wakesAfter }: RunFailure): void {
+    const { attempt, recorded, aborting, awaited, portable } = send
+    send.wakesAfter = wakesAfter
     send.portable = undefined
     if (aborting !== undefined) {
       aborting.resolve(true)
@@ -337,12 +359,14 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       return
     }
     if (parked !== undefined && awaited !== undefined) {
-      this.#parkInTable(send, error, awaited, parked)
+      send.kept = isKept ? [send.worker, send.attempts] : undefined
+      this.#parkInTable(send, error, awaited, parked, portable === undefined ? this.#instanceOf(send) : undefined)
       return
     }
     const outcome = outcomeOfError(error)
     const hasRun = outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running')
     if (hasRun) send.closed = send.attempts
+    if (hasRun) this.keepers.release(send)
     if (isFinal || (send.startsOnce && hasRun && REPEATED_OUTCOMES.includes(outcome))) {
       this.#note(send, error, trace)
       this.fail(send, isFinal ? error : TURN_LOST)
@@ -351,18 +375,33 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (!send.gone && send.recorded === recorded) this.record(send, 'waiting')
   }
 
+  #instanceOf({ attempt, adoptedFrom }: JobSend): string {
+    return (adoptedFrom ?? attempt?.member)?.instance ?? ''
+  }
+
   /** The run has ended to wait. That costs the job nothing, and is no entry of its history. */
-  #parkInTable(send: JobSend, error: unknown, awaited: AwaitedEvents, seen: number): void {
-    const { attempt, attempts, wakes, draft } = send
+  #parkInTable(
+    send: JobSend,
+    error: unknown,
+    awaited: AwaitedEvents,
+    seen: number,
+    instance: string | undefined
+  ): void {
+    const { row, worker, attempt, attempts, wakes, draft, retryAt } = send
     this.gate.started(send)
     if (attempt?.ended === false) this.#runner.end(attempt, error)
     send.wakes = [(wakes?.[0] ?? 0) + 1, attempts]
     send.closed = attempts
     send.error = undefined
     const expires = draft!.extra?.deadline !== undefined
-    const parked = { ...awaited, expires, ...(awaited.notifications.length > 0 && { seen }) }
-    this.record(send, 'delayed', 0, { parked })
+    const waits = openWaits(awaited, seen)
+    send.waits = retryAt === undefined ? undefined : waits
+    const wakeable = (awaited.quota || send.kept || instance !== undefined) && { quota: true, noQuota: !awaited.quota }
+    const parked = { ...(retryAt === undefined ? waits : untilRetry(waits, retryAt)), ...wakeable, expires, instance }
+    const index = this.record(send, 'delayed', 0, { parked })
     this.#settle(send)
+    if (instance !== undefined)
+      this.#components.proposer.onApplied(index, () => this.#components.onParked(row, worker, instance))
   }
 
   /**
@@ -385,10 +424,17 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   #note(send: JobSend, error: unknown, trace: string | undefined): Outcome {
     const outcome = hasCode(error, 'ERR_TTL') ? this.#foundExpired(send) : outcomeOfError(error)
     send.answered = outcome === 'failed' || outcome === 'postponed'
+    if (send.answered) this.#noteWaits(send)
     if (outcome === 'failed') send.error = boundedError({ ...toRemoteShape(error), child: childOf(error) })
     if (outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running'))
       this.#log(send, LOGGED_AS[outcome] ?? 'failed', outcome === 'postponed' ? undefined : error, trace)
     return outcome
+  }
+
+  #noteWaits(send: JobSend): void {
+    const { awaited, wakesAfter, undo, waits, startedAt = this.#components.clock.now() } = send
+    const hasWaits = awaited !== undefined && wakesAfter !== undefined && undo === undefined
+    send.waits = hasWaits ? afterFailure(openWaits(awaited, wakesAfter), waits, startedAt) : undefined
   }
 
   /** Adds the current attempt to the history, which the next update stores. A stack of this node would mislead. */
@@ -470,6 +516,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   /** Cancels a job, and tells its worker. Returns the update's index in its command. */
   cancel(send: JobSend): number {
+    this.#holdKey(send.row, send)
     if (send.holder !== undefined || send.recorded.kind === 'running') this.#log(send, 'cancelled')
     if (send.bound !== undefined && send.template.delivery === 'exactly-once') send.error = MAY_HAVE_COMMITTED
     send.closed = send.attemptsMade
@@ -491,10 +538,21 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The job has left its flow's queue. */
   left(row: number): void {
     const send = this.#sends.get(row)
+    if (!send?.gone) this.#holdKey(row, send)
     if (send === undefined) return
     this.#sends.delete(row)
     if (!send.gone && send.attempt?.ended === false) this.#runner.cancel(send)
     this.#settle(send)
+  }
+
+  /** The job ends without an outcome from its worker, which may be in the middle of a step. */
+  #holdKey(row: number, send: JobSend | undefined): void {
+    const { state, roster } = this.#components
+    if (send?.holder !== undefined || send?.recorded.kind === 'running' || send?.setbacks?.loss !== undefined)
+      this.gate.settling.hold(row, send.worker)
+    else if (state.table.isQueued(row))
+      for (const peer of roster.silent.keys())
+        if (roster.reports(state.table.flowOf(row).agent, peer)) this.gate.settling.hold(row, peer)
   }
 
   #settle(send: JobSend): void {
@@ -523,6 +581,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** Leaves the jobs with their workers, for the next leader to adopt. */
   stop(): void {
     this.#stopped = true
+    this.keepers.stop()
+    this.gate.settling.stop()
     for (const send of this.#sends.values()) this.#settle(send)
     this.#sends.clear()
     this.#runner.stop()
@@ -545,9 +605,38 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       return
     }
     if (send.home !== undefined && !this.#staysHome(send)) send.home = undefined
+    // The job has ended since it parked, and is now being undone or retried.
+    if (send.kept !== undefined && send.kept[1] !== send.wakes?.[1]) this.keepers.release(send, true)
+    send.skipsRetry = this.#isEarly(send)
     if (!this.#runner.begin(send)) return
+    const keeper = send.kept && this.keepers.routeOf(send)
+    if (keeper === undefined) this.#route(send)
+    else if (keeper === 'wait') this.#runner.judge(send, 'not-started', AWAITS_KEEPER)
+    else if (keeper === 'elsewhere') this.#leaveKeeper(send, false)
+    else this.#runner.found(send, keeper)
+  }
+
+  #route(send: JobSend): void {
     if (send.hasData) this.#runner.route(send)
     else void this.#reload(send)
+  }
+
+  /** Any worker may replay the job. If it has overtaken others, it returns to its position. */
+  #leaveKeeper(send: JobSend, isEnded?: false): void {
+    this.keepers.release(send, isEnded)
+    if (send.window instanceof Bypass) {
+      this.record(send, 'waiting')
+      this.#putBack(send)
+    } else this.#route(send)
+  }
+
+  /** Whether the job runs for one of its waits, and not for its retry. */
+  #isEarly({ row, retryAt = 0, waits, isProbe }: JobSend): boolean {
+    if (isProbe || (retryAt === 0 && waits === undefined)) return false
+    const { clock, state } = this.#components
+    return (
+      clock.now() < retryAt || (waits !== undefined && hasNews(waits, state.table.notificationsOf(row), clock.now()))
+    )
   }
 
   /** A retry finds its committed state only on the same worker. That worker may be broken, so the last of several moves. */
@@ -606,17 +695,46 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       if (this.#runner.end(attempt, undefined, 'neutral')) this.#putBack(send)
       return
     }
+    if (send.closed > 0) this.#announceWake(send, peer)
     const refusal = this.#whyTooOld(attempt, reports)
     if (refusal === undefined) this.#runner.sender.transmit(attempt)
     else if (this.#runner.end(attempt, undefined, 'neutral')) {
+      if (refusal === CANNOT_HOLD && this.#sleepsOn(send)) return
       send.history.charges.avoid(peer)
       this.#runner.judge(send, 'not-started', refusal)
     }
   }
 
+  /** A job that has passed the hold of a failing pool must not make its retry, even if that is due. */
+  #announceWake(send: JobSend, peer: string): void {
+    const { clock, stalls } = this.#components.sending
+    const now = Math.floor(clock.now())
+    if (send.kept?.[0] !== peer) this.keepers.release(send, false)
+    if ((send.retryAt ?? 0) <= now) {
+      send.skipsRetry &&= stalls.held.applies(send.template)
+      send.retryAt = send.skipsRetry ? now + OUTAGE_HOLD_MS : undefined
+    }
+    const { retryAt, draft, row } = send
+    const kept = (send.kept !== undefined && !this.keepers.wakers.has(row)) || undefined
+    if (retryAt !== draft!.extra?.retryAt || kept !== draft!.extra?.kept)
+      draft!.extra = { ...draft!.extra, retryAt, kept }
+  }
+
+  /** If no worker can hold its failed calls, the job waits for the rest of its retry delay. */
+  #sleepsOn(send: JobSend): boolean {
+    const { clock, sending, roster } = this.#components
+    const peers = sending.router.group(send.template.name)?.targets.keys()
+    if (peers?.some((peer) => roster.holdsRetries(peer))) return false
+    send.waits = undefined
+    this.record(send, 'delayed', Math.max(0, Math.ceil(send.retryAt! - clock.now())))
+    this.#settle(send)
+    return true
+  }
+
   /** A worker that knows no undo would run the job forwards. */
   #whyTooOld({ send, peer, exclusive }: Attempt<JobSend>, reports: boolean): MeshError | undefined {
     if (!reports && (exclusive || send.template.attributes.guarantee!.job!.turn)) return OLD_WORKER
+    if (send.retryAt !== undefined && !this.#components.roster.holdsRetries(peer)) return CANNOT_HOLD
     return (send.wakes ?? send.undo ?? send.redoneAt) && !this.#components.roster.resumes(peer)
       ? CANNOT_RESUME
       : undefined
@@ -628,6 +746,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#runner.progress(attempt)
     const { roster, sending, proposer } = this.#components
     if (running) send.startedAt = Math.floor(sending.clock.now())
+    if (running) this.keepers.release(send)
     // A handler that ends this process takes the leader with it. From the second attempt on, the start is on record.
     const mustRecord = peer === sending.self && send.attempts > 1
     if (running && (mustRecord || !roster.reports(send.template.name, peer))) this.running(send)
@@ -648,6 +767,11 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (send.portable !== undefined) {
       // No outcome was reported, so only the gateway has gone. Its worker gets a lease in which to reach another one.
       this.adopt(send, send.worker, send.attempts).adoptedFrom = attempt.member
+      return
+    }
+    if (hasCode(error, 'ERR_RETURNED')) send.skipsRetry = this.#isEarly(send)
+    if (send.kept !== undefined && hasCode(error, 'ERR_RETURNED') && this.gate.mayStart(send)) {
+      this.#leaveKeeper(send)
       return
     }
     if (attempt.loss !== undefined || outcomeOfError(error) === 'not-started') send.home = undefined
@@ -676,7 +800,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       send.closed = send.attempts
       // Only an update of this kind can extend the ttl.
       if (send.resumeBy > this.#components.state.table.rows.endsAt[send.row]!) this.record(send, 'waiting')
-      this.record(send, 'delayed', Math.ceil(delay))
+      const dueAt = Math.ceil(this.#components.clock.now() + delay)
+      const parked = send.waits && { ...untilRetry(send.waits, dueAt), expires: true, isRetry: true }
+      if (parked !== undefined) send.retryAt = Math.max(send.retryAt ?? 0, dueAt)
+      this.record(send, 'delayed', Math.ceil(delay), parked && { parked })
       this.#settle(send)
       return
     }

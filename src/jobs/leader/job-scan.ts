@@ -10,7 +10,7 @@ import {
 import type { Clock } from '../../base/ports.ts'
 import type { JobOrigin } from '../access.ts'
 import { seriesOf } from '../core/retry-plan.ts'
-import { NONE } from '../core/rows.ts'
+import { NONE, Status } from '../core/rows.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import type { JobDispatcher } from './job-dispatcher.ts'
 import type { JobRights } from './job-rights.ts'
@@ -119,7 +119,7 @@ export class JobScan {
 
   /** Tests the conditions that need no page. Of an evicted job only these are known, and only `purge` selects it. */
   matchesRow(row: number): boolean {
-    const { state, stateOf, dispatcher } = this.#components
+    const { state, stateOf } = this.#components
     const { table } = state
     const { page, updatePage, endsAt } = table.rows
     const { action, agent, type, state: wanted, errorCode, idPrefix, index = Number.POSITIVE_INFINITY } = this.#call
@@ -127,7 +127,7 @@ export class JobScan {
     if (agent !== undefined && flow.agent !== agent) return false
     if (this.#call.tenant !== undefined && table.tenantOf(row) !== this.#call.tenant) return false
     if (action === 'cancel' && table.undoing.has(row)) return false
-    if (this.#call.waitingFor !== undefined && !table.parked.has(row) && !dispatcher.get(row)?.awaited) return false
+    if (this.#call.waitingFor !== undefined && !this.#mayWait(row)) return false
     const found = stateOf(row)
     if (!SCAN_STATES[action].includes(found) || found !== (wanted ?? (action === 'retry' ? 'failed' : found)))
       return false
@@ -137,15 +137,22 @@ export class JobScan {
     return (type === undefined || flow.type === type) && this.#rights.mayAllow(row)
   }
 
+  #mayWait(row: number): boolean {
+    const { state, dispatcher } = this.#components
+    const { parked, rows } = state.table
+    const isDue = rows.status[row] === Status.ready && rows.updatePage[row] !== 0
+    return isDue || parked.has(row) || dispatcher.get(row)?.awaited !== undefined
+  }
+
   /** Tests the other conditions and the client's rights. Resolves with undefined unless the job matches. */
   async match(row: number): Promise<JobSummary | undefined> {
     const { state, summaries } = this.#components
-    const { errorCode, idPrefix = '', waitingFor = '*', parent } = this.#call
+    const { errorCode, idPrefix = '', waitingFor, parent } = this.#call
     const { table } = state
     const sequence = table.rows.sequence[row]
     const job = summaries.get(row) ?? (await state.readPartly(row, undefined, (stored) => this.#summarize(row, stored)))
     if (job === undefined || (errorCode ?? job.code) !== job.code || !job.id.startsWith(idPrefix)) return undefined
-    if (waitingFor !== '*' && !isAwaited(waitingFor, job.awaited)) return undefined
+    if (waitingFor !== undefined && !isAwaited(waitingFor, job.awaited)) return undefined
     if (!table.isFinished(row) && !this.#isInPeriod(job.submittedAt || Number.NaN)) return undefined
     if (parent !== undefined && table.family.parentOf(row) !== table.find(...parent)) return undefined
     const isAllowed = this.#rights.allowsAll || (await this.#rights.allows(row, job))
@@ -172,6 +179,7 @@ export class JobScan {
 
 /** A sleep in a loop matches without its number. */
 function isAwaited(name: string, awaited: AwaitedEvents | undefined): boolean {
+  if (name === '*') return awaited !== undefined
   const { notifications = [], sleeps = [] } = awaited ?? {}
   return notifications.includes(name) || sleeps.some((sleep) => sleep === name || seriesOf(sleep) === name)
 }

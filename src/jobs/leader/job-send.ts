@@ -7,6 +7,8 @@ import type { RemoteErrorShape } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import {
   type AwaitedEvents,
+  type Keeper,
+  type OpenWaits,
   type Portable,
   type Setbacks as StoredSetbacks,
   type Submission,
@@ -72,6 +74,13 @@ export class JobSend extends PendingSend {
   failedStep: string | undefined
   /** What its run waits for, as the holder has last reported. */
   awaited: AwaitedEvents | undefined
+  /** From the outcome of its run, if `awaited` is to end the retry delay. */
+  wakesAfter: number | undefined
+  kept: Keeper | undefined
+  /** The end of its retry delay in ms since 1970, and the waits that wake it before its retry. */
+  retryAt: number | undefined
+  waits: OpenWaits | undefined
+  override skipsRetry = false
   /** After an interruption or a wait, the job may start again until this time, even beyond its ttl. In ms since 1970. */
   resumeBy = 0
   /**
@@ -127,6 +136,9 @@ export class JobSend extends PendingSend {
     this.wakes = setbacks.wakes
     this.undo = setbacks.undo
     this.redoneAt = setbacks.redoneAt
+    this.kept = setbacks.kept
+    this.retryAt = setbacks.retryAt
+    this.waits = setbacks.waits
     const { retries, crashes, failedOn = [], blocks = 0, steps = 0, lastOn, maxRetries, outage } = setbacks
     const charges = { failedOn, blocks, steps, lastOn, maxRetries, outage }
     this.setbacks = new Setbacks(Object.assign(new Charges(retries, crashes), charges))
@@ -136,6 +148,10 @@ export class JobSend extends PendingSend {
   get startsOnce(): boolean {
     const { job, maxRetries } = this.template.attributes.guarantee!
     return job!.turn === true && maxRetries === 0
+  }
+
+  override get overtakes(): boolean {
+    return this.kept !== undefined
   }
 
   override get position(): number {
@@ -161,7 +177,7 @@ export class JobSend extends PendingSend {
     this.history.charges.restore()
     // The job's own errors say nothing about which worker can undo it.
     if (undo !== undefined) this.history.charges.failedOn = []
-    this.error = this.portable = undefined
+    this.error = this.portable = this.retryAt = this.waits = undefined
     this.undo = undo
     // A job that was cancelled with its parent has no update that closes its attempt.
     this.closed = Math.max(this.closed, attempts)
@@ -192,7 +208,10 @@ export class JobSend extends PendingSend {
       resumeBy: this.resumeBy,
       wakes: this.wakes,
       undo: this.undo,
-      redoneAt: this.redoneAt
+      redoneAt: this.redoneAt,
+      kept: this.kept,
+      retryAt: this.retryAt,
+      waits: this.waits
     })
   }
 
@@ -265,7 +284,10 @@ export class JobSend extends PendingSend {
       ...(unreached && { unreached }),
       ...(wakes && { wakes }),
       ...(undo && { undo }),
-      ...(redoneAt && { redoneAt })
+      ...(redoneAt && { redoneAt }),
+      ...(this.kept && { kept: this.kept }),
+      ...(this.retryAt && { retryAt: this.retryAt }),
+      ...(this.waits && { waits: this.waits })
     }
   }
 }

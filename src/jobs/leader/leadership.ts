@@ -19,6 +19,7 @@ import { Intake } from './intake.ts'
 import { JobControl } from './job-control.ts'
 import { JobDispatcher } from './job-dispatcher.ts'
 import { notify, readInbox } from './notification-calls.ts'
+import { ParkedJobs } from './parked-jobs.ts'
 import { listPauses, setPause } from './pause-calls.ts'
 import type { JobProposer } from './proposer.ts'
 import { Queries, type Serving } from './queries.ts'
@@ -36,7 +37,8 @@ const ADDING_CALLS: ReadonlySet<Call['op']> = new Set([
   'acquire',
   'schedule',
   'run',
-  'notify'
+  'notify',
+  'wake'
 ])
 const TICK_MS = 100
 /** How often the table is searched for expired jobs, and how many are failed at a time. */
@@ -77,21 +79,24 @@ export class Leadership implements TableObserver {
       unblocked: (queue) => this.#feeder.wake(queue),
       placed: (row) => this.#dispatcher.gate.proceed(row)
     })
-    const dispatcher = (this.#dispatcher = new JobDispatcher({ ...term, roster, scheduler }))
+    const onParked = (row: number, peer: string, instance: string): void => parked.onParked(row, peer, instance)
+    const dispatcher = (this.#dispatcher = new JobDispatcher({ ...term, roster, scheduler, onParked }))
     const dispatching = { ...term, roster, scheduler, dispatcher }
-    const quotas = new Quotas(dispatching)
+    const parked = new ParkedJobs(dispatching)
+    const quotas = new Quotas({ ...dispatching, parked })
     this.#state = state
     this.#proposer = proposer
     this.#feeder = new Feeder(dispatching)
     this.#intake = new Intake(dispatching)
     this.#reports = new ReportHandler(dispatching)
     this.queries = new Queries({ ...dispatching, quotas })
-    this.#term = { ...dispatching, quotas, feeder: this.#feeder, queries: this.queries }
+    this.#term = { ...dispatching, quotas, parked, feeder: this.#feeder, queries: this.queries }
     this.#control = new JobControl(this.#term)
     const ticker = (this.#ticker = new Ticker(dispatching))
     this.#schedules = new ScheduleCalls({ ...dispatching, intake: this.#intake, ticker })
     ticker.review()
     state.table.observer = this
+    void parked.start()
     this.#tick()
   }
 
@@ -119,6 +124,8 @@ export class Leadership implements TableObserver {
         return this.#term.quotas.acquire(peer, call)
       case 'notify':
         return notify(this.#term, peer, call, body)
+      case 'wake':
+        return this.#term.parked.onWake(peer, call)
       case 'takeover':
         return takeOver(this.#term, peer, call)
       case 'get':
@@ -172,8 +179,9 @@ export class Leadership implements TableObserver {
   #tick(): void {
     const { clock, limits } = this.#term.sending
     const now = clock.monotonic()
-    this.#term.roster.tick(now, () => this.#dispatcher.holders())
+    this.#term.roster.tick(now, () => [...this.#dispatcher.holders(), ...this.#term.parked.workers()])
     this.#dispatcher.expireLeases(now, limits.deliveryTimeout, (worker) => this.#reports.holdsUp(worker, now))
+    this.#term.parked.tick(clock.now())
     this.#feeder.review()
     this.#term.quotas.queue.review(clock.now())
     if (now >= this.#expireAt) void this.#expire()
@@ -256,6 +264,7 @@ export class Leadership implements TableObserver {
     this.#timer?.cancel()
     this.#state.table.observer = undefined
     this.#ticker.stop()
+    this.#term.parked.stop()
     this.#feeder.stop()
     this.#dispatcher.stop()
     this.queries.wake()
@@ -282,6 +291,7 @@ export class Leadership implements TableObserver {
     const count = inboxes.size > 0 && rows.status[row] === Status.succeeded && inboxes.get(row)?.unread.size
     this.queries.changed(row)
     this.#term.quotas.changed(row)
+    this.#term.parked.changed(row)
     if (!count) return
     const { agent } = this.#state.table.flowOf(row)
     void this.#state.readPartly(row, undefined, ({ job: { id } }) =>

@@ -73,6 +73,7 @@ export async function notify(
   if (result === UpdateResult.full) return full
   if (result !== UpdateResult.applied) return { status: result === UpdateResult.duplicate ? 'duplicate' : 'finished' }
   tellHolder(parts, row)
+  if (table.isQueued(row)) parts.parked.changed(row)
   return { status: 'stored' }
 }
 

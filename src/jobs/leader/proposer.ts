@@ -12,6 +12,7 @@ import type { Change, CommandLimits, Section, Submitter, Tick } from '../../../p
 import type { Clock } from '../../base/ports.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 import { MAX_FINISHED } from '../core/finished-jobs.ts'
+import { nameBytes } from '../core/open-waits.ts'
 import { olderVoter } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 
@@ -104,11 +105,11 @@ export class JobProposer extends Proposer<Section> {
   add(change: Change): number {
     if (change.kind !== 'succeeded' && change.kind !== 'reach' && change.kind !== 'spent') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
-    return this.addSection(
-      change,
-      1,
-      'data' in change ? change.data.length + (change.setbacks?.history?.length ?? 0) : 0
-    )
+    if (!('data' in change)) return this.addSection(change, 1, 0)
+    const { setbacks } = change
+    const bytes =
+      setbacks === undefined ? 0 : (setbacks.history?.length ?? 0) + nameBytes(setbacks.waits ?? setbacks.parked)
+    return this.addSection(change, 1, change.data.length + bytes)
   }
 
   /** Passes on the result of the item that was just added at `index`, unless the leadership ends first. */

@@ -24,6 +24,7 @@ import {
 import { Limiter } from '../../base/limiter.ts'
 import { type Flow, STATE_OF } from '../core/job-table.ts'
 import { selectorOf } from '../core/limit-table.ts'
+import { hasNews, nameBytes } from '../core/open-waits.ts'
 import { NONE, Status } from '../core/rows.ts'
 import { tenantsByAgent } from '../limits/limit-use.ts'
 import type { Quotas } from '../limits/quotas.ts'
@@ -34,6 +35,7 @@ import type { Feeder } from './feeder.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
+import type { ParkedJobs } from './parked-jobs.ts'
 import { describeSteps, nameSteps } from './step-reader.ts'
 import { describeUndo, undoOf } from './undo-log.ts'
 
@@ -51,6 +53,7 @@ interface Check {
 }
 
 const LIST_RECORDS = 100
+const LIST_NAME_BYTES = 262_144
 const PAGE_GROUPS = 500
 const LISTED_VALUE_BYTES = 4_096
 const POLL_PARTS = 1_024
@@ -61,11 +64,12 @@ const MAX_READING = 4
 /** A leadership with the parts that answer clients. */
 export interface Serving extends Dispatching {
   readonly feeder: Feeder
+  readonly parked: ParkedJobs
   readonly quotas: Quotas
   readonly queries: Queries
 }
 
-type QueriesComponents = Omit<Serving, 'feeder' | 'queries'>
+type QueriesComponents = Omit<Serving, 'feeder' | 'parked' | 'queries'>
 
 export class Queries {
   readonly #components: QueriesComponents
@@ -230,12 +234,13 @@ export class Queries {
     const turn = call.turnsOf === undefined ? undefined : 'subject'
     const records: WireRecord[] = []
     const positions: Position[] = []
+    let bytes = 0
     const before = await this.select(peer, call).run(async (row) => {
       const position = [row, this.#components.state.table.rows.sequence[row]!] as const
       const record = await this.#read(row, false, !turn, undefined, turn)
       if (record === undefined || (call.state ?? record.state) !== record.state) return false
       positions.push(position)
-      return records.push(listed(record)) === LIST_RECORDS
+      return records.push(listed(record)) === LIST_RECORDS || (bytes += nameBytes(record.waitingFor)) > LIST_NAME_BYTES
     })
     return { records, positions, before }
   }
@@ -427,8 +432,15 @@ export class Queries {
   }
 
   #awaitedBy(row: number, { update }: StoredJob): AwaitedEvents | undefined {
-    const { state, dispatcher } = this.#components
-    return state.table.parked.has(row) ? update?.setbacks?.parked : dispatcher.get(row)?.awaited
+    const { clock, state, dispatcher } = this.#components
+    const { table } = state
+    const { parked, waits = parked } = update?.setbacks ?? {}
+    if (table.parked.has(row)) return waits
+    if (table.rows.status[row] !== Status.ready || table.undoing.has(row)) return dispatcher.get(row)?.awaited
+    // The job may be queued only for a retry, or because its worker has gone.
+    const isOver =
+      (parked?.quota && !parked.noQuota) || (waits && hasNews(waits, table.notificationsOf(row), clock.now()))
+    return isOver ? undefined : waits
   }
 
   #recordOf(row: number, stored: StoredJob, data: boolean): WireRecord {

@@ -70,6 +70,8 @@ export class ReportHandler {
     this.#serials.touch(peer, serials)
     for (const i of stateful)
       if (i < runs.length && access.mayHost(peer, runs[i]!.agent)) dispatcher.keys.usesState(runs[i]!.agent, peer)
+    for (const [agent, id] of header.settling ?? [])
+      if (access.mayHost(peer, agent)) dispatcher.gate.settling.hold(table.find(agent, id), peer)
     const rows = new Int32Array(runs.length)
     const sequences = new Float64Array(runs.length)
     const verdicts = new Uint8Array(runs.length).fill(Verdict.drop)
@@ -128,7 +130,15 @@ export class ReportHandler {
         places.push([i, place === 'wanted' && dispatcher.get(row)?.isResting === false])
     }
     const news = { ...(header.portables && { portables: true }), ...(notified.length > 0 && { notified }) }
-    return { epoch: leadershipIndex, serial, verdicts, takesLarge: true, ...news, ...(places.length > 0 && { places }) }
+    return {
+      epoch: leadershipIndex,
+      serial,
+      verdicts,
+      takesLarge: true,
+      takesAllNames: true,
+      ...news,
+      ...(places.length > 0 && { places })
+    }
   }
 
   #apply(

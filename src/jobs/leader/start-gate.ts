@@ -4,6 +4,7 @@ import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
 import type { Scheduler } from '../core/scheduler.ts'
 import type { JobSend, Occupancy } from './job-send.ts'
+import { SettlingKeys } from './settling-keys.ts'
 import type { Term } from './term.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
@@ -27,12 +28,14 @@ interface KeyHold {
 
 /** Invariant: a job is transmitted, or left in a worker's queue, only while `mayStart` allows it. */
 export class StartGate {
+  readonly settling: SettlingKeys
   readonly #components: StartGateComponents
   /** By key, the `replace` submissions that are not committed yet. Unstarted jobs with that key wait for them. */
   readonly #heldKeys = new Map<number, Set<KeyHold>>()
 
   constructor(components: StartGateComponents) {
     this.#components = components
+    this.settling = new SettlingKeys(components)
   }
 
   /** Whether a job that has not started may do so now. If so, it has a place. */
@@ -40,6 +43,7 @@ export class StartGate {
     const { clock, state, scheduler } = this.#components
     const { pauses, limits } = state.table
     if (isRecalled || this.holdOf(row) !== undefined) return false
+    if (this.settling.holdOf(row) !== undefined) return false
     return pauses.size + limits.size === 0 || scheduler.admit(row, clock.now())
   }
 

@@ -30,8 +30,8 @@ export async function takeOver(
     const { time, attempts: attempt, template, draft } = send
     const run = { time, attempt, attributes: encodeAttributes(template.attributes), lease: send.portable![1] }
     dispatcher.record(send, 'running')
-    const { wakes, redoneAt } = send
-    return { holder: peer, run: { ...run, deadline: draft!.extra?.deadline, nextPart: 0, wakes, redoneAt } }
+    const { wakes, redoneAt, retryAt } = send
+    return { holder: peer, run: { ...run, deadline: draft!.extra?.deadline, nextPart: 0, wakes, redoneAt, retryAt } }
   })
   await proposer.committed
   if (reply?.run === undefined) return reply

@@ -1,6 +1,6 @@
 /** Sizes the set of a flow's jobs that the leader has loaded and that have not started. */
 
-import type { FlowQueue } from '../core/scheduler.ts'
+import type { FlowQueue, Urgency } from '../core/scheduler.ts'
 import type { JobSend, Occupancy } from './job-send.ts'
 
 export const MAX_JOBS = 1_024
@@ -16,6 +16,28 @@ const MAX_ROUND_TRIP_MS = 500
  * therefore grows by one for each such job, up to this many per other worker.
  */
 const PINNED_JOBS = 8
+
+/** Counts the urgent jobs that are loaded beside a full window. */
+export class Bypass implements Occupancy {
+  jobs = 0
+  bytes = 0
+  readonly #wake: () => void
+
+  constructor(wake: () => void) {
+    this.#wake = wake
+  }
+
+  enter(bytes: number): void {
+    this.jobs++
+    this.bytes += bytes
+  }
+
+  leave(bytes: number): void {
+    this.jobs--
+    this.bytes -= bytes
+    this.#wake()
+  }
+}
 
 /**
  * Adaptive prefetch window of one flow. A large window keeps the workers busy, but loaded jobs hold places under
@@ -41,6 +63,7 @@ export class Window implements Occupancy {
   probesAt = 0
   /** It loads no job before this time. */
   yieldsUntil = 0
+  #bypasses: Partial<Record<Urgency, Bypass>> | undefined
   #lateAt = Number.NEGATIVE_INFINITY
   #minSize = MIN_JOBS
   #roundTrip = MAX_ROUND_TRIP_MS
@@ -65,6 +88,11 @@ export class Window implements Occupancy {
     this.jobs--
     this.bytes -= bytes
     this.#wake(this)
+  }
+
+  /** Each urgency has its own, because an early job may wait for a slot, and a kept one for a failing pool. */
+  bypassFor(urgency: Urgency): Bypass {
+    return ((this.#bypasses ??= {})[urgency] ??= new Bypass(() => this.#wake(this)))
   }
 
   /** Whether its pool seems to have free slots, so that only the size of the window holds its jobs back. */

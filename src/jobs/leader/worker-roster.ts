@@ -1,7 +1,11 @@
 /** Tracks which workers may hold jobs, so that a new leader knows whose reports to wait for. */
 
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import { JOB_WAITS_FEATURE, REPLICATED_JOBS_FEATURE } from '../../../protocols/replicated-jobs/constants.ts'
+import {
+  JOB_RETRY_AT_FEATURE,
+  JOB_WAITS_FEATURE,
+  REPLICATED_JOBS_FEATURE
+} from '../../../protocols/replicated-jobs/constants.ts'
 import type { Term } from './term.ts'
 
 /** How often silent workers are asked again. */
@@ -83,6 +87,11 @@ export class WorkerRoster {
   /** Whether an enlisted worker can resume and undo jobs. */
   resumes(peer: string): boolean {
     return this.#isCapable(peer, JOB_WAITS_FEATURE) === true
+  }
+
+  /** Whether the worker may get a job during its retry delay, as far as this node knows. */
+  holdsRetries(peer: string): boolean {
+    return this.#isCapable(peer, JOB_RETRY_AT_FEATURE) !== false
   }
 
   /** Undefined until the peer's hello is known. */

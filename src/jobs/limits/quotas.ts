@@ -4,11 +4,11 @@ import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type { AcquireReply, Estimate, Selector } from '../../../protocols/replicated-jobs/limits.ts'
 import type { CallOf } from '../../../protocols/replicated-jobs/messages.ts'
-import { aliasOf } from '../core/id-index.ts'
 import { QuotaQueue } from '../core/quota-queue.ts'
 import { sum } from '../core/rate-window.ts'
 import { amountOf } from '../core/usage-table.ts'
 import type { Dispatching } from '../leader/job-dispatcher.ts'
+import type { ParkedJobs } from '../leader/parked-jobs.ts'
 import { checkAttempt } from '../leader/step-reader.ts'
 import { describeJob } from '../records.ts'
 import { describeSelector } from './declaration.ts'
@@ -16,15 +16,17 @@ import { describeSelector } from './declaration.ts'
 /** How often a step asks whether the steps in flight have left room in its budget. */
 const BUDGET_POLL_MS = 500
 
+type QuotasComponents = Dispatching & { readonly parked: ParkedJobs }
+
 /**
  * Serves the steps that ask for a quota. It decides only their order. The replicated table deducts each estimate, so a
  * change of leader cannot exceed a rate or a budget.
  */
 export class Quotas {
   readonly queue: QuotaQueue
-  readonly #components: Dispatching
+  readonly #components: QuotasComponents
 
-  constructor(components: Dispatching) {
+  constructor(components: QuotasComponents) {
     const { state, scheduler, dispatcher, sending } = (this.#components = components)
     this.queue = new QuotaQueue({
       table: state.table,
@@ -118,20 +120,9 @@ export class Quotas {
   }
 
   #tell(row: number, key: string): void {
-    const { state, proposer, dispatcher } = this.#components
-    const { table } = state
-    if (!table.awaitsQuota(row)) {
-      if (key !== '') dispatcher.gate.proceed(row, key)
-      return
-    }
-    // An alias needs no page.
-    const address = {
-      agent: table.flowOf(row).agent,
-      id: aliasOf(table.rows, row),
-      sequence: table.rows.sequence[row]!
-    }
-    const rest = { isAlias: true, attempt: 0, worker: '', amount: 0, setbacks: undefined }
-    if (table.observer !== undefined) proposer.add({ kind: 'woken', ...address, ...rest, ...NO_VALUE })
+    const { state, dispatcher, parked } = this.#components
+    if (state.table.awaitsQuota(row)) parked.wake(row)
+    else if (key !== '') dispatcher.gate.proceed(row, key)
   }
 }
 

@@ -119,7 +119,7 @@ export class Ticker {
   #isIdle(row: number, agent: string): boolean {
     const { state, dispatcher, roster } = this.#components
     if (state.table.rows.status[row]! >= Status.running || roster.awaits(agent)) return false
-    if (state.table.parked.has(row) || state.table.undoing.has(row)) return false
+    if (state.table.resumesLater(row) || state.table.undoing.has(row)) return false
     const send = dispatcher.get(row)
     return send?.holder === undefined || (send.attempt?.running === false && send.bound === undefined)
   }

@@ -1,13 +1,14 @@
 /** Reports a worker's runs to the leader, and passes on its verdicts. */
 
 import type { MeshError } from '../../../protocols/errors.ts'
-import { MAX_ITEMS, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_AWAITED_LIST, MAX_ITEMS, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call, ReportHeader, ReportReply, RunReport } from '../../../protocols/replicated-jobs/messages.ts'
 import { encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
 import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
+import { firstNames, hasManyNames, nameBytes } from '../core/open-waits.ts'
 import type { ReportedRun } from './job-run.ts'
 
 /** A run that ends within this time is reported once, with its outcome. */
@@ -21,7 +22,7 @@ const RUN_BYTES = 64
 const REFUSED_FAILURES = 100
 const NO_STEPS: readonly Uint8Array[] = []
 
-export type WorkerFacts = Pick<ReportHeader, 'ephemeral' | 'blocked' | 'stateful'>
+export type WorkerFacts = Pick<ReportHeader, 'ephemeral' | 'blocked' | 'stateful' | 'settling'>
 
 export interface ReporterComponents<R extends ReportedRun> {
   readonly clock: Clock
@@ -81,6 +82,7 @@ export class Reporter<R extends ReportedRun> {
    * answer also shows that no earlier report can still take effect.
    */
   #takesLarge: boolean | undefined
+  #takesAllNames = false
   /** The next small report also lists the runs that wait for a large one. */
   #renews = false
   #progress = new CallProgress()
@@ -243,7 +245,8 @@ export class Reporter<R extends ReportedRun> {
       if (isRenewal || (this.#takesLarge && awaitsSteps(run))) report.renewals.add(run)
       // Readers get a run's output only after its whole report, so each run adds a limited amount.
       const maxBytes = Math.min(report.maxBytes, report.bytes + REPORT_BYTES)
-      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : maxBytes))
+      const takesAllNames = this.#takesLarge === true && this.#takesAllNames && !isRenewal
+      report.runs.set(run, entryOf(run, report, isRenewal ? 0 : maxBytes, takesAllNames))
     }
   }
 
@@ -287,6 +290,7 @@ export class Reporter<R extends ReportedRun> {
     if (reply.verdicts === undefined) return false
     if (!isLarge) {
       if (reply.epoch === this.leadershipIndex) this.#takesLarge = reply.takesLarge === true
+      this.#takesAllNames = reply.takesAllNames === true
       this.#progress = new CallProgress()
       this.#progress.movedAt = clock.monotonic()
     }
@@ -330,13 +334,15 @@ function awaitsSteps({ phase, steps, parts, portable }: ReportedRun): boolean {
 function valueBytes({ outcome, parts, steps }: ReportedRun): number {
   const unsaved = steps?.store.unsaved ?? NO_STEPS
   let bytes = outcome?.ok ? outcome.result.data.length : 0
+  // A large report waits until it is known what the leader takes, so a job is never parked with too few names.
+  if (outcome?.ok === false && hasManyNames(steps?.awaited)) bytes += SMALL_BYTES + 1
   for (let i = 0; i < unsaved.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += unsaved[i]!.length
   for (let i = 0; i < parts.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += parts[i]!.data.length
   return bytes
 }
 
 /** Describes the run, with as many of its values as begin below `maxBytes` of the report, and counts them there. */
-function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number): RunReport {
+function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number, takesAllNames: boolean): RunReport {
   const store = run.steps?.store
   const { unsaved = NO_STEPS, first = 0 } = store ?? {}
   let { bytes, parts } = report
@@ -350,8 +356,10 @@ function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number): R
   const labelsParts = count > 0 && store?.keepsDetails === true
   // The outcome follows the last step and part, and never shares a report with a large one.
   const isWhole = steps + count === unsaved.length + run.parts.length && bytes < maxBytes
-  const { isWaiting = false, awaited, place } = run.steps ?? {}
-  if (awaited !== undefined) bytes += awaited.notifications.join().length + awaited.sleeps.join().length
+  const { isWaiting = false, awaited: all, place } = run.steps ?? {}
+  const awaited =
+    all && (takesAllNames ? firstNames(all, MAX_AWAITED_LIST.count, MAX_AWAITED_LIST.bytes) : firstNames(all))
+  bytes += nameBytes(awaited)
   const { agent, id, time, attempt, phase, firstPart, portable } = run
   const outcome = isWhole ? run.outcome : undefined
   report.parts = parts + (run.unreached?.length ?? 0)

@@ -5,7 +5,7 @@ import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batc
 import { JOB_CALLS } from '../../../protocols/replicated-jobs/call-codec.ts'
 import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import {
-  MAX_AWAITED,
+  MAX_AWAITED_LIST,
   MAX_NOTIFICATION_NAME_BYTES,
   MAX_PERIOD_MS,
   MAX_RESOURCE_BYTES,
@@ -126,7 +126,7 @@ describe('the codecs of replicated jobs', () => {
     const runs = [runOf(awaited, 0), runOf({ notifications: [], sleeps: [], until: 0 }, 300)]
     assert.partialDeepStrictEqual(decodeRuns(new Uint8Array(encodeRuns(runs))), runs)
     const refused = [
-      runOf({ ...awaited, sleeps: Array(MAX_AWAITED + 1).fill('nap') }, 0),
+      runOf({ ...awaited, sleeps: Array(MAX_AWAITED_LIST.count + 1).fill('nap') }, 0),
       runOf({ ...awaited, until: NEVER + 1 }, 0),
       runOf(awaited, -1)
     ]

@@ -433,7 +433,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       this.#handlerFailed(send, error, delay, attempt)
       return
     }
-    if (outcome === 'postponed') charges.postponed(delay)
+    if (outcome === 'postponed' && !send.skipsRetry) charges.postponed(delay)
     // A gateway that reports a lost worker is alive itself, so each report counts.
     const worker = outcome !== 'crashed' ? attempt?.peer : attempt?.loss && processOf(attempt.member)
     const verdict = charges.judge(outcome, worker, now, {

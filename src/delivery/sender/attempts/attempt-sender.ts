@@ -19,6 +19,9 @@ import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from '..
 /** Ends an attempt whose link has no room. Its flow is paused until the link has drained. */
 export const LINK_FULL: MeshError = new MeshError('ERR_BACKPRESSURE', 'The send queue of the link is full.')
 
+/** Each lane has its own credit. */
+const SPARE_LANES = ['normal', 'bulk', 'control'] as const
+
 /** Also keeps the router, the pools and causal order informed about each attempt. */
 export class AttemptSender<S extends PendingSend> {
   readonly #components: SendingComponents
@@ -84,7 +87,11 @@ export class AttemptSender<S extends PendingSend> {
     if (takenBack) pools.returned(send, member, attempt.previousMark)
     const type = attempt.isLimited ? limitTypeOf(template) : undefined
     router.ended(member, type, outcome ?? this.#outcomeOf(attempt, error), now, began, error)
-    const judged = outcome === undefined && attempt.loss === undefined && (error === undefined || isWorkerFault(error))
+    const judged =
+      !send.skipsRetry &&
+      outcome === undefined &&
+      attempt.loss === undefined &&
+      (error === undefined || isWorkerFault(error))
     if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
     if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)
     if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = send.isReleased = false
@@ -181,12 +188,17 @@ export class AttemptSender<S extends PendingSend> {
   }
 
   #linkFor(attempt: Attempt<S>): StreamLink {
-    const { links, paths } = this.#components
-    const { peer, send } = attempt
-    const lane = laneFor(send.template.lane, send.draft!.data)
-    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), send.template.securitySpec)
+    const { send } = attempt
+    let link = this.#linkOn(attempt, laneFor(send.template.lane, send.draft!.data))
+    if (send.overtakes)
+      for (const lane of SPARE_LANES) if (link.greeted && !link.writable) link = this.#linkOn(attempt, lane)
     attempt.way = link.transport
     return link
+  }
+
+  #linkOn({ peer, send }: Attempt<S>, lane: StreamLink['lane']): StreamLink {
+    const { links, paths } = this.#components
+    return links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), send.template.securitySpec)
   }
 
   /** Delivers to a local agent or an external host. */

@@ -73,6 +73,14 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   /** The probes of a failing pool rotate over tenants. */
   declare readonly tenant?: string
 
+  /** Its run will not repeat the work that has failed. It is not held, and says nothing about the pool's health. */
+  declare readonly skipsRetry?: boolean
+
+  /** The messages before it may be waiting for it, so it must not queue behind them on a link. */
+  get overtakes(): boolean {
+    return false
+  }
+
   abstract get id(): string
 
   get gone(): boolean {
@@ -113,7 +121,7 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
    * order would hold up those of other senders.
    */
   get mayBeHeld(): boolean {
-    return this.template.durable && this.template.group === undefined && !this.isProbe
+    return this.template.durable && this.template.group === undefined && !this.isProbe && !this.skipsRetry
   }
 
   /** A node that may have handled it and would recognise a copy. */
