@@ -42,6 +42,7 @@ const CODES = {
   ERR_INTERRUPTED: ['FlowError', true],
   ERR_WORKER_LOST: ['DeliveryError', true],
   ERR_HANDLER: ['HandlerError', false],
+  ERR_REPLAY_DIVERGED: ['HandlerError', false],
   ERR_UNFINISHED: ['HandlerError', false],
   ERR_INPUT_REQUIRED: ['HandlerError', false],
   ERR_AUTH_REQUIRED: ['HandlerError', false],

@@ -146,7 +146,7 @@ export type {
   Rumour,
   SpreadOptions
 } from './gossip/types.ts'
-export type { StepContext, StepOptions, UsedAmounts } from './messaging/step.ts'
+export type { ErrorClass, StepContext, StepOptions, UsedAmounts } from './messaging/step.ts'
 export type {
   GuaranteeOptions,
   MailboxOverflow,
@@ -158,7 +158,7 @@ export type {
   Target,
   WaitOptions
 } from './messaging/types.ts'
-export type { JobNotification, WaitForOptions } from './messaging/wait-options.ts'
+export type { JobNotification, SleepOptions, WaitForOptions } from './messaging/wait-options.ts'
 export type {
   AgentHostView,
   AgentView,

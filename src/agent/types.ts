@@ -3,9 +3,9 @@
 import type { Message, Payload } from '../../protocols/envelope/message/message.ts'
 import type { RetryOptions } from '../../protocols/errors.ts'
 import type { DataOf, InputOf, JobsOf } from '../contracts/types.ts'
-import type { StepContext, StepOptions } from '../messaging/step.ts'
+import type { ErrorClass, StepContext, StepOptions } from '../messaging/step.ts'
 import type { MailboxOverflow, SendOptions, Target, WaitOptions } from '../messaging/types.ts'
-import type { JobNotification, WaitForOptions } from '../messaging/wait-options.ts'
+import type { JobNotification, SleepOptions, WaitForOptions } from '../messaging/wait-options.ts'
 import type { SubscribeOptions, Subscription } from '../pubsub/common/types.ts'
 import type { Stored } from './stored.ts'
 
@@ -122,7 +122,7 @@ export interface Context {
    * @example
    * await ctx.sleep('cool-off', 3 * 86_400_000)
    */
-  sleep(name: string, time: number | Date): Promise<void>
+  sleep(name: string, time: number | Date, options?: SleepOptions): Promise<void>
   /**
    * Takes the job's oldest unread notification with one of these names, and waits for one like `sleep()`. Resolves with
    * undefined if none was stored by the `timeout`. Outside a replicated job, it rejects with `ERR_UNSUPPORTED`.
@@ -138,6 +138,14 @@ export interface Context {
   waitFor<Data = Payload, const Name extends string = string>(
     names: Name | readonly Name[]
   ): Promise<JobNotification<Name, NoInfer<Data>>>
+  /**
+   * Like `Promise.race()`, but drops the waits that lose, so they take no notification. Steps and children that lose
+   * continue. To drop a wait inside another function, give it a `signal`.
+   *
+   * @example
+   * const first = await ctx.race([ctx.waitFor('stop'), ctx.step('ask', ask)])
+   */
+  race<const T extends readonly unknown[]>(contenders: T): Promise<Awaited<T[number]>>
   /** The agent's state. `commit()` checks that the values read here have not changed. */
   readonly state: AgentState
   /**
@@ -279,6 +287,11 @@ export interface HandlerOptions extends MailboxOptions, RetryOptions {
    * them. Default false.
    */
   borrow?: boolean | undefined
+  /**
+   * The classes that a job's stored errors keep when they are replayed, so that `instanceof` recognises them. Default:
+   * only the built-in classes.
+   */
+  errors?: readonly ErrorClass[] | undefined
 }
 
 /** Options of `subscribe()` with a handler. `delivery` is `'at-least-once'` by default, unless `overflow` may drop messages. */

@@ -93,7 +93,7 @@ export abstract class Group implements ConsensusGroup {
       token: holding.token,
       lost: holding.lost,
       release: async (options: WaitOptions = {}) => {
-        all.delete(held)
+        forget()
         try {
           await holding.release(waitOf(options, 'release'))
         } catch (error) {
@@ -103,14 +103,19 @@ export abstract class Group implements ConsensusGroup {
       // If this fails, the lock expires.
       [Symbol.asyncDispose]: () => lock.release().catch(() => {})
     }
+    const job = currentRun()?.job
+    const forget = (): void => {
+      if (all.delete(held) && job !== undefined) job.locks--
+    }
     all.add(held)
+    if (job !== undefined) job.locks++
     // A handler whose job has moved never reaches its own release, and the next attempt needs the lock.
-    currentRun()?.job?.stranded.catch(async (reason: MeshError) => {
+    job?.stranded.catch(async (reason: MeshError) => {
       if (!all.has(held)) return
       holding.giveUp(reason)
       await lock[Symbol.asyncDispose]()
     })
-    holding.lost.addEventListener('abort', () => all.delete(held), { once: true })
+    holding.lost.addEventListener('abort', forget, { once: true })
     return lock
   }
 

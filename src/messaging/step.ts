@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError, propertyOf, type RetryOptions } from '../../protocols/errors.ts'
 import type { Amounts } from '../../protocols/replicated-jobs/limits.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
-import type { WaitInterest } from './wait-interest.ts'
+import type { CallInterest } from './call-interest.ts'
 
 /** The argument of a step's function. */
 export interface StepContext {
@@ -80,7 +80,7 @@ const current = new AsyncLocalStorage<Frame>()
 export class Step {
   readonly outer: Step | undefined
   /** Such as `outer/inner#2`. */
-  readonly name: string
+  name: string
   /** Identifies the step within its job. */
   path: string
   /** An earlier call with this name was open when this one began. */
@@ -91,6 +91,11 @@ export class Step {
   forgetsErrors = false
   /** A digest of its name and of what its function works on, from a worker whose language shows that. */
   inputs: Uint8Array | undefined
+  /** Undefined for the step or child of a handler outside this node. */
+  interest: CallInterest | undefined
+  /** Takes the result of a call of its function that has timed out. */
+  onTimeout: ((result: Promise<unknown>) => void) | undefined
+  timing: CallTiming | undefined
   retries = 0
   /** How often its function has failed before the current call, also in earlier attempts. */
   failedCalls = 0
@@ -106,6 +111,7 @@ export class Step {
   readonly #root: Step
   readonly #series: Series
   readonly #number: number
+  readonly #ownName: string
   #calls: Map<string, Series> | undefined
   /** The series whose `thrown` has got a number from the latest outcome of its nested calls. */
   #justThrown: Series | undefined
@@ -113,12 +119,26 @@ export class Step {
   constructor(outer?: Step, name = '', series: Series = { count: 0, open: 0, thrown: [] }) {
     const number = (this.#number = ++series.count)
     this.#series = series
+    this.#ownName = name
     this.overlaps = series.open++ > 0
     const own = number === 1 ? name : `${name}#${number}`
     this.outer = outer
     this.name = shown(outer?.name ? `${outer.name}/${own}` : own)
     this.#root = outer === undefined ? this : outer.#root
     this.path = outer === undefined ? '' : outer.path + JSON.stringify([name, number, ...series.thrown])
+  }
+
+  /** Whether another call has had its name so far. */
+  get sharesName(): boolean {
+    return this.#series.count > 1
+  }
+
+  /** The paths that it could have with the number in this name. */
+  pathsAs(name: string): string[] {
+    const number = Number(/#(\d+)$/.exec(name)?.[1] ?? 1)
+    return [[], this.#series.thrown].map(
+      (thrown) => this.outer!.path + JSON.stringify([this.#ownName, number, ...thrown])
+    )
   }
 
   /** The step whose function is running this code. */
@@ -238,7 +258,7 @@ export interface WaitCall {
   /** The names of the notifications. A sleep has none. */
   readonly names: readonly string[]
   readonly time: number | Date | undefined
-  readonly interest: WaitInterest
+  readonly interest: CallInterest
   readonly check?: NotificationCheck | undefined
 }
 
@@ -251,11 +271,17 @@ export interface StepRunner {
   child(step: Step, child: ChildCall): Promise<unknown>
 }
 
+/** A member of the handler option `errors`. Its constructor is never called, and may be private. */
+export interface ErrorClass {
+  readonly prototype: Error
+}
+
 /** The slot of a handler that runs a replicated job. */
 export interface RunSlot {
   /** The handler's option `maxDuration`. */
   readonly maxDuration: number | undefined
   readonly retries: RetryOptions | undefined
+  readonly errors: readonly ErrorClass[]
   readonly isReleased: boolean
   /** When the run last stored a step or took its slot back, in monotonic ms. */
   readonly advancedAt: number | undefined
@@ -263,6 +289,10 @@ export interface RunSlot {
   release(): void
   /** Resolves once the run has its slot again. Undefined if it has it now. */
   reclaim(): Promise<void> | undefined
+  /** Also frees the key, and stops counting the handler as running. */
+  park(): void
+  /** Reverses `park`, except that the slot stays released. Returns false if the handler cannot continue now. */
+  unpark(): boolean
   /** Takes the slot back at once, even beyond the concurrency, and keeps it. */
   close(): void
   /** Restarts the default `maxDuration`, and after a child any other too. */

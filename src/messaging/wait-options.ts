@@ -11,8 +11,14 @@ export interface JobNotification<Name extends string = string, Data = Payload> {
   readonly data: Data
 }
 
+/** Options of `ctx.sleep()`. */
+export interface SleepOptions {
+  /** Drops the wait, which then takes no notification and rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined
+}
+
 /** Options of `ctx.waitFor()`. */
-export interface WaitForOptions {
+export interface WaitForOptions extends SleepOptions {
   /** How long to wait in ms, or until when. Default: until a notification arrives. */
   readonly timeout?: number | Date | undefined
 }
@@ -32,13 +38,20 @@ export function deadlineOf(time: number | Date, now: number): number {
   return Math.max(0, Math.ceil(typeof time === 'number' ? now + Math.max(0, time) : time.getTime()))
 }
 
+/** `more` are the options beside `signal`. Throws `ERR_CONFIG`. */
+export function checkWaitOptions(call: string, options: SleepOptions, ...more: readonly string[]): void {
+  if (typeof options !== 'object' || options === null || isDate(options) || 'aborted' in options)
+    throw invalidOption('options', `an object, such as { ${more.length > 0 ? 'timeout: 60_000' : 'signal'} }`)
+  const key = Object.keys(options).find((name) => name !== 'signal' && !more.includes(name))
+  if (key !== undefined) throw unknownOption(call, key)
+  if (options.signal !== undefined && typeof options.signal?.addEventListener !== 'function')
+    throw invalidOption('signal', 'an AbortSignal')
+}
+
 /** Returns the timeout, or undefined if there is none. Throws `ERR_CONFIG`. */
 export function timeoutOf(options: WaitForOptions, now: number): number | Date | undefined {
-  if (typeof options !== 'object' || options === null || isDate(options))
-    throw invalidOption('options', 'an object, such as { timeout: 60_000 }')
-  const { timeout, ...unknown } = options
-  const [key] = Object.keys(unknown)
-  if (key !== undefined) throw unknownOption('ctx.waitFor()', key)
+  checkWaitOptions('ctx.waitFor()', options, 'timeout')
+  const { timeout } = options
   if (timeout === undefined || timeout === Number.POSITIVE_INFINITY) return undefined
   checkWaitTime('timeout', timeout, now)
   return timeout

@@ -7,6 +7,17 @@ import type { Logger } from '../telemetry/log.ts'
 import type { NodeEvent } from './events.ts'
 
 /** The log level of each event kind. Kinds that are not listed are warnings, which the default log shows. */
+const PARKING_PROBLEMS = {
+  'long-timer':
+    'went on more than a minute into a wait, probably after a plain timer. That timer is lost if its worker stops. ' +
+    'Use ctx.sleep() or the "timeout" of ctx.waitFor().',
+  'foreign-promises':
+    'stays on its worker while it waits, and the losers of its races may take notifications, because a library has ' +
+    'replaced Promise.race(). Use ctx.race().',
+  'old-leader':
+    'has more to do beside its wait, but the leader cannot wake it before that wait ends. Upgrade the voters.'
+}
+
 const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'handler-failed': 'error',
   'event-loop-blocked': 'error',
@@ -136,6 +147,14 @@ export function messageOf(event: NodeEvent): string {
         "than an earlier attempt, and gets the result for the earlier data. Put the item's id into the name, and " +
         'compute changing data in a step.'
       )
+    case 'job-replay-stalled':
+      return (
+        `job-replay-stalled: the replay of job ${event.id} of agent "${event.agent}" has waited for its stored call ` +
+        `"${event.step}", and goes on without it. A race may get another winner. Its code has changed, or was slow ` +
+        'outside its steps.'
+      )
+    case 'job-parking-unsafe':
+      return `job-parking-unsafe: job ${event.id} of agent "${event.agent}" ${PARKING_PROBLEMS[event.reason]}`
     case 'job-steps-unreached':
       return (
         `job-steps-unreached: job ${event.id} of agent "${event.agent}" has not reached its stored steps ` +

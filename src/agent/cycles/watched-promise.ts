@@ -1,7 +1,7 @@
 /** Observes whether a promise is awaited. */
 
 import { inspect } from 'node:util'
-import { isResolver } from '../../messaging/wait-interest.ts'
+import { isResolver } from '../../messaging/call-interest.ts'
 
 /** Shared by a watched promise and all promises that are derived from it. */
 export interface Interest {

@@ -3,25 +3,22 @@
 import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../../base/core/collections/intrusive-set.ts'
-import { handled } from '../../base/deadline.ts'
 import type { Clock, Coordinator } from '../../base/ports.ts'
-import type { AgentContract } from '../../contracts/types.ts'
 import { adviceFor } from '../../delivery/transient-error.ts'
 import type { JobControl, ServedCall } from '../../messaging/calls/served-call.ts'
 import { checkDelay } from '../../messaging/options/options.ts'
 import type { Inbound, JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import { agentOf, authorOf } from '../../messaging/source.ts'
-import type { StepContext, StepOptions } from '../../messaging/step.ts'
-import { promiseOfWait } from '../../messaging/wait-interest.ts'
-import type { WaitForOptions } from '../../messaging/wait-options.ts'
+import { checkArguments, markAndRethrow } from '../../messaging/wrong-argument.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { SendingRun } from '../cycles/send-tracker.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
 import { jobDeliveryName } from '../state/delivery-names.ts'
 import type { AgentStateStore } from '../state/state.ts'
 import { type CommitGuard, Transaction } from '../state/transaction.ts'
-import type { AgentState, ChildOptions, CommitOptions, Context, StateChange } from '../types.ts'
+import type { AgentState, CommitOptions, Context, StateChange } from '../types.ts'
 import { INTERRUPTED, RETURNED, type RunOwner, type WorkItem } from '../work-item.ts'
+import { HandlerCalls } from './handler-calls.ts'
 import { type StepHost, Steps } from './steps.ts'
 
 export interface ContextHost extends StepHost {
@@ -39,7 +36,7 @@ export interface ReceiveHost extends ContextHost {
 }
 
 /** The context of a `receive` handler. The message is settled once, either explicitly or when the handler ends. */
-export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
+export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSetMember, SendingRun {
   readonly inbound: Inbound
   readonly attempt: number
   readonly #host: ReceiveHost
@@ -76,6 +73,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   unwatched: SendingRun['unwatched']
 
   constructor(inbound: Inbound, host: ReceiveHost) {
+    super()
     this.inbound = inbound
     this.attempt = inbound.job?.shownAttempt ?? inbound.attempt
     this.#host = host
@@ -153,7 +151,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
   }
 
   nak(delay?: number): void {
-    checkDelay(delay)
+    checkArguments(() => checkDelay(delay))
     if (!this.job?.isOnlyReplayed) this.fail(redelivery(), delay, false)
   }
 
@@ -197,20 +195,8 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     return this.inbound.job
   }
 
-  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>> {
-    return handled((this.#steps ??= this.newSteps()).step(name, fn, options))
-  }
-
-  child<T>(name: string, agent: string | AgentContract, data: unknown, options?: ChildOptions): Promise<T> {
-    return handled((this.#steps ??= this.newSteps()).child<T>(name, agent, data, options))
-  }
-
-  sleep(name: string, time: number | Date): Promise<void> {
-    return promiseOfWait(() => (this.#steps ??= this.newSteps()).sleep(name, time))
-  }
-
-  waitFor<T>(names: string | readonly string[], options?: WaitForOptions): Promise<T> {
-    return promiseOfWait(() => (this.#steps ??= this.newSteps()).waitFor<T>(names, options))
+  protected get steps(): Steps {
+    return (this.#steps ??= this.newSteps())
   }
 
   /** Each call of the handler numbers its steps from 1. */
@@ -255,6 +241,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     result: unknown
   ): Promise<void> {
     this.#hasCommitted = job.commitsOnce
+    if (job.isParked) await job.whenResumed()
     try {
       const stored = transaction.commitJob(job, changes, result)
       if (transaction.ordered) this.committed?.()
@@ -262,7 +249,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
     } catch (error) {
       this.#hasCommitted = false
       if (!RECOVERABLE_CODES.has((error as MeshError).code)) this.refuse(this.#reason ?? error)
-      throw error
+      markAndRethrow(error)
     }
   }
 
@@ -306,7 +293,7 @@ export class ReceiveContext implements Context, IntrusiveSetMember, SendingRun {
 const NOT_RECORDED = Promise.resolve(false)
 
 /** The context of a `handle` handler, which runs a request or a replicated job. */
-export class CallContext implements Context {
+export class CallContext extends HandlerCalls implements Context {
   readonly call: ServedCall
   readonly #host: ContextHost
   #transaction: Transaction | undefined
@@ -315,6 +302,7 @@ export class CallContext implements Context {
   #isRecorded = NOT_RECORDED
 
   constructor(call: ServedCall, host: ContextHost) {
+    super()
     this.call = call
     this.#host = host
   }
@@ -346,7 +334,7 @@ export class CallContext implements Context {
     this.#control.ack()
   }
   nak(delay?: number): void {
-    checkDelay(delay)
+    checkArguments(() => checkDelay(delay))
     this.#refuse(redelivery(), delay)
   }
   postpone(ms: number): void {
@@ -373,20 +361,8 @@ export class CallContext implements Context {
     this.call.job?.progress(value)
   }
 
-  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>> {
-    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).step(name, fn, options))
-  }
-
-  child<T>(name: string, agent: string | AgentContract, data: unknown, options?: ChildOptions): Promise<T> {
-    return handled((this.#steps ??= new Steps(this.call, this, this.#host)).child<T>(name, agent, data, options))
-  }
-
-  sleep(name: string, time: number | Date): Promise<void> {
-    return promiseOfWait(() => (this.#steps ??= new Steps(this.call, this, this.#host)).sleep(name, time))
-  }
-
-  waitFor<T>(names: string | readonly string[], options?: WaitForOptions): Promise<T> {
-    return promiseOfWait(() => (this.#steps ??= new Steps(this.call, this, this.#host)).waitFor<T>(names, options))
+  protected get steps(): Steps {
+    return (this.#steps ??= new Steps(this.call, this, this.#host))
   }
 
   get state(): AgentState {
@@ -397,13 +373,16 @@ export class CallContext implements Context {
     const own = this.#currentTransaction
     const { job } = this.call
     try {
-      await (job === undefined ? own.commit(changes, undefined) : this.#commitJob(job, changes, options?.result))
+      await (job === undefined
+        ? own.commit(changes, undefined)
+        : this.#commitJob(job, changes, options?.result).catch(markAndRethrow))
     } finally {
       own.reset()
     }
   }
 
   async #commitJob(job: JobOutput, changes: readonly StateChange[], result: unknown): Promise<void> {
+    if (job.isParked) await job.whenResumed()
     if (!job.commitsOnce) return this.#currentTransaction.commitJob(job, changes, result)
     if (this.call.finished) throw settledAlready()
     const { coordinator } = this.#host.state.stateBackend
@@ -458,7 +437,7 @@ function redelivery(): MeshError {
 }
 
 function postponed(ms: number): MeshError {
-  checkDelay(ms ?? Number.NaN, 'ctx.postpone(ms)')
+  checkArguments(() => checkDelay(ms ?? Number.NaN, 'ctx.postpone(ms)'))
   return new MeshError('ERR_POSTPONED', `The handler postponed the message by ${ms} ms.`)
 }
 

@@ -4,19 +4,17 @@ import type { Message } from '../../../protocols/envelope/message/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Random } from '../../base/core/machine.ts'
 import { backoff } from '../../base/core/retry.ts'
-import { handled, sleep } from '../../base/deadline.ts'
+import { sleep } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
-import type { AgentContract } from '../../contracts/types.ts'
-import type { StepContext, StepOptions } from '../../messaging/step.ts'
-import { promiseOfWait } from '../../messaging/wait-interest.ts'
-import type { WaitForOptions } from '../../messaging/wait-options.ts'
+import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
 import { DEFAULT_ATTEMPT_MS, ifUndelivered } from '../state/delivery-lock.ts'
 import { type DeliveryNamer, deliveryNames } from '../state/delivery-names.ts'
 import { type KeyLocks, keyLocksOf } from '../state/key-locks.ts'
 import type { ReplicatedStateBackend } from '../state/state-backend.ts'
 import { Transaction } from '../state/transaction.ts'
-import type { AgentState, ChildOptions, CommitOptions, Context, Receiver, StateChange } from '../types.ts'
+import type { AgentState, CommitOptions, Context, Receiver, StateChange } from '../types.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
+import { HandlerCalls } from './handler-calls.ts'
 import type { Steps } from './steps.ts'
 
 export interface ExactlyOnceHost extends ContextHost, DeliveryNamer {
@@ -57,7 +55,9 @@ async function repeat(
   locks: KeyLocks,
   shared?: ReplicatedStateBackend
 ): Promise<void> {
+  const { job } = context.inbound
   for (let runs = 1; ; runs++) {
+    if (job !== undefined && (shared !== undefined || runs > 1)) job.locks++
     // A replicated job without a commit has had no effect, so it may run again.
     const deliveryRecord = context.inbound.job === undefined ? shared && new Transaction(host.state, shared) : undefined
     const transaction = new Transaction(host.state, locks.guard(shared ?? host.state.backendFor(context)))
@@ -65,11 +65,7 @@ async function repeat(
     let result: unknown
     try {
       const returned = handler(context.message, run)
-      // A handler whose job has moved never returns, and must not keep its locks. A wait that the handler returns
-      // must not take this race for one of the handler's own, so it is wrapped.
-      result = await (context.inbound.job === undefined
-        ? returned
-        : Promise.race([Promise.resolve(returned), context.inbound.job.stranded]))
+      result = await (job === undefined ? returned : untilStranded(job, returned))
     } catch (error) {
       if (!(await run.end())) throw error
     }
@@ -89,6 +85,12 @@ async function repeat(
     if (!context.settled) await locks.lock(transaction.lastReads)
     if (context.settled) return
   }
+}
+
+/** A handler whose job has moved never returns, and must not keep its locks. */
+function untilStranded(job: JobOutput, returned: unknown): Promise<unknown> {
+  // A call that the handler returns must not take this race for one of the handler's own, so it is wrapped.
+  return Promise.race([Promise.resolve(returned).finally(() => job.handlerActed()), job.stranded])
 }
 
 async function coordinated(
@@ -116,7 +118,7 @@ async function coordinated(
 const LOCK_WAIT_FRACTION = 0.6
 
 /** The context of one run of a handler. It cannot settle the message after the run has ended. */
-class Run implements Context {
+class Run extends HandlerCalls implements Context {
   readonly #context: ReceiveContext
   readonly #transaction: Transaction
   /** Records the delivery in the shared log before the sender gets its acknowledgement. */
@@ -129,6 +131,7 @@ class Run implements Context {
   #commit: Promise<void> | undefined
 
   constructor(context: ReceiveContext, transaction: Transaction, record: Transaction | undefined, locks: KeyLocks) {
+    super()
     this.#locks = locks
     this.#context = context
     this.#transaction = transaction
@@ -189,20 +192,8 @@ class Run implements Context {
     if (!this.#finished) this.#context.progress(value)
   }
 
-  step<T>(name: string, fn: (context: StepContext) => T, options?: StepOptions): Promise<Awaited<T>> {
-    return handled((this.#steps ??= this.#context.newSteps()).step(name, fn, options))
-  }
-
-  child<T>(name: string, agent: string | AgentContract, data: unknown, options?: ChildOptions): Promise<T> {
-    return handled((this.#steps ??= this.#context.newSteps()).child<T>(name, agent, data, options))
-  }
-
-  sleep(name: string, time: number | Date): Promise<void> {
-    return promiseOfWait(() => (this.#steps ??= this.#context.newSteps()).sleep(name, time))
-  }
-
-  waitFor<T>(names: string | readonly string[], options?: WaitForOptions): Promise<T> {
-    return promiseOfWait(() => (this.#steps ??= this.#context.newSteps()).waitFor<T>(names, options))
+  protected get steps(): Steps {
+    return (this.#steps ??= this.#context.newSteps())
   }
 
   commit(changes: readonly StateChange[] = [], options?: CommitOptions): Promise<void> {

@@ -2,9 +2,10 @@
 
 import { invalidOption, unknownOption } from '../../base/core/option-errors.ts'
 import { isDuration, RETRY_OPTIONS } from '../../messaging/options/options.ts'
+import type { ErrorClass } from '../../messaging/step.ts'
 import type { HandlerOptions } from '../types.ts'
 
-const OPTIONS: readonly string[] = ['concurrency', 'delivery', 'maxDuration', 'borrow', ...RETRY_OPTIONS]
+const OPTIONS: readonly string[] = ['concurrency', 'delivery', 'maxDuration', 'borrow', 'errors', ...RETRY_OPTIONS]
 
 /** Throws `ERR_CONFIG`. */
 export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
@@ -16,6 +17,13 @@ export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
 export function borrows({ borrow = false }: HandlerOptions): boolean {
   if (typeof borrow === 'boolean') return borrow
   throw invalidOption('borrow', 'true or false')
+}
+
+/** Throws `ERR_CONFIG`. */
+export function errorClassesOf({ errors = [] }: HandlerOptions): readonly ErrorClass[] {
+  const isErrorClass = (one: unknown): boolean => typeof one === 'function' && 'message' in (one.prototype ?? {})
+  if (Array.isArray(errors) && errors.every(isErrorClass)) return [...errors]
+  throw invalidOption('errors', 'an array of classes that extend Error, such as [OpenAI.RateLimitError]')
 }
 
 /** Returns the handler's concurrency, and rejects unknown handler options. */

@@ -9,8 +9,11 @@ import { scopeOf } from '../../base/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../../base/ports.ts'
 import type { OperationDescription } from '../../contracts/types.ts'
 import { Prefetch } from '../../delivery/core/prefetch.ts'
+import { retryOptionsOf } from '../../messaging/options/options.ts'
 import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
+import type { ErrorClass } from '../../messaging/step.ts'
 import type { ProtectionGate } from '../../security/protection-gate.ts'
+import type { HandlerOptions } from '../types.ts'
 import {
   ATTEMPT_OVER,
   INTERRUPTED,
@@ -25,6 +28,7 @@ import {
   type WorkItem
 } from '../work-item.ts'
 import type { ActiveHandlers } from './active-handlers.ts'
+import { errorClassesOf } from './handler-options.ts'
 import { streamOf } from './reply-stream.ts'
 import { ReturningRuns, Slot, type SlotQueue, type SlotRun } from './slot.ts'
 import { flowOf, MAX_OFFER_MS, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
@@ -111,9 +115,13 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
 
   /** Undefined if the handler sets none of them. */
   readonly retries: RetryOptions | undefined
+  readonly errors: readonly ErrorClass[]
+  /** The jobs whose handlers are kept while they wait at the voters. */
+  readonly parked: Set<JobOutput> = new Set()
 
-  constructor(concurrency: number, retries: RetryOptions | undefined, host: HandlerQueueHost) {
-    this.retries = retries
+  constructor(concurrency: number, options: HandlerOptions, host: HandlerQueueHost) {
+    this.retries = retryOptionsOf(options)
+    this.errors = errorClassesOf(options)
     this.returning = new ReturningRuns(host.clock)
     this.concurrency = concurrency
     this.prefetch = new Prefetch(host.slots === undefined ? concurrency : 1)
@@ -379,7 +387,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   /** Gives a replicated job its slot. */
   protected lend(job: JobOutput, run: SlotRun): Slot {
     if (this.#leaving) job.leave()
-    return (job.slot = new Slot(this.#host.clock, this, run))
+    return (job.slot = new Slot(this.#host.clock, this, job, run))
   }
 
   /** An external slot is taken by the call of the handler, so that call cannot wait. */
@@ -402,6 +410,7 @@ export abstract class HandlerQueue<J extends WorkItem> implements OfferingQueue,
   /** Refuses the reservations, and lets the running replicated jobs move before their next step. */
   #handOver(): void {
     for (const run of this.#host.handling.all()) if (run.owner === this) run.job?.leave()
+    for (const job of this.parked) job.leave()
     if (this.reservations.length + this.offered === 0) return
     const error = new MeshError('ERR_STOPPED', `Agent "${this.#host.name}" is closing on this node.`)
     this.#host.offers.refuseReservations(this, error)

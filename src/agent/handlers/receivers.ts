@@ -12,7 +12,6 @@ import type { MailboxLimits } from '../../base/limits.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
 import { KeyedSerialQueue } from '../../delivery/core/keyed-serial-queue.ts'
-import { retryOptionsOf } from '../../messaging/options/options.ts'
 import { type Inbound, WITHDRAWN } from '../../messaging/point-to-point/inbound.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../../messaging/trace-context.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
@@ -68,7 +67,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     host: ReceiverHost,
     input?: StandardSchemaV1
   ) {
-    super(concurrencyOf(withoutMailbox(options), 1), retryOptionsOf(options), host)
+    super(concurrencyOf(withoutMailbox(options), 1), options, host)
     this.#exactlyOnce = isExactlyOnce(options)
     const run = this.#exactlyOnce ? exactlyOnce(handler, host) : handler
     this.#handler = host.recorder.wrap(validating<ReceiveContext>(run, input))
@@ -371,12 +370,31 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
           this.#host.timerQueue.remove(context)
           ended?.()
           ended = undefined
+        },
+        park: () => {
+          context.renew = undefined
+          this.#stats.end(began)
+          this.#host.timerQueue.remove(context)
+          this.#host.handling.delete(context)
+          this.runEnded(startedAt, false)
+          this.#proceed(key)
+        },
+        unpark: () => {
+          if (this.#held || (key !== undefined && this.#byKey.isBusy(key))) return false
+          if (key !== undefined) this.#byKey.enter(key, context.inbound)
+          began = this.#stats.begin()
+          context.startedAt = startedAt = this.#host.clock.monotonic()
+          context.aborted = aborted
+          context.renew = renew
+          this.#host.handling.add(context)
+          return true
         }
       })
     const finish = (): void => {
       if (finished) return
       finished = true
       slot?.close()
+      if (slot?.isParked) return
       context.renew = undefined
       this.#stats.end(began)
       this.#host.timerQueue.remove(context)
@@ -392,7 +410,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       }
       this.#proceed(key)
     }
-    context.aborted = (reason) => {
+    const aborted = (reason: MeshError): void => {
       if (tail) return
       returned = this.abandon(context.message, startedAt, reason)
       if (ended === undefined) return
@@ -413,16 +431,21 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         this.advance()
       }
     }
+    context.aborted = aborted
     context.startedAt = startedAt
     this.#host.handling.add(context)
     this.#limit(context, startedAt)
+    const { renew } = context
     result.then(
       (value) => {
-        context.inbound.job?.returned(value)
+        job?.handlerActed()
+        job?.returned(value)
         context.ack()
         finish()
       },
       (error: unknown) => {
+        // The wrapper of an exactly-once handler also throws when the handler is stranded.
+        if (!this.#exactlyOnce) job?.handlerActed()
         this.#threw(context, error)
         finish()
       }

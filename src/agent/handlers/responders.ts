@@ -13,7 +13,6 @@ import type { Timer } from '../../base/ports.ts'
 import { isRejection, validating } from '../../contracts/validate.ts'
 import { adviceFor } from '../../delivery/transient-error.ts'
 import type { ServedCall } from '../../messaging/calls/served-call.ts'
-import { retryOptionsOf } from '../../messaging/options/options.ts'
 import { enter, isAsynchronous, isThenable, leave, within, withinRun } from '../../messaging/trace-context.ts'
 import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import { type Caller, CallerQueue } from '../mailbox/caller-queue.ts'
@@ -95,7 +94,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #cancelled = 0
 
   constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost, input?: StandardSchemaV1) {
-    super(concurrencyOf(options, DEFAULT_CONCURRENCY), retryOptionsOf(options), host)
+    super(concurrencyOf(options, DEFAULT_CONCURRENCY), options, host)
     this.kind = isGeneratorFunction(handler) ? 'stream' : 'request'
     this.#handler = host.recorder.wrap(validating(handler, input))
     this.#asynchronous = isAsynchronous(handler)
@@ -274,12 +273,27 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (call.job !== undefined) {
       const renew = (): void => {
         timer?.cancel()
-        timer = this.#limit(run)
+        if (!slot?.isParked) timer = this.#limit(run)
       }
       if (call.control !== undefined) call.control.renew = renew
       const interrupt = (reason: MeshError): void => call.interrupt!(INTERRUPTED, reason)
       const released = (): void => timer?.cancel()
-      slot = this.lend(call.job, { maxDuration: this.maxDuration, renew, interrupt, released, finish: () => finish() })
+      const park = (): void => {
+        released()
+        this.#stats.end(began)
+        this.#host.handling.calls.delete(run)
+        this.runEnded(startedAt, false)
+      }
+      const unpark = (): boolean => {
+        began = this.#stats.begin()
+        run.startedAt = startedAt = this.#host.clock.monotonic()
+        this.#host.handling.calls.add(run)
+        return true
+      }
+      const { maxDuration } = this
+      const acted = (): void => call.job!.handlerActed()
+      slot = this.lend(call.job, { maxDuration, renew, interrupt, released, park, unpark, finish: () => finish() })
+      work.then(acted, acted)
     }
     if (call.job === undefined && (call.stream || call.streamed))
       call.onOverdue = (this.#absent ??= this.#absentCallers()).overdue
@@ -292,6 +306,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       if (finished) return
       finished = true
       slot?.close()
+      if (slot?.isParked) return
       this.#absent?.ended(call)
       timer?.cancel()
       returned?.()
@@ -308,7 +323,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       finish()
     })
     call.onCancel = () => {
-      if (run.phase === 'reply') finish()
+      if (run.phase === 'reply' || slot?.isParked) finish()
       if (finished) return
       // A generator that awaits a quiet source cannot be ended. Such streams must not use up the default limit.
       const release = run.phase === 'stream' && this.#defaultConcurrency ? finish : undefined

@@ -2,7 +2,8 @@
 
 import type { MeshError, RetryOptions } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { RunSlot } from '../../messaging/step.ts'
+import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
+import type { ErrorClass, RunSlot } from '../../messaging/step.ts'
 
 /** How long returning runs wait while no slot becomes free. */
 const STALL_MS = 3_000
@@ -10,7 +11,9 @@ const STALL_MS = 3_000
 export interface SlotQueue {
   running: number
   readonly retries: RetryOptions | undefined
+  readonly errors: readonly ErrorClass[]
   readonly returning: ReturningRuns
+  readonly parked: Set<JobOutput>
   advance(): void
 }
 
@@ -62,19 +65,25 @@ export interface SlotRun {
   finish(): void
   /** Suspends `maxDuration`. */
   released(): void
+  /** See `RunSlot`. A run that ends while it is parked has nothing left to free. */
+  park(): void
+  unpark(): boolean
 }
 
 /** Invariant: the run counts in `queue.running` unless `isReleased`. It must be closed before it ends. */
 export class Slot implements RunSlot {
   isReleased = false
+  isParked = false
   advancedAt: number | undefined
   readonly #clock: Clock
   readonly #queue: SlotQueue
+  readonly #job: JobOutput
   readonly #run: SlotRun
   #taken: PromiseWithResolvers<void> | undefined
   #isClosed = false
 
-  constructor(clock: Clock, queue: SlotQueue, run: SlotRun) {
+  constructor(clock: Clock, queue: SlotQueue, job: JobOutput, run: SlotRun) {
+    this.#job = job
     this.#clock = clock
     this.#queue = queue
     this.#run = run
@@ -88,6 +97,10 @@ export class Slot implements RunSlot {
     return this.#queue.retries
   }
 
+  get errors(): readonly ErrorClass[] {
+    return this.#queue.errors
+  }
+
   release(): void {
     if (this.isReleased || this.#isClosed) return
     this.isReleased = true
@@ -96,8 +109,23 @@ export class Slot implements RunSlot {
     this.#queue.advance()
   }
 
+  park(): void {
+    if (this.#isClosed) return
+    this.release()
+    this.isParked = true
+    this.#queue.parked.add(this.#job)
+    this.#run.park()
+  }
+
+  unpark(): boolean {
+    if (this.#isClosed) return true
+    if (!this.#run.unpark()) return false
+    this.isParked = false
+    return this.#queue.parked.delete(this.#job)
+  }
+
   reclaim(): Promise<void> | undefined {
-    if (!this.isReleased) return undefined
+    if (!this.isReleased || this.isParked) return undefined
     const { promise } = (this.#taken ??= Promise.withResolvers())
     this.#queue.returning.slots.add(this)
     this.#queue.advance()
@@ -116,7 +144,8 @@ export class Slot implements RunSlot {
 
   close(): void {
     this.#isClosed = true
-    if (this.isReleased) this.take()
+    if (this.isParked) this.#queue.parked.delete(this.#job)
+    else if (this.isReleased) this.take()
   }
 
   advanced(isChild: boolean): void {

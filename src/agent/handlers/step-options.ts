@@ -34,16 +34,20 @@ export async function callWithin(
 ): Promise<unknown> {
   const expiry = new AbortController()
   const late = Promise.withResolvers<never>()
+  let result: unknown
   const timer = clock.after(ms, () => {
     const error = new MeshError('ERR_TIMEOUT', `Step "${step.name}" took longer than its timeout of ${ms} ms.`)
     late.reject(error)
     expiry.abort(error)
+    step.onTimeout?.(Promise.resolve(result))
   })
   const cancel = (): void => timer.cancel()
   signal.addEventListener('abort', cancel)
   try {
     const context = { signal: AbortSignal.any([signal, expiry.signal]), ...rest }
-    return await Promise.race([late.promise, step.run(() => work(context), expiry.signal)])
+    // A call that the function returns must not take this race for one of the handler's own, so it is wrapped.
+    result = step.run(async () => work(context), expiry.signal)
+    return await Promise.race([late.promise, result])
   } finally {
     signal.removeEventListener('abort', cancel)
     cancel()

@@ -10,6 +10,7 @@ import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
 import { childTarget } from '../../contracts/job-values.ts'
 import type { AgentContract } from '../../contracts/types.ts'
 import { hexDigestOf } from '../../delivery/sender/ids/digest.ts'
+import { CallInterest, type OpenWait } from '../../messaging/call-interest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
 import { amountsOf, usedAmounts } from '../../messaging/options/terms.ts'
@@ -27,14 +28,16 @@ import {
   withFailedAt
 } from '../../messaging/step.ts'
 import type { Receipt, SendOptions, WaitOptions } from '../../messaging/types.ts'
-import { type OpenWait, WaitInterest } from '../../messaging/wait-interest.ts'
 import {
+  checkWaitOptions,
   checkWaitTime,
   deadlineOf,
   notificationNames,
+  type SleepOptions,
   timeoutOf,
   type WaitForOptions
 } from '../../messaging/wait-options.ts'
+import { checkArguments, markAndRethrow } from '../../messaging/wrong-argument.ts'
 import type { AgentEvent } from '../events.ts'
 import type { ChildOptions, Context } from '../types.ts'
 import { isCall, isReplay, type WorkItem } from '../work-item.ts'
@@ -56,17 +59,22 @@ const NO_LEADER: readonly unknown[] = ['ERR_NO_QUORUM', 'ERR_NO_CONSENSUS']
 const NO_NOTIFICATIONS =
   "ctx.waitFor() works only in a replicated job, or in the task of an idempotent operation. Send the message with durable: 'replicated'."
 
+/** What the adapter of a handler knows about a call, beside its arguments. */
+export type CallFacts = Partial<Pick<Step, 'forgetsErrors' | 'inputs' | 'interest' | 'timing'>>
+
 export class Steps {
   readonly #item: WorkItem
   readonly #host: StepHost
   readonly #runner: StepRunner
   readonly #root = new Step()
+  readonly #signal: AbortSignal
   /** Measures the timeouts of steps. A handler outside this node measures its own. */
   timeouts: Pick<Clock, 'after'>
 
   constructor(item: WorkItem, { signal }: Pick<Context, 'signal'>, host: StepHost) {
     this.#item = item
     this.#host = host
+    this.#signal = signal
     this.timeouts = host.clock
     this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal, host.clock)
   }
@@ -75,18 +83,19 @@ export class Steps {
     name: string,
     work: (context: Required<StepContext>) => T,
     options?: StepOptions,
-    outside?: Partial<Pick<Step, 'forgetsErrors' | 'inputs'>>
+    facts?: CallFacts
   ): Promise<Awaited<T>> {
-    checkName(name)
-    if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
-    if (options !== undefined) checkStepOptions(options)
-    const uses = options?.uses === undefined ? undefined : amountsOf('uses', options.uses)
-    const step = this.#next(name)
+    const uses = checkArguments(() => {
+      checkName(name)
+      if (typeof work !== 'function') throw invalidOption('fn', "a function, as in ctx.step('plan', () => model())")
+      if (options !== undefined) checkStepOptions(options)
+      return options?.uses === undefined ? undefined : amountsOf('uses', options.uses)
+    })
+    const step = this.#next(name, facts)
     const timeout = options?.timeout
     step.retries = options?.retries ?? 0
     step.uses = uses?.length ? uses : undefined
     step.undo = options?.undo as Step['undo']
-    if (outside !== undefined) Object.assign(step, outside)
     if (isPlainSend(this.#item)) this.#host.stepNotStored(this.#item.message, name)
     // Every runner passes `used`.
     const fn = work as (context: StepContext) => T
@@ -96,48 +105,75 @@ export class Steps {
   }
 
   /** Throws `ERR_CONFIG`. */
-  sleep(name: string, time: number | Date): OpenWait<void> {
-    checkName(name, "ctx.sleep('cool-off', 60_000)")
-    checkWaitTime('time', time, this.#host.clock.now())
-    return this.#wait(name, [], time)
+  sleep(name: string, time: number | Date, options: SleepOptions = {}, facts?: CallFacts): OpenWait<void> {
+    checkArguments(() => {
+      checkName(name, "ctx.sleep('cool-off', 60_000)")
+      checkWaitTime('time', time, this.#host.clock.now())
+      checkWaitOptions('ctx.sleep()', options)
+    })
+    return this.#wait(this.#next(name, facts), [], time, options)
   }
 
   /** The step is named after the first notification alone, so a deployment can add others. Throws `ERR_CONFIG`. */
-  waitFor<T>(given: string | readonly string[], options: WaitForOptions = {}, name?: string): OpenWait<T> {
-    const names = notificationNames(given)
-    return this.#wait(name ?? `wait for ${names[0]}`, names, timeoutOf(options, this.#host.clock.now()))
+  waitFor<T>(
+    given: string | readonly string[],
+    options: WaitForOptions = {},
+    facts?: CallFacts,
+    name?: string
+  ): OpenWait<T> {
+    const names = checkArguments(() => notificationNames(given))
+    const time = checkArguments(() => timeoutOf(options, this.#host.clock.now()))
+    return this.#wait(this.#next(name ?? `wait for ${names[0]}`, facts), names, time, options)
   }
 
-  #next(name: string): Step {
-    return this.#root.next(name, this.#item.job?.remote?.timing)
+  #next(name: string, facts: CallFacts | undefined): Step {
+    return Object.assign(this.#root.next(name, facts?.timing), facts)
   }
 
-  #wait<T>(name: string, names: readonly string[], time: WaitCall['time']): OpenWait<T> {
-    const step = this.#next(name)
-    const interest = new WaitInterest()
+  #wait<T>(step: Step, names: readonly string[], time: WaitCall['time'], { signal }: SleepOptions): OpenWait<T> {
+    const interest = (step.interest = new CallInterest())
     const wait = { names, time, interest, check: this.#host.notificationCheck?.(this.#item.message) }
+    const begin = (): Promise<unknown> => step.follow(this.#runner.wait(step, wait))
     step.isWait = true
-    return { outcome: handled(step.follow(this.#runner.wait(step, wait))) as Promise<T>, interest }
+    const outcome = signal === undefined || signal === this.#signal ? begin() : this.#droppable(begin, interest, signal)
+    return { outcome: handled(outcome) as Promise<T>, interest }
+  }
+
+  /** A dropped wait is like the loser of a race. An outcome that the job has stored beats the signal. */
+  async #droppable(begin: () => Promise<unknown>, interest: CallInterest, signal: AbortSignal): Promise<unknown> {
+    const dropped = Promise.withResolvers<never>()
+    const drop = (): void => {
+      // A signal that follows `ctx.signal` must not show the handler that its job has moved.
+      if (interest.state !== 'open' || (this.#signal.aborted && signal.reason === this.#signal.reason)) return
+      interest.state = 'dropped'
+      interest.onChange?.()
+      dropped.reject(signal.reason)
+    }
+    interest.onOpen = () => (signal.aborted ? drop() : signal.addEventListener('abort', drop))
+    try {
+      return await Promise.race([dropped.promise, begin()])
+    } finally {
+      signal.removeEventListener('abort', drop)
+    }
   }
 
   async child<T = Payload>(
     name: string,
     target: string | AgentContract,
     data: unknown,
-    options: ChildOptions = {}
+    options: ChildOptions = {},
+    facts?: CallFacts
   ): Promise<T> {
     const host = this.#host
     const { message, job } = this.#item
+    const { agent, type } = checkArguments(() => {
+      checkName(name)
+      checkChildOptions(options)
+      return childTarget(target, options.type)
+    })
     const { timeout, signal: given, ...rest } = options
-    checkName(name)
-    const { agent, type } = childTarget(target, rest.type)
     if (type !== undefined) rest.type = type
-    checkWait(options)
-    const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
-    if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
-    if ((options as SendOptions).onKey !== undefined)
-      throw invalidOption('onKey', 'omitted, because a parent awaits its own child')
-    const step = this.#next(name)
+    const step = this.#next(name, facts)
     const priority = rest.priority ?? (job && message.routing?.priority)
     const submit: ChildCall['submit'] = async ({ idempotencyKey, signal: own }, parent, failedBy) => {
       const id = step.childId(message.id, idempotencyKey)
@@ -145,7 +181,9 @@ export class Steps {
       // A job outlasts an outage of the voters, and a request does not.
       const bounds = { signal, timeout: parent && Number.POSITIVE_INFINITY }
       const family = { ...(priority && { priority }), [PARENT]: parent, [RERUN_FAILED_BY]: failedBy }
-      const receipt = await host.send(agent, data, { ...rest, ...bounds, ...family, id, durable: 'replicated' })
+      const receipt = await host
+        .send(agent, data, { ...rest, ...bounds, ...family, id, durable: 'replicated' })
+        .catch(markAndRethrow)
       const result = (): Promise<unknown> =>
         host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout }).catch((error: unknown) => {
           if (error instanceof RemoteError) throw childError(error, agent, id)
@@ -210,10 +248,14 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
         }
       }
     },
-    wait: async (step, { names, time }) => {
+    wait: async (step, { names, time, interest }) => {
       if (names.length > 0) throw new MeshError('ERR_UNSUPPORTED', NO_NOTIFICATIONS)
       const end = clock.monotonic() + deadlineOf(time!, clock.now()) - clock.now()
-      do await pause(clock, Math.max(0, Math.min(end - clock.monotonic(), MAX_TIMER_MS)), contextOf(step).signal)
+      const dropped = new AbortController()
+      const ended = AbortSignal.any([contextOf(step).signal, dropped.signal])
+      interest.onChange = () => interest.state === 'dropped' && dropped.abort()
+      interest.onOpen?.()
+      do await pause(clock, Math.max(0, Math.min(end - clock.monotonic(), MAX_TIMER_MS)), ended)
       while (end - clock.monotonic() >= 1)
     },
     child: async (step, { submit }) => (await submit(contextOf(step), undefined, failedBy)).result()
@@ -221,9 +263,19 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
 }
 
 /** A UUID of version 8. `origin` identifies the job or message. */
-export function keyOf({ path }: Step, origin: string): string {
+export function keyOf({ path }: Pick<Step, 'path'>, origin: string): string {
   const hex = hexDigestOf(origin + path)
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
+}
+
+function checkChildOptions(options: ChildOptions): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidOption('options', "an object, such as { type: 'read' }")
+  checkWait(options)
+  const fixed = FIXED_OPTIONS.find((key) => Object.hasOwn(options, key))
+  if (fixed !== undefined) throw invalidOption(fixed, 'omitted, because ctx.child() sets it')
+  if ((options as SendOptions).onKey !== undefined)
+    throw invalidOption('onKey', 'omitted, because a parent awaits its own child')
 }
 
 function checkName(name: unknown, example = "ctx.step('plan', fn) or ctx.child('read-1', 'reader', data)"): void {

@@ -8,6 +8,10 @@ export class KeyedSerialQueue<T> {
     return this.#waiting
   }
 
+  isBusy(key: string): boolean {
+    return this.#busy.has(key)
+  }
+
   /** Returns true if the item may start now. Otherwise `next` returns it later. */
   enter(key: string, item: T): boolean {
     if (this.#busy.has(key)) {

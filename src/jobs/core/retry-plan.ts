@@ -18,6 +18,8 @@ export interface SeenCall {
   readonly isRepeat: boolean
   /** Calls at one stage are the same point of parallel branches, so neither repeats the other. See `StepScope`. */
   readonly stage?: string | undefined
+  /** It is a sleep, or a wait that has timed out. */
+  readonly isTimer?: boolean
   /** Identifies a child's agent, type and data. */
   readonly digest?: string | undefined
 }
@@ -31,6 +33,9 @@ export interface RetryRequest {
   readonly hasTimedOut: boolean
   /** The caller has waited for all its calls and thrown an error of its own, as after `Promise.allSettled()`. */
   readonly hasCollected: boolean
+  /** The positions below this one came before a wait. */
+  readonly finalBelow: number
+  readonly isPostponed: boolean
 }
 
 export interface RetryPlan {
@@ -53,15 +58,22 @@ export interface RetryPlan {
  * A caller that collects its errors, or that tries one provider after another, looks like the second case. That case
  * therefore lapses once retries stop making progress, and such a job still recovers.
  *
+ * What came before a wait is final, unless the caller throws it. So that a handler which polls and sleeps does not
+ * postpone forever, a repeated postponement still runs an error that only timers have followed.
+ *
  * After a time limit, exactly the errors that no success has followed run again. Replaying a loop of errors and delays
  * would reach that limit again.
  */
 export function planRetry(calls: readonly SeenCall[], request: RetryRequest): RetryPlan {
-  const { thrown, givenUp, hasTimedOut, hasCollected } = request
+  const { thrown, givenUp, hasTimedOut, hasCollected, finalBelow, isPostponed } = request
   const isStuck = givenUp === 0 && !calls.some(({ isNew }) => isNew)
   const successes = calls.filter(({ kind }) => kind === 'value' || (kind === 'open' && !(hasTimedOut && isStuck)))
   const isRepeated = repeatedBy(successes)
-  const errors = calls.filter((call) => call.kind === 'error' && (thrown.has(call.position) || !isRepeated(call)))
+  const lastEffect = successes.reduce((last, { position, isTimer }) => (isTimer ? last : Math.max(last, position)), 0)
+  const firstOpen = isPostponed && isStuck ? Math.min(finalBelow, lastEffect) : finalBelow
+  const mayRun = (call: SeenCall): boolean =>
+    thrown.has(call.position) || (call.position >= firstOpen && !isRepeated(call))
+  const errors = calls.filter((call) => call.kind === 'error' && mayRun(call))
   const seenBySuccess = highestSeen(successes)
   // Under a limiter the items of one group follow each other, although none depends on another.
   const seenByError = errors.reduce(
@@ -83,13 +95,19 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
   const retried = errors.filter(runsAgain)
   const first = lowest(retried.map(({ position }) => position))
   // A race keeps its winner, unless the caller asks for one attempt after another without getting further.
-  const races = calls.filter(({ kind, seen }) => kind === 'race' && ((isStuck && !hasTimedOut) || seen > first))
+  const races = calls.filter(
+    ({ kind, seen, position }) =>
+      kind === 'race' && ((isStuck && !hasTimedOut && position >= finalBelow) || seen > first)
+  )
   const later = successes.find(({ kind, seen }) => kind === 'value' && seen > first)
   return {
     retried: [...retried, ...races].map(({ position }) => position),
     wanted: retried.filter(({ seen }) => seen <= first).map(({ position }) => position),
     conflict: later && { step: retried.find(({ position }) => position === first)!.name, later: later.name },
-    hidden: isStuck && errors.length === 0 ? calls.find(({ kind }) => kind === 'error')?.name : undefined
+    hidden:
+      isStuck && errors.length === 0
+        ? calls.find(({ kind, position }) => kind === 'error' && position >= firstOpen)?.name
+        : undefined
   }
 }
 

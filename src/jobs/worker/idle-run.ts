@@ -3,7 +3,7 @@
  */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import type { AwaitedEvents, ReportedSteps } from '../../../protocols/replicated-jobs/messages.ts'
+import type { AwaitedEvents, Portable, ReportedSteps } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { RemoteRun } from '../../messaging/point-to-point/inbound.ts'
 import type { RunSlot } from '../../messaging/step.ts'
@@ -24,7 +24,10 @@ export const WORKER_STOPPING: MeshError = new MeshError(
   'The worker is stopping, so the job continues on another one.'
 )
 const POSTPONED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
-const PARKED = new MeshError('ERR_POSTPONED', 'The job has left this worker to wait, and continues later.')
+export const PARKED: MeshError = new MeshError(
+  'ERR_POSTPONED',
+  'The job has left this worker to wait, and continues later.'
+)
 const RESTARTED = new MeshError(
   'ERR_POSTPONED',
   'A step has failed after reporting progress, so its retry gets a new attempt.'
@@ -45,6 +48,10 @@ export interface IdlingRun {
   /** Called when the run gives up its slot. */
   readonly onWaiting: (() => void) | undefined
   readonly remote: RemoteRun | undefined
+  readonly portable: Portable | undefined
+  readonly mayKeep: boolean
+  readonly isPinned: boolean
+  park(reason: MeshError, delay: number, bytes: number): void
 }
 
 export interface IdleRunComponents {
@@ -58,6 +65,7 @@ export interface IdleRunComponents {
   review(): void
   /** The run has something to report now. */
   changed(): void
+  kept(): void
   /** Ends the attempt as an interruption does. Without a `delay`, it hands the job over. */
   end(reason: MeshError, delay?: number): void
 }
@@ -143,7 +151,7 @@ export class IdleRun {
     else if (this.#keepsSlot()) return
     else if (this.#waiting !== undefined) this.#parkLater(this.#waiting.since)
     else if (worker.waitingBytes + bytes > MAX_WAITING_BYTES && run.mayRestart) {
-      if (!waits.isBusy && !this.#park()) end(POSTPONED, POSTPONE_MS)
+      if (!waits.isBusy && !this.#park(true)) end(POSTPONED, POSTPONE_MS)
     } else {
       this.#waiting = { bytes, since: worker.clock.monotonic() }
       worker.waitingBytes += bytes
@@ -177,14 +185,29 @@ export class IdleRun {
   }
 
   /** Ends the run if it only waits for events that the voters can wait for, and would lose no paid work. */
-  #park(): boolean {
+  #park(isForced = false): boolean {
     const { run, store, waits, calls, end } = this.#components
     const mayPark = (call: OpenCall): boolean => call.mayPark || (call.nested > 0 && !call.isWaiting)
     if (!waits.isOpen || !run.mayRestart || store.isUndo || !calls.values().every(mayPark)) return false
-    if (this.hasOwnWork || !waits.park(run.isLeaving ? Number.NEGATIVE_INFINITY : WAITING_MS)) return false
-    this.parked = { awaited: waits.awaited!, seen: waits.seen }
+    if (
+      this.hasOwnWork ||
+      !waits.mayPark(run.isLeaving ? Number.NEGATIVE_INFINITY : WAITING_MS, isForced && run.mayKeep)
+    )
+      return false
+    const awaited = waits.awaited!
+    if (!run.mayKeep && !run.isLeaving && (run.isPinned || (awaited.quota && run.portable === undefined && !isForced)))
+      return false
+    this.parked = { awaited, seen: waits.seen }
     // The delay applies only if the leader has no room for the wait.
-    end(PARKED, POSTPONE_MS)
+    if (!run.mayKeep) end(PARKED, POSTPONE_MS)
+    else {
+      this.#components.worker.waitingBytes -= this.#waiting?.bytes ?? 0
+      this.#waiting = undefined
+      this.stop()
+      waits.stop()
+      this.#components.kept()
+      run.park(PARKED, POSTPONE_MS, RUN_BYTES + run.bytes + store.bytes)
+    }
     return true
   }
 }

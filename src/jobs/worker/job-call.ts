@@ -35,6 +35,7 @@ export class JobCall implements ServedCall, JobControl {
     this.#run = run
     this.#clock = clock
     this.stream = run.isTurn
+    run.onParked = (isParked) => (isParked ? this.#stopTimer?.() : this.finished || this.#limit())
     run.onCancel = () => this.#abort(CANCELLED, new MeshError('ERR_ABORTED', 'The job was cancelled.'))
   }
 
@@ -114,7 +115,7 @@ export class JobCall implements ServedCall, JobControl {
   }
 
   working(): void {
-    if (this.finished) return
+    if (this.finished || this.#run.isParked) return
     this.#stopTimer?.()
     this.#limit()
     this.renew?.()

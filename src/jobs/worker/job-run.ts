@@ -26,6 +26,7 @@ import { formatSize } from '../../base/units.ts'
 import type { Inbound, JobOutput, Lease, PortableRun, RemoteRun } from '../../messaging/point-to-point/inbound.ts'
 import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
 import { type RunSlot, Step, type StepRunner } from '../../messaging/step.ts'
+import { isWrongArgument } from '../../messaging/wrong-argument.ts'
 import { encodeValue } from '../values.ts'
 import {
   type CommitRecords,
@@ -35,12 +36,20 @@ import {
   UNFINISHED,
   unfinished
 } from './commit-records.ts'
+import { PARKED } from './idle-run.ts'
 import { type AttemptEnd, JobSteps, type StepsHost, type StepsRun } from './job-steps.ts'
+import type { ParkedRuns } from './parked-runs.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
 const MAX_OPEN_BYTES = 1_048_576
+const MAX_HELD_PARTS = 16_384
 
+/** A lost worker's jobs are woken only if it parked them within this time. */
+const WATCHED_MS = 60_000
+
+const JOB_ENDED = new MeshError('ERR_ABORTED', 'The job was cancelled, or has expired.')
+const TOO_EARLY = new MeshError('ERR_POSTPONED', 'A wait has woken the job before its retry was due.')
 const SUCCESS: RunSuccess = { ok: true, result: NO_VALUE, error: undefined }
 const COMMITTED: RunOutcome = {
   ok: false,
@@ -80,6 +89,7 @@ export interface RunHost extends StepsHost<JobRun> {
   /** The run is over without a report. */
   forget(run: JobRun): void
   readonly records: CommitRecords
+  readonly parked: ParkedRuns<JobRun>
 }
 
 /** The part of a run that the reporter needs. A run that is restored from disk has no more than this. */
@@ -107,7 +117,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   readonly agent: string
   readonly id: string
   readonly time: number
-  readonly attempt: number
+  attempt: number
   readonly message: WireMessage
   readonly peer: string
   readonly bytes: number
@@ -150,6 +160,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   /** Set while a `handle` handler has the job. */
   onCancel: (() => void) | undefined
   onWaiting: (() => void) | undefined
+  /** Called when the job parks while its handler is kept, and when it continues. */
+  onParked: ((isParked: boolean) => void) | undefined
+  locks = 0
   slot: RunSlot | undefined
   /** Set by the first step or child. */
   steps: JobSteps<JobRun> | undefined
@@ -165,7 +178,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   #repeatedParts = 0
   #stranded: PromiseWithResolvers<never> | undefined
   #stored: PromiseWithResolvers<void> | undefined
-  #answered: ((succeeded: boolean) => void) | undefined
+  /** Whether the job has succeeded, once the leader has answered the end of the attempt. */
+  #verdict: boolean | PromiseWithResolvers<boolean> | undefined
+  /** When the job parked, in monotonic ms. Unset once its handler has acted. */
+  #quietSince: number | undefined
+  /** Set while the job is parked and its handler is kept: what the handler has done meanwhile. */
+  #held: (() => void)[] | undefined
   /** The copy of the message whose sender waits for an answer. */
   #current: Inbound
   #progressBytes = 0
@@ -211,6 +229,14 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   get redoneAt(): number {
     return this.message.extra?.redoneAt ?? 0
+  }
+
+  get retryAt(): number {
+    return (this.#current.message as WireMessage).extra?.retryAt ?? 0
+  }
+
+  get hasWaited(): boolean {
+    return this.message.extra?.wakes !== undefined
   }
 
   get isOnlyReplayed(): boolean {
@@ -274,9 +300,21 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   answer(succeeded: boolean): void {
     this.#writable?.resolve()
     this.#stored?.resolve()
-    this.#answered?.(succeeded)
+    if (typeof this.#verdict === 'object') this.#verdict.resolve(succeeded)
+    this.#verdict = succeeded
     if (succeeded) this.#current.done()
     else this.#current.refuse(RETURNED)
+  }
+
+  /** Resolves with whether the job has succeeded. */
+  whenAnswered(): Promise<boolean> {
+    this.#verdict ??= Promise.withResolvers()
+    return typeof this.#verdict === 'object' ? this.#verdict.promise : Promise.resolve(this.#verdict)
+  }
+
+  /** Set while functions of its steps are running, for at most two minutes after their abort. */
+  get settling(): Promise<void> | undefined {
+    return this.steps?.unsettled.settling
   }
 
   /** The leader has committed a report that marks the run as portable, so another gateway can take it over. */
@@ -307,6 +345,101 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   recover(outcome: RunOutcome): void {
     this.recordedIn = 'store'
     this.#end(this.isUndo ? COMMITTED : outcome)
+  }
+
+  // ---- parking -----------------------------------------------------------------------------------------------------
+
+  get isParked(): boolean {
+    return this.#held !== undefined
+  }
+
+  get isPinned(): boolean {
+    return this.#host.parked.isPinned(this)
+  }
+
+  get mayKeep(): boolean {
+    return (
+      this.portable === undefined &&
+      !this.isLeaving &&
+      !this.dropped &&
+      this.locks + this.#commits === 0 &&
+      this.#host.parked.hasRoom
+    )
+  }
+
+  /** Ends the attempt for the leader, and not for the handler. `bytes` is the run's estimated memory. */
+  park(reason: MeshError, delay: number, bytes: number): void {
+    const { seen, awaited } = this.steps!.parked!
+    this.#held = []
+    this.#host.parked.add(this, bytes, awaited.quota === true)
+    this.#end({ ok: false, error: toRemoteShape(reason), delay, isHome: this.isHome, parked: seen, isKept: true })
+    this.onWaiting?.()
+    this.onParked?.(true)
+    this.slot?.park()
+  }
+
+  /** Takes the message of the job's next attempt, if that can continue in this handler. Call `continue` next. */
+  unpark(inbound: Inbound): boolean {
+    const { wakes, undo } = (inbound.message as WireMessage).extra ?? {}
+    const isNext = wakes?.[1] === this.attempt && shownAttempt(inbound.attempt, wakes) === this.shownAttempt
+    if (!isNext || undo !== undefined || this.slot?.unpark() === false) {
+      this.discard(undo !== undefined)
+      return false
+    }
+    // The message shows that the leader has the report, even if its verdict is still on its way.
+    if (typeof this.#verdict !== 'boolean') this.answer(false)
+    this.#host.parked.delete(this)
+    this.#current = inbound
+    this.attempt = inbound.attempt
+    this.phase = 'queued'
+    this.outcome = this.#verdict = this.#blockedMs = this.#writable = undefined
+    this.parts.length = this.firstPart = this.#openBytes = 0
+    inbound.detach()
+    inbound.release()
+    return true
+  }
+
+  async continue(): Promise<void> {
+    const hasActed = this.#quietSince === undefined
+    this.#quietSince = undefined
+    const started = this.start()
+    const isSame = await this.steps!.unpark(hasActed, started)
+    const held = this.#held
+    if (!isSame || held === undefined) return
+    this.#held = undefined
+    this.onParked?.(false)
+    for (const act of held) act()
+  }
+
+  /** Gives up the kept handler. Its calls reject if the job `isEnded`, and otherwise never settle. */
+  discard(isEnded = false): void {
+    const reason = isEnded ? JOB_ENDED : PARKED
+    if (!this.isParked) return
+    if (isEnded) this.#quietSince = undefined
+    this.#held = undefined
+    this.#host.parked.delete(this)
+    this.steps!.abort(reason)
+    this.refuse(PARKED, 0)
+    this.slot?.interrupt(reason)
+  }
+
+  whenResumed(wakes = true): Promise<void> {
+    if (wakes) this.handlerActed()
+    return new Promise((resolve) => this.#held?.push(resolve) ?? resolve())
+  }
+
+  handlerActed(): void {
+    if (this.#quietSince === undefined) return
+    const isLate = this.isParked && this.#host.clock.monotonic() - this.#quietSince > WATCHED_MS
+    this.#quietSince = undefined
+    if (isLate) this.#host.warn(this, { kind: 'job-parking-unsafe', reason: 'long-timer' })
+    void this.#host.parked.wake(this)
+  }
+
+  /** Wakes the parked job, and acts when it continues. */
+  #hold(act: () => void): void {
+    this.#held!.push(act)
+    this.handlerActed()
   }
 
   // ---- Lease -------------------------------------------------------------------------------------------------------
@@ -343,7 +476,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (this.isTurn && this.message.guarantee!.maxRetries === 0) return undefined
     this.steps ??= new JobSteps<JobRun>(this, this.#host)
     this.steps.follow(signal)
-    if (this.phase === 'ended' || this.#deferred !== undefined) this.steps.abort(ATTEMPT_OVER)
+    if ((this.phase === 'ended' && !this.isParked) || this.#deferred !== undefined) this.steps.abort(ATTEMPT_OVER)
     return this.steps
   }
 
@@ -360,9 +493,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   makePortable(portable: Portable): PortableRun {
-    const { promise: ended, resolve } = Promise.withResolvers<boolean>()
+    const ended = this.whenAnswered()
     this.portable = portable
-    this.#answered = resolve
     const stored = (): Promise<void> => {
       if (this.phase === 'ended') return ended.then(() => {})
       this.#host.changed(this, true)
@@ -382,6 +514,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   leave(): void {
     this.#isLeaving = true
+    this.discard()
     this.steps?.leave()
   }
 
@@ -395,7 +528,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   /** The parts of a turn are its outcome, so only a turn fails for a part that cannot be kept. */
   addPart(value: unknown): void {
-    if (this.phase === 'ended' || this.dropped) return
+    if ((this.phase === 'ended' && !this.isParked) || this.dropped) return
     try {
       const part = encodeValue(value, 'progress', this.#host.messageBytes)
       this.#progressBytes += part.data.length + this.id.length + PART_OVERHEAD
@@ -405,7 +538,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
           `The output of task "${this.id}" exceeds its limit of ${formatSize(MAX_PROGRESS_BYTES)}.`
         )
       const labelled = this.isTurn ? part : (this.steps?.label(part) ?? part)
-      if (!this.#isReplayed(labelled)) this.#pushPart(labelled)
+      if (this.#isReplayed(labelled)) return
+      if (!this.isParked) this.#pushPart(labelled)
+      else if (this.#held!.length < MAX_HELD_PARTS) this.#hold(() => this.#pushPart(labelled))
+      else throw new MeshError('ERR_LIMIT', 'The job is parked, and has not been woken yet.')
     } catch (error) {
       if (this.isTurn) throw error
       this.dropPart(this.firstPart + this.parts.length, error)
@@ -443,6 +579,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   /** Undefined if a generator may yield its next part now. */
   whenWritable(): Promise<void> | undefined {
+    if (this.isParked) return this.whenResumed()
     if (this.phase === 'ended' || (this.parts.length < MAX_OPEN_PARTS && this.#openBytes < MAX_OPEN_BYTES))
       return undefined
     return (this.#writable ??= Promise.withResolvers()).promise
@@ -450,7 +587,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   /** The work is done even if its result cannot be kept, so that is no reason to run it again. */
   returned(value: unknown): void {
-    if (this.phase === 'ended' || this.#hasReturned) return
+    if ((this.phase === 'ended' && !this.isParked) || this.#hasReturned) return
     this.#hasReturned = true
     if (value === undefined) return
     this.#hasOwnResult = true
@@ -524,6 +661,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   }
 
   done(): void {
+    if (this.isParked) return void this.#hold(() => this.done())
+    const diverged = this.steps?.divergence(undefined)
+    if (diverged !== undefined) return void this.refuse(diverged)
     if (this.steps?.deferEnd(() => this.done(), 'succeeded')) return
     if (this.attempt > 1 && !this.#isResumed && !this.isUndo && this.phase === 'running') {
       const unreached = this.steps?.unreached()
@@ -542,9 +682,15 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     // Without a report of its end, the run waits for another gateway.
     if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
       this.dropped ||= this.#host.isStopping && this.#host.keepsPortables
-    if (this.phase === 'ended') return
     const again = (): void => this.refuse(reason, delay, thrown, advice)
     const end = endOf(reason, thrown)
+    if (this.isParked && end !== 'cut') return void this.#hold(again)
+    if (this.phase === 'ended') return
+    this.#held = undefined
+    const diverged = end === 'cut' ? undefined : this.steps?.divergence(reason)
+    if (diverged !== undefined) return void this.refuse(diverged)
+    const earlyMs = thrown && this.retryAt > 0 && !this.steps?.isFinal(reason) && this.steps?.earlyMs
+    if (earlyMs) return void this.refuse(TOO_EARLY, earlyMs)
     if (this.steps?.deferEnd(again, end, reason, advice?.transient)) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= again
@@ -564,7 +710,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
         delay,
         trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,
-        isFinal: this.steps?.isFinal(reason),
+        isFinal: this.steps?.isFinal(reason) ?? isWrongArgument(reason),
+        wakesAfter: this.steps?.wakers?.seen,
         parked: this.steps?.parked?.seen
       })
     } else {
@@ -590,7 +737,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (this.phase === 'running') this.#noteBlock()
     this.phase = 'ended'
     this.outcome = outcome
-    this.steps?.abort(ATTEMPT_OVER)
+    if (!outcome.ok && outcome.parked !== undefined && this.portable === undefined)
+      this.#quietSince = this.#host.clock.monotonic()
+    if (!this.isParked) this.steps?.abort(ATTEMPT_OVER)
     this.#current.release()
     this.#writable?.resolve()
     if (!this.dropped) this.#host.changed(this, true)

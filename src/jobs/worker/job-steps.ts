@@ -1,5 +1,6 @@
 /** Runs the steps, children and waits of one attempt, and ends their calls with the attempt. */
 
+import { getEventListeners } from 'node:events'
 import {
   MeshError,
   propertyOf,
@@ -8,6 +9,7 @@ import {
   type RetryAdvice,
   toRemoteShape
 } from '../../../protocols/errors.ts'
+import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
   AwaitedEvents,
@@ -26,6 +28,7 @@ import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../base/core/retry.ts'
 import { abortable, handled, sleep } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { adviceFor, transientOf } from '../../delivery/transient-error.ts'
+import { CallInterest, seesRaces } from '../../messaging/call-interest.ts'
 import {
   type ChildCall,
   Step,
@@ -34,19 +37,21 @@ import {
   type UsedAmounts,
   type WaitCall
 } from '../../messaging/step.ts'
-import { WaitInterest } from '../../messaging/wait-interest.ts'
+import { seriesOf } from '../core/retry-plan.ts'
+import { ChildMatcher } from '../core/run/children.ts'
 import { olderVoter } from '../records.ts'
 import type { RunAddress } from './commit-records.ts'
-import { IdleRun, type IdlingRun, isPostponement, WORKER_STOPPING } from './idle-run.ts'
+import { IdleRun, type IdlingRun, isPostponement, PARKED, WORKER_STOPPING } from './idle-run.ts'
 import { JobWaits, type JobWaitsHost, type Waiter } from './job-waits.ts'
 import { decodeStepError } from './step-error.ts'
 import { StepMeter } from './step-meter.ts'
-import { StepOrder, type StepOrderHost } from './step-order.ts'
+import { PATIENCE_MS, StepOrder, type StepOrderHost } from './step-order.ts'
 import { StepQuota } from './step-quota.ts'
 import { StepReplay, type StepWarning } from './step-replay.ts'
 import { type FailedCall, OpenCall, type RetryCause, StepScope } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 import { StepUndo, UNDONE } from './step-undo.ts'
+import { UnsettledWork } from './unsettled-work.ts'
 
 /** How long steps may go on after their handler has ended. It is enough for a model call. */
 const LINGER_MS = 120_000
@@ -58,6 +63,9 @@ const TIMER_LEAD_MS = 600_000
  */
 const ERROR_DELAY_MS = 1_000
 const LONG_ERROR_DELAY_MS = 10_000
+
+/** Each note counts towards the size of the job's steps. */
+const MAX_NOTES = 4_096
 
 const OUTER_FAILED = new MeshError('ERR_ABORTED', 'The step around this wait has failed, and runs again.')
 const UNDO_RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
@@ -72,6 +80,14 @@ export interface StepsRun extends RunAddress, IdlingRun {
   readonly skippedUndos: number | undefined
   /** When the job was retried after an undo, or 0. Its children that had failed or were cancelled by then run again. */
   readonly redoneAt: number
+  readonly retryAt: number
+  readonly cancelled: boolean
+  readonly hasWaited: boolean
+  readonly isParked: boolean
+  whenResumed(wakes?: boolean): Promise<void>
+  whenAnswered(): Promise<boolean>
+  handlerActed(): void
+  discard(): void
   done(): void
   refuse(reason: unknown, delay?: number, thrown?: boolean, advice?: RetryAdvice): void
   repeatPart(part: Part): void
@@ -117,7 +133,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   readonly #scope: StepScope
   readonly #abort = new AbortController()
   readonly #open = new Map<Step, OpenCall>()
-  readonly #active = new Set<OpenCall | StepOrder>()
+  readonly #active = new Set<OpenCall | StepOrder | Promise<unknown>>()
   readonly #waits = new JobWaits(this)
   #quota: StepQuota | undefined
   /** Set once a step is refused. The job fails, whatever its handler would catch. */
@@ -138,12 +154,21 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #movingSince: number | undefined
   /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
   #finishedChildren: StepOrder | undefined
+  readonly unsettled: UnsettledWork
+  wakers: IdleRun['parked']
+  readonly #matchers = new WeakMap<object, ChildMatcher>()
+  readonly #onCall = new Set<() => void>()
+  readonly #unused = new Map<OpenCall, unknown>()
+  #matchesByNumber = false
+  #loadedAt = 0
+  #resumedAt = 0
 
   constructor(run: Run, host: StepsHost<Run>) {
     const { clock, messageBytes } = host
     this.clock = clock
     this.#run = run
     this.#host = host
+    this.unsettled = new UnsettledWork(clock)
     this.#scope = new StepScope(this)
     this.#replay = new StepReplay({
       clock,
@@ -151,6 +176,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       run,
       changed: (isUrgent) => host.changed(run, isUrgent),
       repeatPart: (part) => run.repeatPart(part),
+      errorClasses: () => run.slot?.errors ?? [],
+      isLocal: () => this.#isLocal,
       warn: (warning) => host.warn(run, warning),
       dropped: (error) => host.resultDropped(run, toRemoteShape(error))
     })
@@ -162,6 +189,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       waits: this.#waits,
       calls: this.#open,
       review: () => this.review(),
+      kept: () => this.#replay.warnOfUnreached(),
       changed: () => host.changed(run, true),
       end: (reason, delay) => this.#interrupt(reason, delay)
     })
@@ -183,6 +211,67 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.#replay.resume(this.#scope, parts, isReplayed)
   }
 
+  /** Resolves with false if the job has changed since it parked. */
+  async unpark(hasActed: boolean, started: Promise<unknown> | undefined): Promise<boolean> {
+    const askedAt = this.clock.monotonic()
+    const { store } = this
+    this.#idle.parked = undefined
+    store.saved(store.end)
+    store.isLoading = true
+    await started
+    const reply = await this.#host.readSteps(this.#run, store.end, this.#abort.signal).catch(() => {})
+    store.isLoading = false
+    if (this.#abort.signal.aborted) return false
+    if (!reply || this.#run.cancelled || !this.#replay.isSame(reply)) {
+      this.#interrupt(PARKED, 0)
+      return false
+    }
+    store.refresh(reply)
+    this.hasAdvanced ||= hasActed
+    this.#resumedAt = store.end
+    if (!hasActed) this.#replay.finality.parkedAt = store.end
+    if (!hasActed)
+      for (const { scope } of this.#open.values()) scope.beganAt = Math.max(scope.beganAt, askedAt - TIMER_LEAD_MS)
+    this.#waits.resume(reply.inbox!, askedAt)
+    this.#quota?.askAgain()
+    return true
+  }
+
+  get hasSignalListener(): boolean {
+    return getEventListeners(this.#signal!, 'abort').length > 1
+  }
+
+  handlerActed(): void {
+    this.#run.handlerActed()
+  }
+
+  stalled(step: string): void {
+    this.#host.warn(this.#run, { kind: 'job-replay-stalled', step })
+  }
+
+  get #isLocal(): boolean {
+    return this.#run.portable === undefined && this.#run.remote === undefined
+  }
+
+  /** The rest of the retry delay, if a wait has woken the job and the run has got no further. */
+  get earlyMs(): number {
+    const isStill = this.store.outcomes().every(({ position }) => position < this.#resumedAt)
+    return isStill ? Math.max(0, Math.ceil(this.#run.retryAt - this.#waits.latest)) : 0
+  }
+
+  divergence(error: unknown): MeshError | undefined {
+    if (this.#abort.signal.aborted || this.#end || this.#undo || this.#isMoving || this.#isCalledByName)
+      return undefined
+    const { finality } = this.#replay
+    const thrown = this.#scope.blame(error).map(({ known }) => known)
+    // Another error, such as that of a connection, may have kept the handler from its next call.
+    const isVerdict =
+      error === undefined || (error instanceof MeshError && ['ERR_POSTPONED', 'ERR_TERMINATED'].includes(error.code))
+    const diverged = finality.divergence(thrown, isVerdict ? finality.doubt : undefined)
+    if (diverged) this.markFinal(diverged)
+    return diverged
+  }
+
   get store(): StepStore {
     return this.#replay.store
   }
@@ -192,7 +281,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   get awaited(): AwaitedEvents | undefined {
-    return this.parked?.awaited ?? (this.#waits.isOpen ? this.#waits.awaited : undefined)
+    return (this.parked ?? this.wakers)?.awaited ?? (this.#waits.isOpen ? this.#waits.awaited : undefined)
   }
 
   get place(): IdleRun['place'] {
@@ -293,15 +382,20 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   step(step: Step, work: (context: StepContext) => unknown): Promise<unknown> {
     return this.#call(step, undefined, async (call, context) => {
       call.isRunning = true
+      this.unsettled.add(call)
+      if (this.#isLocal && !this.store.isUndo) step.onTimeout = (result) => this.#followLate(call, result)
       try {
         return await work(context)
       } finally {
         call.isRunning = false
+        this.unsettled.delete(call)
       }
     })
   }
 
   wait(step: Step, wait: WaitCall): Promise<unknown> {
+    if (this.#isLocal && !seesRaces())
+      this.#host.warn(this.#run, { kind: 'job-parking-unsafe', reason: 'foreign-promises' })
     return this.#call(step, undefined, wait)
   }
 
@@ -333,6 +427,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   async #call(step: Step, child: ChildCall | undefined, work: Work | WaitCall): Promise<unknown> {
     const outer = this.#open.get(step.outer!)
+    this.#run.handlerActed()
     // A replayed loop that catches every error would otherwise never end.
     if (this.#abort.signal.reason === UNDONE) return new Promise(() => {})
     if (this.#abort.signal.aborted) return this.#fail(this.#abort.signal.reason)
@@ -349,24 +444,38 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const mayRace = dependsOnTiming && !isReplayOnly && !this.#isFrozen(call)
     const candidateAt = !mayRace
       ? undefined
-      : remote?.timing === 'crossed'
+      : step.timing === 'crossed'
         ? scope.lastBeganAt
         : scope.raceCandidate?.beganAt
     const racedMs =
       candidateAt === undefined ? undefined : call.beganAt - Math.max(scope.beganAt, candidateAt - TIMER_LEAD_MS)
-    if (dependsOnTiming && step.overlaps && !step.isWait)
+    if (dependsOnTiming && step.overlaps && !step.isWait && !child)
       this.#host.warn(this.#run, { kind: 'job-step-ambiguous', step: step.name })
     const expire = step.expiry && ((): void => call.controller.abort(step.expiry!.reason))
     if (expire !== undefined) step.expiry!.addEventListener('abort', expire)
     this.#opened(call)
+    scope.isTimed ||=
+      dependsOnTiming &&
+      (call.ordinal > 0 || (remote ? step.timing === 'timed' : call.beganAt > (outer?.calledAt ?? this.#loadedAt) + 1))
     try {
+      if (this.#run.isParked) await abortable(this.#run.whenResumed(), signal)
       await this.load()
       if ((step.isWait || step.undo || step.uses) && !this.store.keepsDetails) throw needsWaits(step)
       const digest = child ? this.#replay.digestOf(child) : step.inputs
-      let { key, idempotencyKey, known } = this.#replay.begin(call, racedMs)
+      let key = this.#replay.place(call, racedMs)
+      if (child && digest!.length > 0 && !this.#isCalledByName) {
+        const matched = this.#matchChild(call, key, digest!, false)
+        key = typeof matched === 'string' ? matched : await matched
+      }
+      let { idempotencyKey, known } = this.#replay.begin(call, key)
+      for (const check of this.#onCall) check()
+      if (known === undefined && !this.store.isUndo && this.#replay.finality.doubt) await this.#awaitPath(call)
       const wait = typeof work === 'function' ? undefined : work
       const used = (amounts: UsedAmounts): void => (call.meter ??= new StepMeter([], 0)).add(amounts)
-      const run = (): Promise<unknown> => (work as Work)(call, { signal, idempotencyKey, used })
+      const run = (): Promise<unknown> => {
+        call.calledAt = this.clock.monotonic()
+        return (work as Work)(call, { signal, idempotencyKey, used })
+      }
       if (step.inputs && !this.store.isUndo && scope.isSwapped(step.inputs, known))
         return await this.#refuse(call, swapped(step))
       if (isReplayOnly) known = this.#undo!.outcomeOf(known)
@@ -384,7 +493,6 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       }
       const fetched = known.details.kind === 'reference' ? handled(run()) : undefined
       await this.#awaitTurn(call, known, false, fetched ?? nested ?? this.#delayOf(call, known))
-      wait?.interest.claim()
       this.#replay.replayed(call, known, digest)
       return await this.#settle(call, known, () => fetched ?? this.#replay.read(known))
     } catch (error) {
@@ -396,11 +504,91 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (expire !== undefined) step.expiry!.removeEventListener('abort', expire)
       await this.#idle.reclaim()
       this.#closed(call)
+      for (const check of this.#onCall) check()
     }
   }
 
+  /** Resolves once `isMet` holds after the start or end of a call, or after `ms`. */
+  async #until(isMet: () => boolean, ms?: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const check = (): void => void ((this.#abort.signal.aborted || isMet()) && resolve())
+    const timer = ms ? this.clock.after(ms, resolve) : undefined
+    if (ms === 0) this.endOfIteration(resolve)
+    this.#onCall.add(check)
+    check()
+    await promise
+    timer?.cancel()
+    this.#onCall.delete(check)
+  }
+
+  async #awaitPath(call: OpenCall): Promise<void> {
+    const { finality } = this.#replay
+    const isReaction = !call.dependsOnTiming && call.seen === finality.doubt!.position + 1 && !this.store.hasRaces
+    await this.#wait(
+      call,
+      this.#until(() => finality.doubt === undefined, isReaction ? 0 : PATIENCE_MS)
+    )
+    const diverged = finality.divergence([], finality.doubt)
+    if (diverged !== undefined) await this.#refuse(call, diverged)
+  }
+
+  #matchChild(call: OpenCall, own: string, digest: Uint8Array, isLast: boolean): string | Promise<string> {
+    const { step, scope } = call
+    const { store } = this
+    const replay = this.#replay
+    const caller = call.outer === undefined ? step.outer! : scope
+    const matcher = this.#matchers.get(caller) ?? this.#matchers.set(caller, new ChildMatcher(store)).get(caller)!
+    const isSibling = ({ key, name }: KnownStep): boolean =>
+      step.outer!.outer === undefined || step.pathsAs(name).some((path) => replay.keyOf(path) === key)
+    const match = matcher.match(own, step.name, digest, isSibling)
+    if (match.kind === 'swapped' && !store.isUndo) return this.#refuse(call, swapped(step))
+    const isUnordered = scope.isTimed || (store.retriedAt >= 0 && scope.open.size > 1)
+    const isPatient = isUnordered && !this.#matchesByNumber && this.#run.redoneAt === 0
+    if (match.kind === 'number' && !isLast && (isPatient || step.sharesName)) {
+      const taken = this.#until(() => matcher.isTaken(own), isPatient ? PATIENCE_MS : 0)
+      const position = store.outcomeOf(own)?.position
+      if (position !== undefined) void scope.order.wait(position, false, taken)
+      return this.#wait(call, taken).then(() => {
+        this.#matchesByNumber ||= isPatient && !matcher.isTaken(own)
+        return this.#matchChild(call, own, digest, true)
+      })
+    }
+    let key = 'stored' in match ? match.stored.key : own
+    for (let n = 0; match.kind === 'displaced' && matcher.isTaken(key); n++)
+      key = replay.keyOf(`${step.outer!.path} ${seriesOf(step.name)} ${Buffer.from(digest).toString('hex')} ${n}`)
+    step.name = store.childOf(key)?.name ?? step.name
+    matcher.take(key, match)
+    const isNew = store.childOf(key) === undefined && store.outcomeOf(key) === undefined && !store.isUndo
+    if (isNew && (store.noteCount < MAX_NOTES || key !== own))
+      replay.note(`child ${key}`, call, { digest }, step.overlaps || key !== own)
+    return key
+  }
+
+  #followLate(call: OpenCall, result: Promise<unknown>): void {
+    const { store } = this
+    const undo = async (value: unknown): Promise<void> => {
+      if (call.step.undo === undefined) return
+      await this.#until(() => !this.#open.values().some(({ key }) => key === call.key))
+      if (store.outcomeOf(call.key)?.details.kind === 'value')
+        return this.#report(
+          [call],
+          'returned after its timeout. It is not undone, because its retry has succeeded with the same idempotency key.'
+        )
+      if (this.#run.isParked) await abortable(this.#run.whenResumed(), this.#abort.signal).catch(() => {})
+      if (this.#abort.signal.aborted) return this.#undoUnstored(call, call.key, value, store.end)
+      const position = store.end
+      this.#replay.note(`undone ${call.key}`, call, {})
+      await this.#replay.whenDecided()?.catch(() => {})
+      await this.#undoLate(call, value, position)
+    }
+    const work = result.then(undo, () => {})
+    const end = (): void => void (this.#active.delete(work) && this.review())
+    if (call.step.undo !== undefined) this.#active.add(work)
+    this.unsettled.follow(work.then(end), end)
+  }
+
   #scopeOf(step: Step, outer: OpenCall | undefined): StepScope {
-    if (outer !== undefined) return (outer.inner ??= new StepScope(this))
+    if (outer !== undefined) return (outer.inner ??= Object.assign(new StepScope(this), { name: outer.step.name }))
     // An undo must not wait for the outcomes and races of a handler that stands still.
     return step.undoes === undefined ? this.#scope : Object.assign(new StepScope(this), { key: step.path })
   }
@@ -413,8 +601,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #delayOf({ scope, beganAt }: OpenCall, { details, ms }: KnownStep): Promise<void> | undefined {
     const { portable, remote, suspect } = this.#run
     const isLocal = portable === undefined && remote === undefined
-    if (details.kind !== 'error' || !isLocal || scope.open.size + scope.waits.size > 1) return undefined
-    const left = beganAt + Math.min(ms, suspect ? LONG_ERROR_DELAY_MS : ERROR_DELAY_MS) - this.clock.monotonic()
+    if (details.kind !== 'error' || !isLocal || (!suspect && scope.open.size + scope.waits.size > 1)) return undefined
+    const left = beganAt + Math.min(ms, suspect ? TIMER_LEAD_MS : ERROR_DELAY_MS) - this.clock.monotonic()
     return left > 0 ? sleep(this.clock, left) : undefined
   }
 
@@ -423,7 +611,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     const { signal } = this.#abort
     const read = (from: number): Promise<StepsReply> => this.#host.readSteps(this.#run, from, signal)
     const askedAt = this.clock.monotonic()
-    const loaded = (inbox: InboxReply | undefined): void => inbox && this.#waits.read(inbox, askedAt)
+    const loaded = (inbox: InboxReply | undefined): void => {
+      this.#loadedAt = this.clock.monotonic()
+      this.#resumedAt = this.store.end
+      if (this.#run.hasWaited) this.#replay.finality.parkedAt = this.store.end
+      if (inbox) this.#waits.read(inbox, askedAt)
+    }
     return (this.#loaded = abortable(this.#replay.load(read).then(loaded), signal))
   }
 
@@ -439,6 +632,20 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     // An interruption neither shortens the delay of the step's own retry, nor gives it more of them.
     const earlier = call.step.retries > 0 ? replay.store.outcomeOf(key)?.details : undefined
     let { failures, dueAt } = earlier?.dueAt ? earlier : NO_DETAILS
+    while (
+      dueAt === 0 &&
+      this.#run.retryAt > this.#waits.latest &&
+      this.store.outcomeOf(key) &&
+      !this.store.hasOpenWaitIn(call.step.name)
+    ) {
+      const waiter = { name: call.step.name, names: [], dueAt: NEVER, interest: new CallInterest() }
+      waiter.interest.hold()
+      await this.#waitAs(
+        call,
+        waiter,
+        pause(this.clock, Math.min(MAX_RETRY_AFTER, Math.ceil(this.#run.retryAt - this.#waits.latest)), signal)
+      )
+    }
     for (;;) {
       if (dueAt > 0) await this.#awaitRetry(call, dueAt, replay.store.outcomeOf(key))
       await this.#idle.reclaim()
@@ -453,9 +660,22 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       let [known, value]: [KnownStep | undefined, unknown] = [undefined, undefined]
       try {
         call.step.failedCalls = failures
-        value = await run()
-        if (signal.aborted && call.step.undo !== undefined)
-          this.#lateUndos.push(this.#undoUnstored(call, key, value, this.store.end))
+        value = await run().finally(() => {
+          this.#run.handlerActed()
+          return this.#run.isParked ? abortable(this.#run.whenResumed(), signal) : undefined
+        })
+        if (call.inner && replay.finality.doubt?.name.startsWith(`${call.step.name}/`) && !this.store.isUndo)
+          await this.#refuse(call, replay.finality.divergence([], replay.finality.doubt)!)
+        if (
+          signal.aborted &&
+          call.step.undo !== undefined &&
+          !this.#abort.signal.aborted &&
+          !call.isDropped &&
+          this.#isLocal
+        )
+          this.#followLate(call, Promise.resolve(value))
+        else if (signal.aborted && call.step.undo !== undefined)
+          this.#followUndo(this.#undoUnstored(call, key, value, this.store.end))
         this.#throwIfVoid(call)
         known = replay.saveValue(call, key, elapsed(), value, digest)
       } catch (error) {
@@ -478,7 +698,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       if (known === undefined) return value
       const saved = replay.store.whenSaved(known.position)
       if (call.step.undo !== undefined)
-        saved?.catch(() => this.#lateUndos.push(this.#undoUnstored(call, key, value, known.position)))
+        saved?.catch(() => this.#followUndo(this.#undoUnstored(call, key, value, known.position)))
       await this.#awaitTurn(call, known, true, saved)
       return this.#settle(call, known, () => (known.details.kind === 'reference' ? value : replay.read(known)))
     }
@@ -520,6 +740,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   #checkFailure(call: OpenCall, error: unknown): Promise<unknown> | undefined {
     call.controller.signal.throwIfAborted()
     if (call.isVoid || error === ATTEMPT_OVER || error === this.store.refusal) throw error
+    const diverged = this.store.isUndo
+      ? undefined
+      : call.inner && this.#replay.finality.divergence(call.inner.blame(error).map(({ known }) => known))
+    if (diverged !== undefined) return this.#refuse(call, diverged)
     // The call has used a part of this node that the stop has closed already.
     if (propertyOf(error, 'code') === 'ERR_STOPPED' && this.#mustMove()) return this.#awaitMove(call)
     if (this.#end?.isSuccess && call.outer === undefined)
@@ -560,7 +784,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
         name: call.step.name,
         names: [],
         dueAt: Math.ceil(this.#waits.now + ms),
-        interest: new WaitInterest()
+        interest: new CallInterest()
       }
       waiter.interest.hold()
       await this.#waitAs(call, waiter, pause(this.clock, ms, call.controller.signal))
@@ -629,6 +853,18 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   async #settle(call: OpenCall, known: KnownStep, read: () => unknown): Promise<unknown> {
     this.hasAdvanced ||= known.position >= this.store.loaded
+    const { interest, isWait } = call.step
+    const isError = known.details.kind === 'error'
+    if (isError) this.#waits.beforeError()
+    if (isWait || this.store.hasRaces || interest?.isRacedWithWait) interest?.claim(isError)
+    if (
+      interest?.won.length &&
+      this.store.hasRaces &&
+      !this.store.isUndo &&
+      !(isError && known.isRepeat) &&
+      this.store.notes(`won ${known.position}`).length === 0
+    )
+      for (const ordinal of interest.won) this.#replay.note(`won ${known.position}`, call, { ordinal })
     // An HTTP worker may repeat a request, and its call would then seem to follow itself.
     if (this.#isCalledByName && call.scope.hasSettled(known)) return read()
     // A replay repeats the handler's delays, so it restarts the time limit where the first attempt did.
@@ -639,6 +875,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       return value
     } catch (error) {
       this.#replay.settled(call, known, error)
+      if (interest?.isUnused && this.#end === undefined) this.#unused.set(call, error)
       throw error
     }
   }
@@ -648,16 +885,15 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
    * Neither does a wait that the handler has left open, whose rejection would often be unhandled.
    */
   #fail(reason: MeshError, isWait = false): Promise<never> {
-    const jobContinues =
-      reason.code === 'ERR_STOPPED' ||
-      isPostponement(reason) ||
-      this.#run.hasMoved ||
-      this.#refusal !== undefined ||
-      ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
+    const jobContinues = this.#jobContinues(reason) || ((this.#isMoving || isWait) && reason === ATTEMPT_OVER)
     // The gateway of an HTTP worker is not its handler, and has requests to answer.
     if (!jobContinues || this.#run.portable !== undefined) return Promise.reject(reason)
     this.#run.strand(reason)
     return new Promise(() => {})
+  }
+
+  #jobContinues(reason: MeshError): boolean {
+    return reason.code === 'ERR_STOPPED' || isPostponement(reason) || this.#run.hasMoved || this.#refusal !== undefined
   }
 
   /** Whether an HTTP worker makes each call in requests of its own, so that nothing is known about its handler. */
@@ -698,7 +934,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     call.interest = waiter.end && waiter.interest
     this.#waits.add(waiter)
     try {
-      return await this.#wait(call, promise)
+      const resumed = (): Promise<void> | undefined => (this.#run.isParked ? this.#run.whenResumed(false) : undefined)
+      return await this.#wait(call, waiter.end ? promise : promise.finally(resumed))
     } finally {
       call.mayPark = false
       call.interest = undefined
@@ -737,6 +974,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       read: (known) => this.#replay.read(known),
       call: (step, work) => this.step(step, work),
       restart: () => this.#interrupt(UNDO_RESTARTED, 0),
+      stalled: (step) => this.stalled(step),
       end: (failure) => this.#endUndo(failure)
     }))
     if (undo.isEmpty) undo.begin()
@@ -763,12 +1001,35 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   /** The step may have returned too late to be stored. If so, and its job is over, only this worker can undo it. */
   async #undoUnstored(call: OpenCall, key: string, value: unknown, position: number): Promise<void> {
     const { signal } = new AbortController()
-    const refusal = await this.#host.readSteps(this.#run, position, signal).catch((error: unknown) => error)
-    if (propertyOf(refusal, 'code') !== 'ERR_ABORTED') return
+    const hasSucceeded = this.#isLocal && (await this.#run.whenAnswered())
+    const refusal = hasSucceeded
+      ? undefined
+      : await this.#host.readSteps(this.#run, position, signal).catch((error: unknown) => error)
+    const isUnstored = this.store.outcomeOf(key)?.position !== position
+    if (hasSucceeded ? isUnstored : propertyOf(refusal, 'code') === 'ERR_ABORTED')
+      await this.#undoLate(call, value, position)
+    else if (isUnstored && this.#isLocal)
+      this.#report(
+        [call],
+        'returned after its attempt had ended. It is not undone, because the job may repeat it with the same idempotency key.'
+      )
+  }
+
+  #followUndo(undo: Promise<void>): void {
+    this.#lateUndos.push(undo)
+    this.unsettled.follow(undo)
+  }
+
+  async #undoLate(call: OpenCall, value: unknown, position: number): Promise<void> {
+    const { signal } = new AbortController()
     try {
-      await call.step.undo!(value, { signal, idempotencyKey: this.#replay.undoKeyOf(call, key, position), used() {} })
+      await call.step.undo!(value, {
+        signal,
+        idempotencyKey: this.#replay.undoKeyOf(call, call.key, position),
+        used() {}
+      })
     } catch (error) {
-      this.#report([call], `returned after its job had ended, and its undo failed. ${toRemoteShape(error).message}`)
+      this.#report([call], `returned after it was aborted, and its undo failed. ${toRemoteShape(error).message}`)
     }
   }
 
@@ -784,6 +1045,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   replayEnded(error?: unknown): void {
     if (!this.#abort.signal.aborted) this.#undo?.ended(error)
+    this.review()
   }
 
   // ---- activity ----------------------------------------------------------------------------------------------------
@@ -847,14 +1109,21 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
 
   /** Acts at the end of the event loop iteration, when the handler has made its next calls. */
   review(): void {
-    if (this.#active.size > 0 || this.#isReviewDue || (this.#open.size === 0 && this.#end === undefined)) return
+    if (
+      this.#active.size > 0 ||
+      this.#isReviewDue ||
+      (this.#open.size === 0 && this.#end === undefined && !this.#undo?.hasEnded)
+    )
+      return
     this.#isReviewDue = true
     this.endOfIteration(() => {
       this.#isReviewDue = false
-      if (this.#active.size > 0 || this.#abort.signal.aborted) return
+      if (this.#active.size > 0 || this.#abort.signal.aborted || this.#run.isParked) return
       if (this.#end !== undefined) this.abort(ATTEMPT_OVER)
-      else if (this.#undo?.hasBegun === false && !this.#mustMove()) this.#undo.stalled()
-      else if (this.#open.size > 0) this.#idle.onIdle()
+      else if (this.#undo?.hasBegun === false && !this.#mustMove()) {
+        this.#undo.stalled()
+        this.#idle.onIdle()
+      } else if (this.#open.size > 0) this.#idle.onIdle()
     })
   }
 
@@ -887,6 +1156,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
       this.#run.refuse(INTERRUPTED)
       return true
     }
+    if (end === 'failed' || end === 'postponed') this.wakers = this.#waits.wakers(this.earlyMs > 0)
+    if (end === 'succeeded') this.#scope.order.calledAnew(true)
+    if (end === 'succeeded' || end === 'cut')
+      for (const one of this.#active) if (one instanceof Promise) this.#active.delete(one)
     if (end === 'timeout' || error === CANCELLED) {
       const reason = end === 'timeout' ? error : new MeshError('ERR_ABORTED', 'The job was cancelled.')
       for (const { interest, controller } of this.#open.values()) if (interest !== undefined) controller.abort(reason)
@@ -898,7 +1171,7 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     }
     if (end === 'succeeded') this.#dropLosers()
     else this.#noteFailure(scopes, end, error, isTransient)
-    if (this.#active.values().every((active) => !(active instanceof OpenCall)) && !this.#isReplaying(end)) {
+    if (this.#active.values().every((active) => active instanceof StepOrder) && !this.#isReplaying(end)) {
       this.abort(ATTEMPT_OVER)
       return false
     }
@@ -926,7 +1199,10 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
   }
 
   #drop(call: OpenCall): void {
-    if (call.isRunning || !(call.isChild || call.step.isWait || call.outcome !== undefined))
+    if (
+      call.isRunning ||
+      !(call.isChild || call.step.isWait || call.outcome !== undefined || (call.isWaiting && this.#run.retryAt > 0))
+    )
       this.#report([call], 'was aborted, because its handler left it running. Await each step.')
     call.isDropped = true
     if (!call.isChild) call.controller.abort(ATTEMPT_OVER)
@@ -975,6 +1251,12 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     else if (reason === ATTEMPT_OVER)
       this.#report(running, 'was aborted, because it was still running long after its handler had ended.')
     if (this.#retry !== undefined) this.#rerunErrors = this.#replay.saveRetry(this.#retry.scopes, this.#retry.cause)
+    for (const [call, error] of reason === ATTEMPT_OVER ? this.#unused : [])
+      if (call.step.interest!.isUnused)
+        this.#report([call], `failed, and its handler never awaited it. ${toRemoteShape(error).message}`)
+    for (const call of calls)
+      if (call.nested > 0 && this.#jobContinues(reason)) this.unsettled.delete(call)
+      else this.unsettled.aborted(call)
     this.#waits.stop()
     this.#undo?.stop()
     this.#run.slot?.close()
@@ -983,6 +1265,8 @@ export class JobSteps<Run extends StepsRun> implements StepRunner, StepOrderHost
     this.store.abort(reason)
     for (const { controller } of [{ controller: this.#abort }, ...calls]) controller.abort(reason)
     for (const { order } of new Set(calls.map(({ scope }) => scope))) order.stop()
+    for (const check of this.#onCall) check()
+    this.#run.discard()
     end?.timer.cancel()
     end?.finish()
     if (this.#refusal !== undefined) queueMicrotask(() => this.#run.slot?.interrupt(this.#refusal!))

@@ -1,11 +1,11 @@
 /** Decides which of a run's open waits ends next, and with which notification. */
 
 import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
-import { MAX_AWAITED, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
+import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AwaitedEvents, InboxReply, StoredNotification } from '../../../protocols/replicated-jobs/messages.ts'
 import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
+import type { CallInterest } from '../../messaging/call-interest.ts'
 import type { NotificationCheck } from '../../messaging/step.ts'
-import { WaitInterest } from '../../messaging/wait-interest.ts'
 
 /** A longer read has been repeated, so its duration says nothing about the age of its reply. */
 const MAX_REPLY_AGE_MS = 2_000
@@ -18,7 +18,7 @@ export interface Waiter {
   readonly names: readonly string[]
   /** By the leader's clock, or `NEVER`. */
   readonly dueAt: number
-  readonly interest: WaitInterest
+  readonly interest: CallInterest
   readonly check?: NotificationCheck | undefined
   /** Undefined for the delay of a step's own retry and for a quota, which end by themselves. */
   readonly end?: WaitEnd
@@ -47,6 +47,7 @@ export interface JobWaitsHost {
   mayEndWait(at: number): boolean
   /** No wait can end now. */
   onWaitsIdle(): void
+  handlerActed(): void
 }
 
 /** A deadline, or a notification, that can end a wait. */
@@ -112,9 +113,28 @@ export class JobWaits {
 
   /** Undefined if the handler wants none of its waits. */
   get awaited(): AwaitedEvents | undefined {
-    const wanted = this.#wanted()
+    return this.#awaitedBy(this.#wanted())
+  }
+
+  /** An error may end the races of the waits that are wanted now. */
+  beforeError(): void {
+    for (const { interest } of this.#wanted()) interest.outlivesError = true
+  }
+
+  /** What may end the delay of a retry. Events that have happened count unless they `haveWoken` the job already. */
+  wakers(haveWoken: boolean): { awaited: AwaitedEvents; seen: number } | undefined {
+    const open = [...this.#waiters.keys()].filter(
+      ({ end, interest, dueAt }) =>
+        end && (interest.isWanted || interest.outlivesError) && !(haveWoken && dueAt <= this.now)
+    )
+    const awaited = this.#awaitedBy(open)
+    const unread = this.#unread.values().find(({ name }) => awaited?.notifications.includes(name))
+    return awaited && { awaited, seen: haveWoken ? this.#count : unread ? unread.number - 1 : this.#readUpTo }
+  }
+
+  #awaitedBy(wanted: readonly Waiter[]): AwaitedEvents | undefined {
     if (wanted.length === 0) return undefined
-    const first = (names: string[]): string[] => [...new Set(names)].slice(0, MAX_AWAITED)
+    const first = (names: string[]): string[] => [...new Set(names)]
     return {
       notifications: first(wanted.flatMap(({ names }) => names)),
       sleeps: first(wanted.flatMap(({ name, names }) => (names.length === 0 ? name : []))),
@@ -147,9 +167,11 @@ export class JobWaits {
   add(waiter: Waiter): void {
     waiter.interest.onChange = () => {
       if (this.#waiters.has(waiter)) this.#waiters.set(waiter, this.#reviews)
+      this.#host.handlerActed()
       this.review()
     }
     this.#waiters.set(waiter, this.#reviews)
+    waiter.interest.onOpen?.()
     this.review()
   }
 
@@ -165,11 +187,17 @@ export class JobWaits {
     return promise
   }
 
-  /** Returns whether the run may end to wait at the voters, and then it must. It stays if a deadline is within `ms`. */
-  park(ms: number): boolean {
+  /** Whether the run may end to wait at the voters. It stays if a deadline is within `ms`. */
+  mayPark(ms: number, isForced: boolean): boolean {
     const wanted = this.#wanted()
     if (this.#state !== 'idle' || wanted.some(({ dueAt }) => dueAt < this.now + ms)) return false
-    return WaitInterest.abandon(wanted.map(({ interest }) => interest))
+    return wanted.some(({ interest }) => isForced || interest.isBlocking)
+  }
+
+  resume(inbox: InboxReply, askedAt: number): void {
+    this.read({ ...inbox, through: Math.max(inbox.through, this.#readUpTo) }, askedAt)
+    this.#state = 'idle'
+    this.review()
   }
 
   /** Acts at the end of the event loop iteration, when the handler has begun to await its waits. */

@@ -38,6 +38,7 @@ import { Claims } from './claims.ts'
 import { CommitRecords, runKey } from './commit-records.ts'
 import { JobCall } from './job-call.ts'
 import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run.ts'
+import { ParkedRuns } from './parked-runs.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
 import { resumedMessage } from './resumed-message.ts'
 import type { StepWarning } from './step-replay.ts'
@@ -75,6 +76,7 @@ export class JobWorker implements RunHost {
   readonly clock: Clock
   readonly random: Random
   readonly records: CommitRecords
+  readonly parked: ParkedRuns<JobRun>
   waitingBytes = 0
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
@@ -96,6 +98,11 @@ export class JobWorker implements RunHost {
     this.clock = clock
     this.random = components.random
     this.records = new CommitRecords(store)
+    this.parked = new ParkedRuns({
+      clock,
+      client,
+      refused: (run) => this.warn(run, { kind: 'job-parking-unsafe', reason: 'old-leader' })
+    })
     this.#claims = new Claims(
       clock,
       (run) => this.#reporter.report(run),
@@ -155,6 +162,11 @@ export class JobWorker implements RunHost {
     this.#runs.get(runKey(agent, id, time))?.steps?.proceed(key)
   }
 
+  discard({ agent, id, time, attempt, isEnded }: CallOf<'discard'>): void {
+    const run = this.parked.get(runKey(agent, id, time))
+    if (run?.attempt === attempt) run.discard(isEnded)
+  }
+
   accept(inbound: Inbound): void {
     const { peer, target } = inbound
     const message = inbound.message as WireMessage
@@ -167,6 +179,16 @@ export class JobWorker implements RunHost {
     if (leadershipIndex > this.#reporter.leadershipIndex) this.resync(peer, leadershipIndex)
     const time = timeOf(msOf(message.time))
     const key = runKey(target, message.id, time)
+    const kept = inbound.attempt > 1 ? this.parked.get(key) : undefined
+    // Until the leader has the report that parks the job, a message is only a copy.
+    const isCopy = this.#runs.get(key) === kept && message.extra?.wakes?.[1] !== kept?.attempt
+    if (kept !== undefined && !isCopy && kept.unpark(inbound)) {
+      this.#runs.set(key, kept)
+      this.#reporter.keepLeases()
+      if (kept.commitsOnce) this.#claims.add(kept)
+      void kept.continue()
+      return
+    }
     const known = this.#runs.get(key)
     if (known instanceof JobRun) {
       known.attach(inbound)
@@ -311,8 +333,12 @@ export class JobWorker implements RunHost {
     return { ephemeral, stateful, ...(blocked.length > 0 && { blocked }) }
   }
 
-  #onVerdict(run: ReportedRun, { phase, firstPart, parts, steps, portable }: RunReport, verdict: number): void {
-    if (this.#runs.get(run.key) !== run) return
+  #onVerdict(
+    run: ReportedRun,
+    { attempt, phase, firstPart, parts, steps, portable }: RunReport,
+    verdict: number
+  ): void {
+    if (this.#runs.get(run.key) !== run || attempt !== run.attempt) return
     if (verdict === Verdict.recall) this.#recall(run)
     else if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
       const store = run.steps?.store
@@ -363,6 +389,7 @@ export class JobWorker implements RunHost {
   interrupt(reason: MeshError): void {
     this.#stopping = true
     this.#claims.withdrawAll()
+    this.parked.discardAll()
     for (const run of this.#runs.values()) this.#withdraw(run)
     this.#components.handling.end(reason, ({ job }) => job !== undefined)
     for (const run of this.#runs.values()) if (run instanceof JobRun) run.steps?.abort(reason)
@@ -384,6 +411,7 @@ export class JobWorker implements RunHost {
 
   stop(): void {
     this.#reporter.stop()
+    this.parked.stop()
   }
 
   // ---- RunHost -----------------------------------------------------------------------------------------------------
@@ -443,9 +471,9 @@ export class JobWorker implements RunHost {
 
   /** A warning about a handler's code is given once. One about a job's result is given for each job. */
   warn({ agent, id, message: { type } }: JobRun, warning: StepWarning): void {
-    const key = `${warning.kind} ${agent} ${type}`
+    const key = `${warning.kind} ${'reason' in warning ? warning.reason : ''} ${agent} ${type}`
     if (this.#warned.has(key)) return
-    if (warning.kind !== 'job-child-mismatch') this.#warned.add(key)
+    if (warning.kind !== 'job-child-mismatch' && warning.kind !== 'job-replay-stalled') this.#warned.add(key)
     this.#components.emit({ ...warning, agent, id } as JobEvent)
   }
 

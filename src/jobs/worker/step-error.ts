@@ -13,6 +13,7 @@ import { needsToJson, withoutMethod } from '../../../protocols/envelope/values/p
 import { isTypedArray } from '../../../protocols/envelope/values/typed-arrays.ts'
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Value } from '../../../protocols/replicated-jobs/messages.ts'
+import type { ErrorClass } from '../../messaging/step.ts'
 import { inheritedMembers } from './step-value.ts'
 
 const MAX_BYTES = 32_768
@@ -28,6 +29,8 @@ interface Marker {
   readonly type: string
   /** The name of an error's own class. Some clients' errors differ in nothing else. */
   readonly subclass?: string
+  /** The names of the classes between `subclass` and `type`. Clients give their errors the same names. */
+  readonly bases?: readonly string[]
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
   /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
@@ -71,9 +74,18 @@ export function encodeStepError(error: unknown): Value {
   }
 }
 
+/** How a replay restores the classes of errors. */
+export interface ClassRecovery {
+  readonly classes: readonly ErrorClass[]
+  /** The class with this name is not among them, so the error gets a stand-in. */
+  lost(name: string): void
+  /** Some code, such as `instanceof`, has examined the class of such an error. */
+  examined(): void
+}
+
 /** Returns a new copy of the thrown value. Throws `ERR_MALFORMED` if `value` is not valid data. */
-export function decodeStepError(value: Value): unknown {
-  return restore(readDataCopy(value.data, 0, value.code))
+export function decodeStepError(value: Value, recovery?: ClassRecovery): unknown {
+  return restoreWith(recovery, readDataCopy(value.data, 0, value.code))
 }
 
 /**
@@ -158,7 +170,16 @@ class Pruner {
     const brands = Object.getOwnPropertySymbols(error)
       .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
       .flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
-    return { ...fields, [MARKER]: { type, subclass, hidden, brands: this.#copyItems(brands, chars) } }
+    return {
+      ...fields,
+      [MARKER]: {
+        type,
+        subclass,
+        hidden,
+        brands: this.#copyItems(brands, chars),
+        ...(subclass !== type && { bases: this.#copyItems(lineOf(Object.getPrototypeOf(error)).slice(1), chars) })
+      }
+    }
   }
 
   #copyItems(items: Iterable<unknown>, chars: number): unknown[] {
@@ -208,8 +229,9 @@ function rankOf(key: string, field: unknown): number {
   return typeof field === 'object' && field !== null ? 3 : typeof field === 'string' ? 2 : 1
 }
 
-function restore(data: unknown): unknown {
+function restoreWith(recovery: ClassRecovery | undefined, data: unknown): unknown {
   if (typeof data !== 'object' || data === null) return data
+  const restore = (part: unknown): unknown => restoreWith(recovery, part)
   if (Array.isArray(data)) return data.map(restore)
   if (data instanceof Set) return new Set(Array.from(data, restore))
   if (data instanceof Map) return new Map(Array.from(data, ([key, item]) => [restore(key), restore(item)]))
@@ -217,25 +239,65 @@ function restore(data: unknown): unknown {
   const { [MARKER]: marker, ...stored } = data as Fields
   const fields = Object.fromEntries(Object.entries(stored).map(([key, field]) => [key, restore(field)]))
   try {
-    return marker === undefined ? fields : instanceOf(marker as Marker, fields)
+    return marker === undefined ? fields : instanceOf(marker as Marker, fields, recovery)
   } catch {
     // The constructor rejects the fields, as `Response` does for status 0. They are still enough to branch on.
     return fields
   }
 }
 
-function instanceOf({ type, subclass = type, hidden = [], brands = [] }: Marker, fields: Fields): unknown {
+/** The names of an error's classes that are not built in, from its own class upwards. */
+function lineOf(prototype: object | null): string[] {
+  const names: string[] = []
+  for (let at = prototype; at !== null && names.length < MAX_LEVELS; at = Object.getPrototypeOf(at)) {
+    const name = String(propertyOf(at.constructor, 'name'))
+    if (name === 'Error' || CLASSES.get(name)?.prototype === at) break
+    if (Object.hasOwn(at, 'constructor')) names.push(name)
+  }
+  return names
+}
+
+/** An error whose own class is not listed gets a stand-in for it, below its nearest listed or built-in class. */
+function prototypeOf({ type, subclass = type, bases }: Marker, recovery: ClassRecovery | undefined): object {
+  const builtIn: object = (CLASSES.get(type) ?? Error).prototype
+  if (subclass === type) return builtIn
+  const line = [subclass, ...(bases ?? [])].slice(0, MAX_LEVELS)
+  const listed = line.map((_, from) => {
+    const matches = new Set(
+      recovery?.classes.filter(
+        ({ prototype }) => String(lineOf(prototype).slice(0, bases ? MAX_LEVELS : 1)) === String(line.slice(from))
+      )
+    )
+    return matches.size === 1 ? [...matches][0]!.prototype : undefined
+  })
+  if (listed[0] !== undefined) return listed[0]
+  const nearest = listed.findIndex((prototype) => prototype !== undefined)
+  const base = listed[nearest] ?? builtIn
+  const getPrototypeOf = (): object => {
+    recovery!.examined()
+    return base
+  }
+  const standIn = (parent: object, value: string): object =>
+    Object.setPrototypeOf(
+      Object.defineProperty(class extends ((CLASSES.get(type) ?? Error) as ErrorConstructor) {}, 'name', { value })
+        .prototype,
+      parent
+    )
+  recovery?.lost(subclass)
+  const watched = recovery === undefined ? base : new Proxy(Object.create(base), { getPrototypeOf })
+  return line.slice(0, nearest < 0 ? undefined : nearest).reduceRight(standIn, watched)
+}
+
+function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | undefined): unknown {
+  const { type, hidden = [], brands = [] } = marker
   if (type === 'Buffer') return fields['bytes'] instanceof Uint8Array ? Buffer.from(fields['bytes']) : fields
   if (type === 'Headers') return new Headers(fields as Record<string, string>)
   if (type === 'Response') return new Response(null, fields)
-  const base = (CLASSES.get(type) ?? Error) as ErrorConstructor
-  const { prototype } =
-    subclass === type ? base : Object.defineProperty(class extends base {}, 'name', { value: subclass })
   // The constructors are bypassed, because those of the mesh derive fields that are stored.
   const error: Error =
     type === 'DOMException'
       ? new DOMException(String(fields['message']), String(fields['name']))
-      : Object.setPrototypeOf(new Error(), prototype)
+      : Object.setPrototypeOf(new Error(), prototypeOf(marker, recovery))
   delete error.stack
   for (const [key, value] of Object.entries(fields)) {
     Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })

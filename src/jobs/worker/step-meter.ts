@@ -8,6 +8,7 @@ import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
 import { isClientError, isRateLimit, transientOf } from '../../delivery/transient-error.ts'
 import { usedAmounts } from '../../messaging/options/terms.ts'
 import type { UsedAmounts } from '../../messaging/step.ts'
+import { checkArguments, wrongArgument } from '../../messaging/wrong-argument.ts'
 import { sum } from '../core/rate-window.ts'
 
 /** How long a rate limit without `Retry-After` holds its resources. */
@@ -26,9 +27,9 @@ export class StepMeter {
 
   /** Throws `ERR_CONFIG`. */
   add(amounts: UsedAmounts): void {
-    for (const [resource, amount] of usedAmounts(amounts)) {
+    for (const [resource, amount] of checkArguments(() => usedAmounts(amounts))) {
       if (this.#used.size === MAX_RESOURCES && !this.#used.has(resource))
-        throw optionError('used', `a step can report up to ${MAX_RESOURCES} resources.`)
+        throw wrongArgument(optionError('used', `a step can report up to ${MAX_RESOURCES} resources.`))
       this.#used.set(resource, Math.min(MAX_AMOUNT, sum(this.#used.get(resource) ?? 0, amount)))
     }
   }

@@ -2,9 +2,17 @@
 
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { type Clock, MAX_TIMER_MS, type Timer } from '../../base/ports.ts'
+import { SHOWN_CHARS } from '../../messaging/step.ts'
 
 /** The timer that won a race starts again in a replay, so a hold must last slightly longer than that timer. */
 const HOLD_MARGIN_MS = 1_000
+/** How much slower than before a replay may be in reaching a stored call. Changed code may never reach it. */
+export const PATIENCE_MS = 60_000
+
+/** A name that is cut short has lost its number. */
+export function raceId(name: string, ordinal: number): string {
+  return name.length < SHOWN_CHARS ? name : `${name} ${ordinal}`
+}
 
 export interface StepOrderHost {
   readonly clock: Clock
@@ -14,6 +22,7 @@ export interface StepOrderHost {
   reclaimSlot(): Promise<void> | undefined
   /** The order has begun or ceased to release outcomes. */
   releasing(order: StepOrder, isReleasing: boolean): void
+  stalled(step: string): void
 }
 
 /** `at` is the outcome's position. */
@@ -24,6 +33,7 @@ interface Outcome extends Due {
 
 /** Holds back the outcomes from the position `at` on, until the call with this `ordinal` begins or `ms` have passed. */
 interface Hold extends Due {
+  readonly name: string
   readonly ordinal: number
   readonly ms: number
 }
@@ -43,6 +53,8 @@ export class StepOrder {
   readonly #holds = new DeadlineHeap<Hold>()
   /** Set while a hold keeps back the next outcome. `since` is in monotonic ms. */
   #held: { readonly since: number; readonly timer: Timer } | undefined
+  readonly #called = new Set<string>()
+  #path: 'same' | 'doubtful' | 'changed' = 'same'
   #isReleasing = false
   /** The next outcome waits for the run's slot, so no call can be a reaction to it. */
   #awaitsSlot = false
@@ -57,7 +69,8 @@ export class StepOrder {
    * Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this
    * iteration.
    */
-  called(): boolean {
+  called(id: string): boolean {
+    this.#called.add(id)
     this.calls++
     if (this.#isCalling || (this.#isReleasing && !this.#awaitsSlot)) return true
     this.#isCalling = true
@@ -72,8 +85,8 @@ export class StepOrder {
   /**
    * In an earlier attempt, the call with this `ordinal` began after `ms`, and before the outcomes from `position` on.
    */
-  hold(position: number, ordinal: number, ms: number): void {
-    this.#holds.add({ at: position, slot: -1, ordinal, ms })
+  hold(position: number, name: string, ordinal: number, ms: number): void {
+    this.#holds.add({ at: position, slot: -1, name, ordinal, ms })
   }
 
   /**
@@ -96,6 +109,14 @@ export class StepOrder {
   /** Resolves when the caller has had all outcomes so far. One that is stored right then is certain to be its next. */
   whenEmpty(): Promise<void> {
     return this.wait(Number.MAX_SAFE_INTEGER, false)
+  }
+
+  /** The caller has made a call that no earlier attempt has stored. If it `isTimed`, it may have given up on a held one. */
+  calledAnew(isTimed: boolean): void {
+    const hold = this.#holds.first
+    if (this.#path === 'same') this.#path = 'doubtful'
+    if (isTimed && this.#held && hold && this.#host.clock.monotonic() > this.#held.since + hold.ms + HOLD_MARGIN_MS)
+      this.#host.stalled(hold.name)
   }
 
   /** Ends every wait, because the attempt is over. */
@@ -134,13 +155,20 @@ export class StepOrder {
     if (this.#holds.size === 0) return false
     const { clock } = this.#host
     const now = clock.monotonic()
-    const since = this.#held?.since ?? now
+    let since = this.#held?.since ?? now
     this.#held?.timer.cancel()
     this.#held = undefined
     for (let hold = this.#holds.first; hold !== undefined && hold.at <= at; hold = this.#holds.first) {
-      const left = since + hold.ms + HOLD_MARGIN_MS - now
-      if (hold.ordinal < this.calls || left <= 0) this.#holds.remove(hold)
-      else {
+      const path = hold.ordinal < this.calls ? this.#path : 'same'
+      const left = since + (path === 'same' ? hold.ms : 0) + PATIENCE_MS - now
+      if (path === 'changed' || this.#called.has(raceId(hold.name, hold.ordinal))) {
+        this.#holds.remove(hold)
+        since = now
+      } else if (left <= 0) {
+        this.#holds.remove(hold)
+        this.#path = 'changed'
+        this.#host.stalled(hold.name)
+      } else {
         this.#held = { since, timer: clock.after(Math.min(left, MAX_TIMER_MS), () => this.#start(true)) }
         return true
       }

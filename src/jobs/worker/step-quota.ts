@@ -5,7 +5,7 @@ import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/
 import type { Random } from '../../base/core/machine.ts'
 import { abortable } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import { WaitInterest } from '../../messaging/wait-interest.ts'
+import { CallInterest } from '../../messaging/call-interest.ts'
 import type { Waiter } from './job-waits.ts'
 import type { OpenCall } from './step-scope.ts'
 
@@ -47,7 +47,7 @@ export class StepQuota {
         signal
       )
       if (reply.status !== 'wait') return reply
-      const waiter = { name, names: [], dueAt: NEVER, interest: new WaitInterest(), isQuota: true }
+      const waiter = { name, names: [], dueAt: NEVER, interest: new CallInterest(), isQuota: true }
       waiter.interest.hold()
       timer = clock.after(reply.pollMs ?? POLL_MS, woken.resolve)
       await wait(call, waiter, woken.promise, reply.stays)
@@ -56,6 +56,10 @@ export class StepQuota {
       timer?.cancel()
       this.#asking.delete(key)
     }
+  }
+
+  askAgain(): void {
+    for (const wake of this.#asking.values()) wake()
   }
 
   /** The leader has room for the step with this key. */

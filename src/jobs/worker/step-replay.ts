@@ -20,13 +20,16 @@ import { keyOf } from '../../agent/handlers/steps.ts'
 import type { Clock } from '../../base/ports.ts'
 import { canonicalData } from '../../delivery/sender/ids/canonical-data.ts'
 import { digestOf } from '../../delivery/sender/ids/digest.ts'
-import { type ChildCall, failedAtOf, Step, type WaitCall } from '../../messaging/step.ts'
+import { type ChildCall, type ErrorClass, failedAtOf, Step, type WaitCall } from '../../messaging/step.ts'
 import { deadlineOf } from '../../messaging/wait-options.ts'
+import { isWrongArgument } from '../../messaging/wrong-argument.ts'
 import type { RetryPlan } from '../core/retry-plan.ts'
+import { Finality } from '../core/run/finality.ts'
 import { childOf } from '../records.ts'
 import { encodeValue } from '../values.ts'
 import type { RunAddress } from './commit-records.ts'
 import { decodeStepError, encodeStepError } from './step-error.ts'
+import { raceId } from './step-order.ts'
 import type { FailedCall, OpenCall, RetryCause, StepScope } from './step-scope.ts'
 import { type KnownStep, StepStore } from './step-store.ts'
 import { decodeStepValue, encodeStepValue } from './step-value.ts'
@@ -38,7 +41,8 @@ const PART_BYTES = 8
 const MAX_NAMED_STEPS = 20
 
 export type StepWarning =
-  | { readonly kind: 'job-step-ambiguous' | 'job-child-mismatch'; readonly step: string }
+  | { readonly kind: 'job-step-ambiguous' | 'job-child-mismatch' | 'job-replay-stalled'; readonly step: string }
+  | { readonly kind: 'job-parking-unsafe'; readonly reason: 'long-timer' | 'foreign-promises' | 'old-leader' }
   | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }
   | { readonly kind: 'job-steps-unreached'; readonly steps: string[] }
 
@@ -50,13 +54,16 @@ export interface ReplayComponents {
   changed(isUrgent: boolean): void
   /** Adds a part of a stored step to this attempt's progress. */
   repeatPart(part: Part): void
+  errorClasses(): readonly ErrorClass[]
   warn(warning: StepWarning): void
+  isLocal(): boolean
   dropped(error: MeshError): void
 }
 
 /** Invariant: no call has an effect before the voters have the errors and races that may have led to it. */
 export class StepReplay {
   readonly store: StepStore = new StepStore()
+  readonly finality: Finality = new Finality(this.store)
   /** Set by `load`. */
   parent!: Parent
   readonly #components: ReplayComponents
@@ -95,7 +102,7 @@ export class StepReplay {
   }
 
   isFinal(error: unknown): boolean {
-    return this.#final.has(error)
+    return this.#final.has(error) || isWrongArgument(error)
   }
 
   markFinal(error: unknown): void {
@@ -108,24 +115,51 @@ export class StepReplay {
    * Returns the call's key, and its outcome unless it has to run. `racedMs` is set if timing has decided that the call
    * begins while others are open, and is how long a replay may hold their outcomes for it.
    */
-  begin(
-    call: OpenCall,
-    racedMs: number | undefined
-  ): { key: string; idempotencyKey: string; known: KnownStep | undefined } {
+  begin(call: OpenCall, key: string): { idempotencyKey: string; known: KnownStep | undefined } {
+    const { store } = this
+    const { step } = call
+    store.called((call.key = key))
+    const latest = store.outcomeOf(key)
+    const known = latest === undefined || this.#runsAgain(call, latest) ? undefined : latest
+    if (known !== undefined && store.noteCount > 0)
+      step.interest?.winAgain(store.notes(`won ${known.position}`).map(({ details }) => details.ordinal))
+    if (known === undefined) for (const part of this.#earlierParts.get(step.name) ?? []) this.keepPart(call, part)
+    const generation = store.generationOf(key)
+    // A step that was undone must take effect again, so it and its nested calls get new keys.
+    if (generation > 0) step.path += `@${generation}`
+    return { idempotencyKey: generation > 0 ? keyOf(step, this.#origin) : key, known }
+  }
+
+  place(call: OpenCall, racedMs: number | undefined): string {
     const { store } = this
     const { step, scope } = call
     const own = keyOf(step, this.#origin)
     // A path depends on the errors before it, and a retry may have removed one of them from a parallel branch.
     const key = store.outcomeOf(own) === undefined ? (store.earlierKey(step.name, call.seen) ?? own) : own
     const latest = store.outcomeOf(key)
-    const known = latest === undefined || this.#runsAgain(call, latest) ? undefined : latest
     if (scope.key === undefined && (store.hasRaces || racedMs !== undefined)) this.#holdRaces(scope, call.outer?.step)
-    if (known === undefined && racedMs !== undefined && call.ordinal > scope.racedUpTo) this.#saveRace(call, racedMs)
-    if (known === undefined) for (const part of this.#earlierParts.get(step.name) ?? []) this.keepPart(call, part)
-    const generation = store.generationOf(key)
-    // A step that was undone must take effect again, so it and its nested calls get new keys.
-    if (generation > 0) step.path += `@${generation}`
-    return { key, idempotencyKey: generation > 0 ? keyOf(step, this.#origin) : key, known }
+    if ((latest !== undefined && !this.#runsAgain(call, latest)) || scope.raced.has(raceId(step.name, call.ordinal)))
+      return key
+    if (latest === undefined && store.timerOf(key) === undefined) scope.order.calledAnew(call.dependsOnTiming)
+    if (racedMs !== undefined) this.#saveRace(call, racedMs)
+    return key
+  }
+
+  keyOf(path: string): string {
+    return keyOf({ path }, this.#origin)
+  }
+
+  isSame({ sequence, generation, count }: StepsReply): boolean {
+    const { agent, id, time, attempt } = this.#components.run
+    this.parent = { agent, id, sequence, attempt }
+    return count === this.store.end && this.#origin === JSON.stringify([agent, id, time, sequence, generation])
+  }
+
+  /** Unless it `isDecision`, later calls do not wait until it is stored. */
+  note(key: string, { step, isChild }: OpenCall, details: Partial<StepDetails>, isDecision = true): void {
+    const decidedAt = this.#decidedAt
+    this.#saveDecision(key, step.name, isChild, 0, NO_VALUE, { kind: 'race', ...details })
+    if (!isDecision) this.#decidedAt = decidedAt
   }
 
   /** A commit's conflict runs the whole handler again within its attempt, so that error must not be replayed to it. */
@@ -140,9 +174,9 @@ export class StepReplay {
 
   #holdRaces(scope: StepScope, outer: Step = new Step()): void {
     scope.key = keyOf(outer, this.#origin)
-    for (const { details, ms } of this.store.racesIn(scope.key)) {
-      scope.order.hold(details.seen, details.ordinal, ms)
-      scope.racedUpTo = Math.max(scope.racedUpTo, details.ordinal)
+    for (const { details, name, ms } of this.store.racesIn(scope.key)) {
+      scope.order.hold(details.seen, name, details.ordinal, ms)
+      scope.raced.add(raceId(name, details.ordinal))
     }
   }
 
@@ -185,10 +219,15 @@ export class StepReplay {
   }
 
   /** Returns the wait's timer, which it stores unless an earlier attempt has. `now` is its start by the leader's clock. Throws. */
-  timerOf({ step }: OpenCall, key: string, { time }: WaitCall, now: number): KnownStep {
+  timerOf({ step, scope, seen }: OpenCall, key: string, { time }: WaitCall, now: number): KnownStep {
     const known = this.store.timerOf(key)
     if (known !== undefined) return known
-    const details = { ...NO_DETAILS, kind: 'timer', dueAt: time === undefined ? NEVER : deadlineOf(time, now) } as const
+    const details = {
+      ...NO_DETAILS,
+      kind: 'timer',
+      seen: scope.hasError ? seen : 0,
+      dueAt: time === undefined ? NEVER : deadlineOf(time, now)
+    } as const
     return this.#add({ key, name: step.name, isChild: false, ms: Math.floor(now), value: NO_VALUE, details })
   }
 
@@ -298,9 +337,13 @@ export class StepReplay {
     const { step, isChild, inner, seen } = call
     if (!this.store.keepsDetails) return undefined
     const value = encodeStepError(error)
-    const { retried = [], wanted = [], conflict } = inner?.planRetry(this.store, inner.blame(error)) ?? {}
+    const {
+      retried = [],
+      wanted = [],
+      conflict
+    } = inner?.planRetry(this.store, this.finality.finalBelow(step.name), inner.blame(error)) ?? {}
     call.conflict = conflict
-    const failure = { isFinal: this.#final.has(error), failedAt: (isChild && failedAtOf(error)) || 0, retried, wanted }
+    const failure = { isFinal: this.isFinal(error), failedAt: (isChild && failedAtOf(error)) || 0, retried, wanted }
     const details = {
       kind: 'error',
       ...timing,
@@ -336,9 +379,19 @@ export class StepReplay {
   }
 
   /** The stored value. Throws the stored error. */
-  read({ value, details }: KnownStep): unknown {
+  read(known: KnownStep): unknown {
+    const { value, details } = known
     if (details.kind !== 'error') return decodeStepValue(value, details.byteTypes || undefined)
-    const error = decodeStepError(value)
+    const error = decodeStepError(
+      value,
+      this.#components.isLocal()
+        ? {
+            classes: this.#components.errorClasses(),
+            lost: (name) => this.finality.classLost(known, name),
+            examined: () => this.finality.classExamined(known)
+          }
+        : undefined
+    )
     if (details.isFinal) this.#final.add(error)
     throw error
   }
@@ -382,7 +435,12 @@ export class StepReplay {
     const { error, step, isPostponed, isTransient, hasTimedOut } = cause
     const { store } = this
     const plans = scopes.map((scope, i) =>
-      scope.planRetry(store, scope.blame(error, step), i === 0 ? cause : { isPostponed })
+      scope.planRetry(
+        store,
+        this.finality.finalBelow(scope.name),
+        scope.blame(error, step),
+        i === 0 ? cause : { isPostponed }
+      )
     )
     const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
     const all = new Set(plans.flatMap(({ retried }) => retried))
@@ -441,11 +499,7 @@ export class StepReplay {
       .outcomes()
       .filter((known) => !known.isReached && isValue(known))
       .toArray()
-    if (unreached.length === 0) return []
-    const outer = new Set(this.store.outcomes().flatMap((known) => (isOuter(known) ? [known.name] : [])))
-    const isNested = (name: string): boolean =>
-      outer.has(name) || name.matchAll(/\//g).some(({ index }) => outer.has(name.slice(0, index)))
-    return unreached.flatMap(({ name, position }) => (isNested(name) ? [] : position))
+    return this.store.outside(unreached, isOuter).map(({ position }) => position)
   }
 }
 

@@ -2,12 +2,12 @@
 
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { StepDetails } from '../../../protocols/replicated-jobs/messages.ts'
+import type { CallInterest } from '../../messaging/call-interest.ts'
 import type { RemoteRun } from '../../messaging/point-to-point/inbound.ts'
 import type { Step } from '../../messaging/step.ts'
-import type { WaitInterest } from '../../messaging/wait-interest.ts'
 import { planRetry, type RetryPlan, type RetryRequest, type SeenCall, seriesOf } from '../core/retry-plan.ts'
 import type { StepMeter } from './step-meter.ts'
-import { StepOrder, type StepOrderHost } from './step-order.ts'
+import { raceId, StepOrder, type StepOrderHost } from './step-order.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
 /** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
@@ -68,6 +68,8 @@ export class OpenCall {
   parts: StepDetails['parts'][number][] | undefined = []
   partBytes = 0
   isRunning = false
+  key = ''
+  calledAt = 0
   /** Set once the current call of its function has an estimate, or has reported its usage. */
   meter: StepMeter | undefined
   /** Set from when its outcome is known, which the caller gets in its turn. */
@@ -86,7 +88,7 @@ export class OpenCall {
   /** It waits for an event that would also wake its job at the voters. */
   mayPark = false
   /** Set while it is a wait without an outcome. */
-  interest: WaitInterest | undefined
+  interest: CallInterest | undefined
   /** For a child, once the voters have it: when it ended before this attempt, or 0. */
   finishedAt: number | undefined
   /** Called when a call within it has closed. */
@@ -108,7 +110,7 @@ export class OpenCall {
     now: number,
     remote: RemoteRun | undefined
   ) {
-    const timing = remote?.timing
+    const timing = step.timing
     this.#roundTripMs = remote === undefined ? 0 : ROUND_TRIP_MS
     this.step = step
     this.isChild = isChild
@@ -118,7 +120,8 @@ export class OpenCall {
     this.groupSeen = scope.oldest?.groupSeen ?? this.seen
     this.ordinal = scope.order.calls
     this.round = scope.order.round
-    this.dependsOnTiming = !step.forgetsErrors && (!scope.order.called() || timing !== undefined)
+    this.dependsOnTiming =
+      !step.forgetsErrors && (!scope.order.called(raceId(step.name, this.ordinal)) || timing !== undefined)
     this.stage = scope.nextStage(this.dependsOnTiming || step.forgetsErrors)
     this.beganAt = now
   }
@@ -177,7 +180,7 @@ interface Settled extends CallFacts {
 export class StepScope {
   readonly order: StepOrder
   /** When its caller began or made its first call, in monotonic ms. */
-  readonly beganAt: number
+  beganAt: number
   /** Oldest first. Waits are apart, because the loser of a race may stay open for good. */
   readonly open: Set<OpenCall> = new Set()
   readonly waits: Set<OpenCall> = new Set()
@@ -190,8 +193,12 @@ export class StepScope {
   hasError = false
   /** The key of the outer step, once a race needs it. */
   key: string | undefined
-  /** The calls up to this ordinal have their races stored. */
-  racedUpTo = -1
+  /** The calls whose races are stored, by `raceId`. */
+  readonly raced: Set<string> = new Set()
+  /** A call has followed other I/O, so timing may have decided the numbers from then on. */
+  isTimed = false
+  /** The name of the outer step. */
+  name = ''
   /** The outcomes from the first error on. */
   readonly #settled = new Map<KnownStep, Settled>()
   /** The inputs of the steps whose outcomes went to other calls, and the inputs of those calls. */
@@ -270,6 +277,7 @@ export class StepScope {
    */
   planRetry(
     store: StepStore,
+    finalBelow: number,
     thrown: readonly Settled[],
     { givenUp = 0, hasTimedOut = false, isPostponed = false }: Partial<RetryCause> = {}
   ): RetryPlan & { hasDecisions: boolean } {
@@ -289,7 +297,9 @@ export class StepScope {
       thrown: new Set(thrown.map(({ known }) => known.position)),
       givenUp,
       hasTimedOut,
-      hasCollected
+      hasCollected,
+      finalBelow,
+      isPostponed
     })
     const nested = outcomes
       .entries()
@@ -329,6 +339,7 @@ function seenCall(store: StepStore, known: KnownStep, { seen, groupSeen, stage }
     groupSeen,
     isRepeat,
     isNew: store.isNew(known),
+    isTimer: details.notification === 0 && store.timerOf(known.key) !== undefined,
     stage: stage && textOf(stage),
     digest
   }

@@ -7,6 +7,7 @@ import { decodeStep, encodeStep, isUndoStep, NO_DETAILS } from '../../../protoco
 import { handled } from '../../base/deadline.ts'
 import { formatSize } from '../../base/units.ts'
 import { SHOWN_CHARS } from '../../messaging/step.ts'
+import { seriesOf } from '../core/retry-plan.ts'
 
 export const NO_ROOM: MeshError = new MeshError(
   'ERR_QUEUE_FULL',
@@ -63,6 +64,14 @@ export class StepStore {
   readonly #timers = new Map<string, KnownStep>()
   /** How often each step was undone. */
   readonly #undone = new Map<string, number>()
+  /** Entries of the kind `race` that note a fact about one call. Their keys have a space, so no scope has them. */
+  readonly #notes = new Map<string, KnownStep[]>()
+  /** The children of earlier attempts, by key and by name and data. */
+  readonly #children = new Map<string, KnownStep>()
+  readonly #twins = new Map<string, KnownStep[]>()
+  /** The calls of earlier attempts, by their `seen`. */
+  readonly #followers = new Map<number, KnownStep[]>()
+  readonly #called = new Set<string>()
   readonly #earlierKeys = new Map<string, string>()
   readonly #saving: (PromiseWithResolvers<void> | undefined)[] = []
 
@@ -77,14 +86,76 @@ export class StepStore {
         // An empty step was lost on every voter, so it runs again.
         if (bytes.length > 0) this.#index(decodeStep(bytes), position, false)
       }
-      this.bytes = reply.bytes
       this.reported = this.loaded = this.first
-      this.keepsDetails = (reply.version ?? 2) > 2
-      this.mustAsk = reply.hasBudget === true
-      this.isLimited = reply.isLimited === true
-      if (reply.isFull) this.refusal ??= NO_ROOM
+      this.refresh(reply)
       if (this.first >= reply.count) return reply
     }
+  }
+
+  refresh(reply: StepsReply): void {
+    this.bytes = reply.bytes
+    this.keepsDetails = (reply.version ?? 2) > 2
+    this.mustAsk = reply.hasBudget === true
+    this.isLimited = reply.isLimited === true
+    if (reply.isFull) this.refusal ??= NO_ROOM
+  }
+
+  called(key: string): void {
+    if (this.loaded > 0) this.#called.add(key)
+  }
+
+  isCalled(key: string): boolean {
+    return this.#called.has(key)
+  }
+
+  notes(key: string): readonly KnownStep[] {
+    return this.#notes.get(key) ?? []
+  }
+
+  get noteCount(): number {
+    return this.#notes.size
+  }
+
+  childOf(key: string): KnownStep | undefined {
+    return this.#children.get(key)
+  }
+
+  childrenWith(name: string, digest: Uint8Array): readonly KnownStep[] {
+    return this.#twins.get(twinId(name, digest)) ?? []
+  }
+
+  /** A retry may have changed the parallel branch of a call that only timing has placed after the error. */
+  followersOf({ position }: KnownStep): KnownStep[] {
+    const mayBeGone = (call: KnownStep): boolean =>
+      !this.isNew(call) && this.races().some(({ name }) => name === call.name)
+    return this.#followers.get(position + 1)?.filter((call) => !mayBeGone(call)) ?? []
+  }
+
+  timers(): MapIterator<KnownStep> {
+    return this.#timers.values()
+  }
+
+  /** The timers of the stored waits that this attempt has not begun, or whose stored end it has not had. */
+  missedWaits(): KnownStep[] {
+    const isMissed = ({ key, position }: KnownStep): boolean =>
+      position < this.loaded && !(this.#outcomes.get(key)?.isReached ?? this.#called.has(key))
+    return this.outside(
+      this.timers().filter(isMissed).toArray(),
+      ({ isReached, position }) => isReached && position < this.loaded
+    )
+  }
+
+  /** Those of the entries that are not nested in one of the `outer` steps. */
+  outside(entries: KnownStep[], isOuter: (known: KnownStep) => boolean): KnownStep[] {
+    if (entries.length === 0) return []
+    const outer = new Set(this.outcomes().flatMap((known) => (isOuter(known) ? [known.name] : [])))
+    const isNested = (name: string): boolean =>
+      outer.has(name) || name.matchAll(/\//g).some(({ index }) => outer.has(name.slice(0, index)))
+    return entries.filter(({ name }) => !isNested(name))
+  }
+
+  hasOpenWaitIn(name: string): boolean {
+    return this.timers().some((timer) => timer.name.startsWith(`${name}/`) && !this.#outcomes.has(timer.key))
   }
 
   get hasRaces(): boolean {
@@ -118,7 +189,9 @@ export class StepStore {
   generationOf(key: string): number {
     const undone = this.#undone.size === 0 ? 0 : (this.#undone.get(key) ?? 0)
     const latest = undone > 0 && this.isUndo ? this.#outcomes.get(key) : undefined
-    return latest?.details.hasUndo && latest.isRetried ? undone - 1 : undone
+    const late = this.#notes.size === 0 ? [] : this.notes(`undone ${key}`)
+    const counts = ({ position }: KnownStep): boolean => position < this.horizon
+    return (latest?.details.hasUndo && latest.isRetried ? undone - 1 : undone) + late.filter(counts).length
   }
 
   outcomes(): MapIterator<KnownStep> {
@@ -198,12 +271,19 @@ export class StepStore {
     if (undone !== undefined) this.#undone.set(undone, (this.#undone.get(undone) ?? 0) + 1)
     if (details.kind === 'retry') this.retriedAt = position
     else if (details.kind === 'timer') this.#timers.set(key, known)
-    else if (details.kind === 'race') (this.#races.get(key) ?? this.#races.set(key, []).get(key)!).push(known)
+    else if (details.kind === 'race') append(key.includes(' ') ? this.#notes : this.#races, key, known)
     else {
       this.#outcomes.set(key, known)
       // A name that is cut short has lost its number.
       if (!isReached && details.seen > 0 && name.length < SHOWN_CHARS)
         this.#earlierKeys.set(`${details.seen} ${name}`, key)
+    }
+    if (!isReached && details.seen > 0 && details.kind !== 'race') append(this.#followers, details.seen, known)
+    if (isChild && details.digest.length > 0) {
+      const child = { ...known, key: key.replace('child ', '') }
+      const former = this.#children.get(child.key)
+      this.#children.set(child.key, former ?? child)
+      if (former === undefined) append(this.#twins, twinId(name, details.digest), child)
     }
     return known
   }
@@ -247,4 +327,12 @@ export class StepStore {
     this.unsaved.length = 0
     this.abort(reason)
   }
+}
+
+function append<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
+  if (lists.get(key)?.push(value) === undefined) lists.set(key, [value])
+}
+
+function twinId(name: string, digest: Uint8Array): string {
+  return `${Buffer.from(digest).toString('hex')} ${seriesOf(name)}`
 }

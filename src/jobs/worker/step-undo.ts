@@ -3,6 +3,7 @@
 import { describeThrown, MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import { SHOWN_CHARS, type Step, type StepContext } from '../../messaging/step.ts'
+import { PATIENCE_MS } from './step-order.ts'
 import type { OpenCall } from './step-scope.ts'
 import type { KnownStep, StepStore } from './step-store.ts'
 
@@ -23,6 +24,7 @@ export interface StepUndoHost {
   call(step: Step, work: (context: StepContext) => unknown): Promise<unknown>
   /** Ends the attempt at no charge, so that the next one replays another path. */
   restart(): void
+  stalled(step: string): void
   /** Ends the attempt. */
   end(failure?: { readonly step: string; readonly error: unknown }): void
 }
@@ -65,6 +67,10 @@ export class StepUndo {
     )
     this.#missing = this.#pending.size
     host.store.horizon = this.#pending.keys().next().value?.position ?? 0
+  }
+
+  get hasEnded(): boolean {
+    return this.#end !== undefined
   }
 
   get isEmpty(): boolean {
@@ -119,7 +125,10 @@ export class StepUndo {
     const { clock, store } = this.#host
     const reached = new Set(store.outcomes().flatMap(({ name, isReached }) => (isReached ? [name] : [])))
     const ms = store.races().reduce((most, { name, ms }) => (reached.has(name) ? most : Math.max(most, ms)), 0)
-    this.#timer = clock.after(STALL_MS + Math.min(2 * ms, MAX_RACE_MS), () => this.#passOrBegin())
+    const isNextReached = this.#pending.values().next().value !== undefined
+    this.#timer = isNextReached
+      ? clock.after(STALL_MS, () => this.begin())
+      : clock.after(STALL_MS + PATIENCE_MS + Math.min(2 * ms, MAX_RACE_MS), () => this.#passOrBegin())
   }
 
   /**
@@ -127,6 +136,7 @@ export class StepUndo {
    * later outcomes, so passing over that many cannot take the handler to code that it never reached.
    */
   #passOrBegin(): void {
+    this.#host.stalled(this.#pending.keys().next().value!.name)
     const next = this.#held.pop()
     const isLater = ({ isReached, position }: KnownStep): boolean => !isReached && position >= next!.call.seen
     this.#timer = undefined

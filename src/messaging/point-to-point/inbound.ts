@@ -6,7 +6,7 @@ import type { ProducerSequence } from '../../../protocols/point-to-point/codec.t
 import type { Portable } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
-import type { CallTiming, RunSlot, StepRunner } from '../step.ts'
+import type { RunSlot, StepRunner } from '../step.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** The answer to a withdrawn message. The code is not final, so a total order waits for the next copy. */
@@ -47,8 +47,6 @@ export interface PortableRun {
 
 /** A run whose handler is outside this node, and reacts to an outcome only after a round trip. */
 export interface RemoteRun {
-  /** Set while the handler is making a call. */
-  readonly timing: CallTiming | undefined
   /** The handler's own process is stopping. */
   readonly isLeaving: boolean
   /** Calls back once the handler has reacted to all that it has been told. */
@@ -101,6 +99,14 @@ export interface JobOutput {
   readonly steps: RunSteps | undefined
   /** Rejects once the job has moved while its handler waits for a step or a child, which then never settles. */
   readonly stranded: Promise<never>
+  /** The locks that the handler holds. Others wait for them, so such a handler is not kept when its job parks. */
+  locks: number
+  /** The job waits at the voters, while this node keeps its handler. */
+  readonly isParked: boolean
+  /** Wakes a parked job, and resolves if it continues in this handler. */
+  whenResumed(): Promise<void>
+  /** The handler has made a call or has ended. If its job has parked, it was not blocked after all. */
+  handlerActed(): void
   /** Set from the start for a run that was taken over. */
   readonly portable: Portable | undefined
   remote: RemoteRun | undefined

@@ -17,7 +17,7 @@ import { problemOf } from '../../../../protocols/http2/problem.ts'
 import { PARAMETERS, parseQuery, parseTime } from '../../../../protocols/http2/query.ts'
 import type { JobAction } from '../../../../protocols/http2/resources.ts'
 import type { Steps } from '../../../agent/handlers/steps.ts'
-import type { OpenWait } from '../../../messaging/wait-interest.ts'
+import type { OpenWait } from '../../../messaging/call-interest.ts'
 import { type Assignment, deliveryOf, PENDING, STORE_MS } from './assignment.ts'
 import { childOptionsOf, dataMemberOf, membersOf } from './worker-values.ts'
 
@@ -133,7 +133,9 @@ async function act(assignment: Assignment, request: WorkerRequest): Promise<Work
     case 'wait': {
       const { name, for: given, timeout } = parseQuery(path, PARAMETERS.wait)
       const names = required('for', given)
-      return waitAnswer(assignment, request, required('name', name), (steps) => steps.waitFor(names, { timeout }, name))
+      return waitAnswer(assignment, request, required('name', name), (steps) =>
+        steps.waitFor(names, { timeout }, {}, name)
+      )
     }
     case 'reply':
       assignment.reply(data())

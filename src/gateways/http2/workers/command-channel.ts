@@ -13,7 +13,6 @@ import {
 import type { Clock } from '../../../base/ports.ts'
 import { formatSize } from '../../../base/units.ts'
 import type { PortableRun, RemoteRun } from '../../../messaging/point-to-point/inbound.ts'
-import type { CallTiming } from '../../../messaging/step.ts'
 import { RemoteHandler, type RemoteHandlerComponents } from './remote-handler.ts'
 import { membersOf } from './worker-values.ts'
 
@@ -70,10 +69,6 @@ export class CommandChannel implements RemoteRun {
       advanced: () => this.#leaveIfDue()
     })
     if (components.job !== undefined) components.job.remote = this
-  }
-
-  get timing(): CallTiming | undefined {
-    return this.handler.timing
   }
 
   whenCaughtUp(callback: () => void): void {

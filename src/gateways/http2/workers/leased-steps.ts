@@ -5,9 +5,9 @@ import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
 import { handled } from '../../../base/deadline.ts'
+import type { OpenWait } from '../../../messaging/call-interest.ts'
 import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
 import { Step } from '../../../messaging/step.ts'
-import type { OpenWait } from '../../../messaging/wait-interest.ts'
 
 const MAX_OPEN_CALLS = 16_384
 

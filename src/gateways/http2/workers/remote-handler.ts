@@ -14,9 +14,9 @@ import type { Steps } from '../../../agent/handlers/steps.ts'
 import type { Context } from '../../../agent/types.ts'
 import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
 import { digestOf } from '../../../delivery/sender/ids/digest.ts'
+import type { CallInterest, OpenWait } from '../../../messaging/call-interest.ts'
 import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
 import { type CallTiming, Step, type StepContext } from '../../../messaging/step.ts'
-import type { OpenWait, WaitInterest } from '../../../messaging/wait-interest.ts'
 import { childOptionsOf, dataIn, dataMemberOf, describedError, membersOf } from './worker-values.ts'
 
 type CallCommand = CommandOf<'step' | 'child' | 'sleep' | 'wait'>
@@ -67,14 +67,12 @@ interface Call {
  * the worker's handler does not notice the move.
  */
 export class RemoteHandler {
-  /** Set while a call is being made. */
-  timing: CallTiming | undefined
   readonly lateUndos: LateUndo[] = []
   readonly #components: RemoteHandlerComponents
   readonly #frames = new Map<string, Frame>()
   readonly #calls = new Map<number, Call>()
   /** The open waits, each with the function that gives up the handler's interest in it. */
-  readonly #waits = new Map<number, { readonly interest: WaitInterest; release(): void }>()
+  readonly #waits = new Map<number, { readonly interest: CallInterest; release(): void }>()
   readonly #dropped = new Set<number>()
   /** Ends the step that is about to be entered with a timeout. */
   #expire: (() => void) | undefined
@@ -214,10 +212,8 @@ export class RemoteHandler {
     let event: WorkerEvent
     this.#calls.set(id, call)
     try {
-      this.timing = command.after !== frame.last ? 'crossed' : command.timed ? 'timed' : undefined
-      const outcome = this.#begin(command, call)
-      this.timing = undefined
-      const value = await outcome
+      const timing = command.after !== frame.last ? 'crossed' : command.timed ? 'timed' : undefined
+      const value = await this.#begin(command, call, timing)
       const taken = command.op === 'wait' ? (value as { name: string; data: unknown } | undefined) : undefined
       event = {
         kind: 'value',
@@ -240,7 +236,7 @@ export class RemoteHandler {
   }
 
   /** Makes the call before its first `await`. */
-  async #begin(command: CallCommand, call: Call): Promise<unknown> {
+  async #begin(command: CallCommand, call: Call, timing: CallTiming | undefined): Promise<unknown> {
     const { steps } = this.#components
     if (command.op === 'step') {
       const { name, retries, timeout, uses } = command
@@ -250,22 +246,24 @@ export class RemoteHandler {
         return this.#enter({ kind: 'run', frame, call: call.id, idempotencyKey: context.idempotencyKey }, call, context)
       }
       const inputs = command.inputs === undefined ? undefined : digestOf(JSON.stringify([name, command.inputs]))
-      return steps.step(name, work, { retries, timeout, uses, undo }, { inputs })
+      return steps.step(name, work, { retries, timeout, uses, undo }, { inputs, timing })
     }
     if (command.op === 'child') {
       const { name, agent, query = '', timeout } = command
       const options = childOptionsOf(parseQuery(`?${query}`, PARAMETERS.child))
-      return steps.child(name, agent, dataIn(command), { ...options, timeout })
+      return steps.child(name, agent, dataIn(command), { ...options, timeout }, { timing })
     }
     const time = command.until === undefined ? command.ms : new Date(command.until)
     const { outcome, interest }: OpenWait =
-      command.op === 'sleep' ? steps.sleep(command.name, time!) : steps.waitFor(command.names, { timeout: time })
+      command.op === 'sleep'
+        ? steps.sleep(command.name, time!, {}, { timing })
+        : steps.waitFor(command.names, { timeout: time }, { timing })
     this.#await(call.id, interest)
     return outcome
   }
 
   /** A listener takes notifications too, but keeps its job on the worker. */
-  #await(call: number, interest: WaitInterest): void {
+  #await(call: number, interest: CallInterest): void {
     this.#waits.get(call)?.release()
     if (this.#dropped.has(call)) this.#waits.delete(call)
     else this.#waits.set(call, { interest, release: this.#isBusy ? listen(interest) : interest.hold() })
@@ -279,7 +277,7 @@ export class RemoteHandler {
   }
 }
 
-function listen(interest: WaitInterest): () => void {
+function listen(interest: CallInterest): () => void {
   let isListening = true
   interest.listen(1)
   return () => {
