@@ -1,7 +1,7 @@
 /** Encodes and decodes the commands of the jobs group. */
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
-import { parse } from '../envelope/control/fields.ts'
+import { parse, type Table } from '../envelope/control/fields.ts'
 import { pack } from '../envelope/messagepack/messagepack.ts'
 import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
@@ -11,11 +11,13 @@ import { LIMIT } from './limits.ts'
 import {
   type Command,
   type CommandLimits,
+  FACTS,
   SETBACKS,
   type Section,
   UPDATE_KINDS,
   type Update,
-  versionOf
+  versionOf,
+  type WireUpdate
 } from './messages.ts'
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
@@ -24,7 +26,7 @@ const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, p
 /** Each kind of update has a tag from `byId` on, and one from `byAlias` on. */
 const UpdateTag = { byId: 16, byAlias: 32 } as const
 
-const SETBACK_FIELDS = new Map(Object.entries(SETBACKS))
+const SETBACK_FIELDS = new Map([SETBACKS, ...Object.values(FACTS)].flatMap((table: Table) => Object.entries(table)))
 
 /** `sizeHint` is the expected size in bytes. The result may be a view of a larger buffer. */
 export function encodeCommand(
@@ -60,11 +62,63 @@ export function encodeCommand(
 }
 
 function writeUpdate(out: ByteWriter, update: Update): void {
-  const { kind, id, sequence, attempt, amount, setbacks } = update
+  const { kind, id, sequence, attempt } = update
+  const map = 'setbacks' in update ? update.setbacks : 'facts' in update ? update.facts : undefined
   out.number((update.isAlias ? UpdateTag.byAlias : UpdateTag.byId) + UPDATE_KINDS.indexOf(kind)).text(id)
-  out.number(sequence).number(attempt).number(amount)
-  out.bytes(setbacks === undefined ? EMPTY : pack({ ...setbacks }))
+  out.number(sequence).number(attempt).number(amountOf(update))
+  out.bytes(map === undefined ? EMPTY : pack({ ...map }))
   writeValue(out, update)
+}
+
+function amountOf(update: Update): number {
+  switch (update.kind) {
+    case 'progress':
+    case 'step':
+      return update.position
+    case 'waiting':
+      return update.minTtl ?? 0
+    case 'delayed':
+      return update.delay
+    case 'requeued':
+      return update.ttl
+    default:
+      return 0
+  }
+}
+
+/** Names the amount and the map of an update by its kind. The members are spelled out, because a spread is slow. */
+export function updateOf({
+  kind,
+  agent,
+  id,
+  sequence,
+  attempt,
+  worker,
+  amount,
+  setbacks,
+  code,
+  data
+}: WireUpdate): Update {
+  switch (kind) {
+    case 'progress':
+    case 'step':
+      return { kind, agent, id, sequence, attempt, worker, code, data, position: amount, facts: setbacks }
+    case 'notified':
+    case 'spent':
+    case 'budgeted':
+      return { kind, agent, id, sequence, attempt, worker, code, data, facts: setbacks }
+    case 'purged':
+    case 'woken':
+      return { kind, agent, id, sequence, attempt, worker, code, data }
+    case 'waiting':
+      return { kind, agent, id, sequence, attempt, worker, code, data, setbacks, minTtl: amount }
+    case 'delayed':
+      return { kind, agent, id, sequence, attempt, worker, code, data, setbacks, delay: amount }
+    case 'requeued':
+      return { kind, agent, id, sequence, attempt, worker, code, data, setbacks, ttl: amount }
+    default:
+      return { kind, agent, id, sequence, attempt, worker, code, data, setbacks }
+  }
 }
 
 /** Values are views of `bytes`. Throws `ERR_MALFORMED`. */
@@ -120,5 +174,5 @@ function readUpdate(input: ByteReader, tag: number, agent: string, worker: strin
   const data = readDataOf(input, code)
   // All setbacks are optional and most are absent, so it is faster to visit the members than the table.
   for (const name in setbacks) SETBACK_FIELDS.get(name)?.decode(setbacks[name])
-  return { kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data }
+  return updateOf({ kind, agent, id, sequence, attempt, worker, amount, setbacks, code, data })
 }

@@ -180,26 +180,30 @@ export const SETBACKS = {
   /** Set from the first update of an undo on. While a job is being undone, it takes no update without it. */
   undo: f.optional(UNDO),
   /** When the job was last retried after an undo. */
-  redoneAt: optionalCount,
-  // `progress`, `step` and the updates of version 3 have only setbacks of their own.
-  /** For `progress`: the members of its `Part`. */
-  step: optionalText,
-  repeated: optionalCount,
-  /** For `progress` and `step`, if it differs from the update's attempt. */
-  shownAttempt: optionalCount,
-  /** For `step`: the number of the notification that it takes, and whether it has an `undo` or is one. */
-  takes: optionalCount,
-  undoing: f.optional(f.oneOf(['has', 'is'])),
-  usage: f.optional(REPORTED_USAGE),
-  /** For `spent`. Without it, the update counts a start of the job. */
-  estimate: f.optional(f.map(ESTIMATE)),
-  /** For `budgeted`. */
-  budget: f.optional(AMOUNTS),
-  /** For `notified`: the `name`, `key` and `nonce` of its call. */
-  notification: f.optional(f.tuple(f.string, f.string, f.count))
+  redoneAt: optionalCount
 }
 
-/** What earlier attempts have left behind. Each update other than progress repeats it in full. */
+/** The map of an update that leaves the job's setbacks as they are. `shownAttempt` is set if the job has `wakes`. */
+export const FACTS = {
+  /** The members of its `Part`. */
+  progress: { step: optionalText, repeated: optionalCount, shownAttempt: optionalCount },
+  step: {
+    shownAttempt: optionalCount,
+    /** The number of the notification that it takes, and whether it has an `undo` or is one. */
+    takes: optionalCount,
+    undoing: f.optional(f.oneOf(['has', 'is'])),
+    usage: f.optional(REPORTED_USAGE)
+  },
+  /** Without an estimate, the update counts a start of the job. */
+  spent: { estimate: f.optional(f.map(ESTIMATE)) },
+  budgeted: { budget: f.optional(AMOUNTS) },
+  /** The `name`, `key` and `nonce` of its call. */
+  notified: { notification: f.optional(f.tuple(f.string, f.string, f.count)) }
+}
+
+export type Facts<Kind extends keyof typeof FACTS> = Readonly<f.MapShape<(typeof FACTS)[Kind]>>
+
+/** What earlier attempts have left behind. Each `StateUpdate` repeats it in full. */
 export type Setbacks = Readonly<f.MapShape<typeof SETBACKS>>
 
 export const UPDATE_KINDS = [
@@ -225,8 +229,7 @@ export const UPDATE_KINDS = [
 export type UpdateKind = (typeof UPDATE_KINDS)[number]
 
 /** A change to the job with this agent, id and sequence number. The value is a result, a step or a part of progress. */
-export interface Update extends Value {
-  readonly kind: UpdateKind
+interface UpdateBase extends Value {
   readonly agent: string
   readonly id: string
   /** The id is an alias. 0.2.0 would not find the job, so such an update has a tag that it refuses. */
@@ -235,9 +238,40 @@ export interface Update extends Value {
   readonly attempt: number
   /** `''` if there has been none. */
   readonly worker: string
-  /** The part's number in its attempt for `progress`, the position for `step`, the delay for `delayed`, the ttl for `requeued`, and in version 2 the least remaining ttl for `waiting`. */
+}
+
+/** A job's next state. The durations are in ms, and version 1 ignores `minTtl`. */
+export type Transition =
+  | { readonly kind: 'running' | 'succeeded' | 'failed' | 'cancelled' | 'cleared' }
+  | { readonly kind: 'waiting'; readonly minTtl?: number }
+  | { readonly kind: 'delayed'; readonly delay: number }
+  | { readonly kind: 'requeued'; readonly ttl: number }
+
+/** The latest one has the state of the job's attempts. */
+export type StateUpdate = UpdateBase & Transition & { readonly setbacks: Setbacks | undefined }
+
+interface FactUpdate<Kind extends keyof typeof FACTS> extends UpdateBase {
+  readonly kind: Kind
+  readonly facts?: Facts<Kind> | undefined
+}
+
+/** `position` counts the parts of one attempt, or the steps of the job. */
+export type Update =
+  | StateUpdate
+  | ((FactUpdate<'progress'> | FactUpdate<'step'>) & { readonly position: number })
+  | FactUpdate<'spent'>
+  | FactUpdate<'budgeted'>
+  | FactUpdate<'notified'>
+  | (UpdateBase & { readonly kind: 'purged' })
+  | (UpdateBase & { readonly kind: 'woken' })
+
+export type UpdateOf<Kind extends UpdateKind> = Extract<Update, { kind: Kind }>
+
+/** The layout that all updates share in the log. */
+export interface WireUpdate extends UpdateBase {
+  readonly kind: UpdateKind
   readonly amount: number
-  readonly setbacks: Setbacks | undefined
+  readonly setbacks: object | undefined
 }
 
 /** The leader's limits, so that all replicas apply the same ones. */

@@ -202,11 +202,10 @@ describe("attack: exhausting a voter's memory through replicated jobs", () => {
         id: String(sequence),
         sequence,
         attempt: 1,
-        worker: 'w',
-        setbacks: undefined
+        worker: 'w'
       } as const
       table.apply(
-        { time: 0, limits, items: Array.from({ length: 60 }, (_, amount) => ({ ...update, amount, ...part })) },
+        { time: 0, limits, items: Array.from({ length: 60 }, (_, position) => ({ ...update, position, ...part })) },
         5 + sequence
       )
     }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { MeshError } from '../../protocols/errors.ts'
+import { updateOf } from '../../protocols/replicated-jobs/command-codec.ts'
 import { Admission, MAX_FLOWS, MAX_PROGRESS_BYTES, POLL_MS } from '../../protocols/replicated-jobs/constants.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
@@ -27,7 +28,7 @@ function tableWith(limits = {}) {
   const apply = (items) => [...table.apply({ time: ++index, limits: { ...ROOMY, ...limits }, items }, index)]
   const update = (agent, id, kind, bytes = 0, amount = 0) => {
     const sequence = table.rows.sequence[table.find(agent, id)]
-    return { kind, agent, id, sequence, attempt: 1, worker: 'w', amount, ...value(bytes) }
+    return updateOf({ kind, agent, id, sequence, attempt: 1, worker: 'w', amount, ...value(bytes) })
   }
   const submit = (agent, id, bytes = 0, type = 't') => {
     const job = { id, time: 0, delay: 0, at: 0, ...value(bytes) }

@@ -1,15 +1,9 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { decodeCommand, encodeCommand } from '../../protocols/replicated-jobs/command-codec.ts'
+import { decodeCommand, encodeCommand, updateOf } from '../../protocols/replicated-jobs/command-codec.ts'
 import { Admission, MAX_UNREAD, NEVER, UpdateResult } from '../../protocols/replicated-jobs/constants.ts'
 import { type Amounts, type Limit, ON_KEY } from '../../protocols/replicated-jobs/limits.ts'
-import {
-  type Command,
-  type Parent,
-  type Setbacks,
-  type SubmittedJob,
-  UPDATE_KINDS
-} from '../../protocols/replicated-jobs/messages.ts'
+import { type Command, type Parent, type SubmittedJob, UPDATE_KINDS } from '../../protocols/replicated-jobs/messages.ts'
 import { fingerprint, keyFingerprint } from '../../src/jobs/core/id-index.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { NONE, Status } from '../../src/jobs/core/rows.ts'
@@ -34,10 +28,10 @@ function update(
   id: string,
   kind: (typeof UPDATE_KINDS)[number],
   amount = 0,
-  setbacks?: Setbacks
+  setbacks?: object
 ): Command['items'][number] {
   const sequence = table.rows.sequence[table.find(agentOf(id), id)] ?? 0
-  return { kind, agent: agentOf(id), id, sequence, attempt: 1, worker: 'w', amount, setbacks, ...value }
+  return updateOf({ kind, agent: agentOf(id), id, sequence, attempt: 1, worker: 'w', amount, setbacks, ...value })
 }
 
 /** Changes that only version 3 has. They pick their job among the unfinished ones. */
@@ -409,11 +403,11 @@ describe('JobTable', () => {
                 ? usageUpdate(table, time, one)
                 : waitUpdate(table, time, one)
         const checkOnKey = item.kind === 'job' ? expectOnKey(table, item, hasRules) : undefined
-        const estimate = item.kind === 'spent' ? item.setbacks?.estimate : undefined
+        const estimate = item.kind === 'spent' ? item.facts?.estimate : undefined
         const row = item.kind === 'spent' ? table.find(item.agent, item.id) : NONE
         const isRepeat = estimate !== undefined && table.usage.isGranted(row, estimate)
         // A leader clears a job only in the command that retries it.
-        const items: Command['items'] = item.kind === 'cleared' ? [item, { ...item, kind: 'requeued' }] : [item]
+        const items: Command['items'] = item.kind === 'cleared' ? [item, { ...item, kind: 'requeued', ttl: 0 }] : [item]
         const command = { time, limits: own, items }
         const results = table.apply(command, i + 2)
         assert.deepEqual(restored.apply(command, i + 2), results)

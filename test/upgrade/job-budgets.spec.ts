@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { updateOf } from '../../protocols/replicated-jobs/command-codec.ts'
 import { RELEASE_0_2, releaseRoot } from '../../scripts/release.ts'
 import { SeededRandom } from '../../scripts/simulate/seeded-random.ts'
 import { createNode, type Node } from '../../src/index.ts'
@@ -35,7 +36,8 @@ needs('git', 'tar').describe('the budgets of replicated jobs during an upgrade [
         return { kind, agent, id, sequence, attempt: chance.pick([1, 2]), amount: chance.pick([0, 1, 5]), ...value }
       })
       const command = { time: 10 * page, limits, items }
-      assert.deepEqual(ours.apply(command, page), theirs.apply(command, page))
+      const typed = items.map((item) => (item.kind === 'job' ? item : updateOf(item)))
+      assert.deepEqual(ours.apply({ ...command, items: typed }, page), theirs.apply(command, page))
       const snapshot = old.encodeTable({ table: theirs, fragments: [] })
       assert.deepEqual(Buffer.from(encodeTable({ table: ours, fragments: [] })), Buffer.from(snapshot))
       if (page % 50 === 0) ours = decodeTable(snapshot).table

@@ -13,7 +13,7 @@ import {
 } from '../../../protocols/paged-groups/codec.ts'
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../protocols/replicated-jobs/call-codec.ts'
-import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { decodeCommand, encodeCommand, updateOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import { type Amounts, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
@@ -61,7 +61,7 @@ function encodeBatch({ attributes, jobs }: Batch): Uint8Array {
 }
 
 const limits = { backlog: 9, backlogBytes: 2 ** 20, retention: 9, finishedBytes: 2 ** 20, ttl: 9 }
-const address = { agent: 'worker', id: 'a', sequence: 1, attempt: 1, worker: 'w', amount: 0 }
+const address = { agent: 'worker', id: 'a', sequence: 1, attempt: 1, worker: 'w' }
 const timing = { cron: '0 2 * * *', timezone: 'UTC', overlap: 'skip' } as const
 const definition = { ...timing, owner: 'q', zone: 'eu', job: encodeBatch({ ...batch, jobs: [{ ...job, id: 's' }] }) }
 const sections: Section[] = [
@@ -71,12 +71,15 @@ const sections: Section[] = [
   { kind: 'schedule', name: 't', revision: 0, nextAt: 0, definition: undefined },
   { kind: 'worker', agent: 'worker', peer: 'w', present: true },
   { kind: 'reach', flow: 'normal 6 worker work', reach: 4_096 },
-  ...UPDATE_KINDS.map((kind) => ({
-    kind,
-    ...address,
-    setbacks: { retries: 1, failedOn: ['w'], error, history },
-    ...value
-  }))
+  ...UPDATE_KINDS.map((kind) =>
+    updateOf({
+      kind,
+      amount: 0,
+      ...address,
+      setbacks: { retries: 1, failedOn: ['w'], error, history },
+      ...value
+    })
+  )
 ]
 
 function snapshotAfter(command: Uint8Array): Uint8Array {
@@ -142,7 +145,7 @@ const family = encodeCommand(1, { ...limits, progressBytes: 9 }, [
   { kind: 'batch', owner: 'w', zone: '', batch: child },
   { kind: 'pause', agent: 'worker', type: 'work', owner: 'p' },
   { kind: 'pause', agent: 'other', type: '', owner: '' },
-  { kind: 'step', ...address, setbacks: undefined, code: 1, data: step }
+  { kind: 'step', ...address, position: 0, facts: undefined, code: 1, data: step }
 ])
 const uses: Amounts = [
   ['tokens', 4],
@@ -171,11 +174,12 @@ const detailed = details.map((each) => encodeStep({ ...decodeStep(step), details
 const childError = { ...error, child: { agent: 'worker', id: 'a/b' } }
 const replaying = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
   sections[0]!,
-  { kind: 'step', ...address, setbacks: undefined, code: 1, data: detailed[1]! },
-  { kind: 'progress', ...address, setbacks: { step: 'plan', repeated: 1 }, ...value },
+  { kind: 'step', ...address, position: 0, facts: undefined, code: 1, data: detailed[1]! },
+  { kind: 'progress', ...address, position: 0, facts: { step: 'plan', repeated: 1 }, ...value },
   { kind: 'failed', ...address, setbacks: { error: childError, unreached: [0] }, ...value },
   {
     kind: 'requeued',
+    ttl: 0,
     ...address,
     setbacks: { dueAt: 99, maxRetries: 5, steps: 2, outage: [3, 9, 99], lastOn: 'w', redoneAt: 7 },
     ...value
@@ -186,16 +190,32 @@ const undo = { outcome: 'cancelled', error, skipped: 1, failures: [{ step: 'plan
 /** Job `a` takes one of two notifications and parks. Job `b` is being undone. */
 const waiting = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
   { kind: 'batch', owner: 'p', zone: '', batch: encodeBatch({ ...batch, jobs: [job, { ...job, id: 'b', key: 'l' }] }) },
-  { kind: 'notified', ...address, setbacks: { notification: ['approve', 'click-1', 7] }, ...value },
-  { kind: 'notified', ...address, setbacks: { notification: ['reject', 'click-2', 8] }, ...value },
-  { kind: 'step', ...address, setbacks: { takes: 1, shownAttempt: 1 }, code: 1, data: detailed.at(-1)! },
+  { kind: 'notified', ...address, facts: { notification: ['approve', 'click-1', 7] }, ...value },
+  { kind: 'notified', ...address, facts: { notification: ['reject', 'click-2', 8] }, ...value },
+  { kind: 'step', ...address, position: 0, facts: { takes: 1, shownAttempt: 1 }, code: 1, data: detailed.at(-1)! },
   {
     kind: 'delayed',
+    delay: 0,
     ...address,
-    setbacks: { parked: { ...awaited, seen: 2, expires: false }, wakes: [1, 1] },
+    setbacks: {
+      parked: { ...awaited, seen: 2, expires: false, quota: true, noQuota: true, isRetry: true, instance: 'i' },
+      wakes: [1, 1],
+      kept: ['w', 1],
+      retryAt: 99,
+      waits: { ...awaited, seen: 2 }
+    },
     ...value
   },
-  { kind: 'step', ...address, id: 'b', sequence: 2, setbacks: { undoing: 'has' }, code: 1, data: detailed.at(-1)! },
+  {
+    kind: 'step',
+    ...address,
+    id: 'b',
+    sequence: 2,
+    position: 0,
+    facts: { undoing: 'has' },
+    code: 1,
+    data: detailed.at(-1)!
+  },
   { kind: 'cancelled', ...address, id: 'b', sequence: 2, setbacks: { undo }, ...value }
 ])
 const terms: Terms[] = [
@@ -222,12 +242,12 @@ const limited = encodeCommand(1, { ...limits, progressBytes: 99, version: 3, has
     batch: encodeBatch({ ...batch, jobs: [{ ...job, id: 'a/b', key: 'l', parent: address }] })
   },
   { kind: 'running', ...address, setbacks: undefined, ...value },
-  { kind: 'spent', ...address, setbacks: undefined, ...value },
-  { kind: 'spent', ...address, setbacks: { estimate }, ...value },
-  { kind: 'budgeted', ...address, setbacks: { budget: [['usd', 1.5]] }, ...value },
-  { kind: 'step', ...ofChild, setbacks: { usage: { ...usage, key: 'l' } }, code: 1, data: detailed.at(-2)! },
-  { kind: 'delayed', ...ofChild, setbacks: { parked: { ...awaited, quota: true, expires: false } } },
-  { kind: 'woken', ...ofChild, setbacks: undefined }
+  { kind: 'spent', ...address, facts: undefined, ...value },
+  { kind: 'spent', ...address, facts: { estimate }, ...value },
+  { kind: 'budgeted', ...address, facts: { budget: [['usd', 1.5]] }, ...value },
+  { kind: 'step', ...ofChild, position: 0, facts: { usage: { ...usage, key: 'l' } }, code: 1, data: detailed.at(-2)! },
+  { kind: 'delayed', delay: 0, ...ofChild, setbacks: { parked: { ...awaited, quota: true, expires: false } } },
+  { kind: 'woken', ...ofChild }
 ])
 const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
   {
@@ -289,7 +309,7 @@ export const jobs: readonly Target[] = [
         {
           ...run,
           phase: 'ended',
-          outcome: { ok: false, error, delay: 5, parked: 2 },
+          outcome: { ok: false, error, delay: 5, parked: 2, isKept: true, wakesAfter: 2 },
           steps: { first: 0, unsaved: [], isWaiting: true, labelsParts: true, awaited }
         }
       ]),
@@ -327,6 +347,10 @@ export const jobs: readonly Target[] = [
       encodeCall({ op: 'scan', action: 'retry', parent: ['a', 'b'], idPrefix: 'x', since: 1, index: 2, dryRun: true }),
       encodeCall({ op: 'select', action: 'cancel', waitingFor: 'approve' }),
       encodeCall({ op: 'notify', agent: 'worker', id: 'a', name: 'approve', key: 'click-1', nonce: 7 }, value.data),
+      encodeCall({ op: 'wake', agent: 'worker', id: 'a', time: 1, attempt: 1 }),
+      encodeCall({ op: 'discard', agent: 'worker', id: 'a', time: 1, attempt: 1, isEnded: true }),
+      encodeCall({ op: 'settling', epoch: 1, keys: [2 ** 52] }),
+      encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, settling: [['worker', 'a']] }),
       encodeCall({ op: 'inbox', agent: 'worker', id: 'a', attempt: 1, after: 2 }),
       encodeCall({ op: 'notified', agent: 'worker', id: 'a', time: 1, count: 3 }),
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: true, ephemeral: false, undoes: [0] }),

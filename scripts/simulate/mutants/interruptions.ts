@@ -118,7 +118,7 @@ export const interruptions: readonly Mutant[] = [
     ...WAITS,
     name: 'a notification stays unread after a wait has taken it',
     file: 'src/jobs/core/job-table.ts',
-    find: 'take(setbacks.takes ?? 0)',
+    find: 'take(facts.takes ?? 0)',
     replace: 'take(0)'
   },
   {

@@ -15,6 +15,7 @@ import {
   type SubmittedJob,
   type Terms,
   type Update,
+  type UpdateOf,
   versionOf,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
@@ -453,7 +454,7 @@ export class JobTable {
     if (kind === 'budgeted' || kind === 'woken') {
       if (kind === 'woken' ? !this.mayBeWoken(row) : rows.hasOnlyId(row)) return false
       if (kind === 'woken') this.#wake(row, time + limits.ttl)
-      else this.usage.setBudget(row, update.setbacks?.budget ?? [])
+      else this.usage.setBudget(row, update.facts?.budget ?? [])
       return true
     }
     const status = rows.status[row]
@@ -467,7 +468,8 @@ export class JobTable {
     if (kind === 'step') return this.#addStep(row, update, time, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
     // The update was decided before the cancellation of an ancestor was applied.
-    if (this.undoing.size > 0 && this.undoing.has(row) && update.setbacks?.undo === undefined) return false
+    if (this.undoing.size > 0 && this.undoing.has(row) && (kind === 'purged' || update.setbacks?.undo === undefined))
+      return false
     if (kind === 'purged' || rows.hasOnlyId(row)) {
       // A job without data to run with can only be submitted again.
       this.#delete(row)
@@ -477,8 +479,8 @@ export class JobTable {
     if (rows.updatePage[row] !== 0) this.#release(rows.updatePage[row]!)
     rows.updatePage[row] = page
     rows.updateItem[row] = item
-    if (kind === 'waiting' && update.amount > 0 && this.version > 1)
-      rows.endsAt[row] = Math.max(rows.endsAt[row]!, time + update.amount)
+    if (kind === 'waiting' && update.minTtl && this.version > 1)
+      rows.endsAt[row] = Math.max(rows.endsAt[row]!, time + update.minTtl)
     if (kind === 'running' || kind === 'waiting')
       this.#setStatus(row, kind === 'running' ? Status.running : Status.ready)
     else if (kind === 'delayed') this.#suspend(row, update, time, limits)
@@ -512,9 +514,9 @@ export class JobTable {
   }
 
   /** Counts a start of the job, or grants the estimate of a step if the rates and the budgets have room for it. */
-  #spend(row: number, { attempt, setbacks }: Update, time: number): number {
+  #spend(row: number, { attempt, facts }: UpdateOf<'spent'>, time: number): number {
     const { usage, limits } = this
-    const estimate = setbacks?.estimate
+    const estimate = facts?.estimate
     if (estimate === undefined) limits.started(this.subjectOf(row), time)
     else if (!this.isQueued(row)) return UpdateResult.ignored
     else if (estimate.uses.length === 0) usage.dropEarlier(row, attempt)
@@ -540,11 +542,11 @@ export class JobTable {
   }
 
   /** A job that parks is due at once if a notification has arrived that its run did not see. */
-  #suspend(row: number, { amount, setbacks }: Update, time: number, { ttl }: Command['limits']): void {
+  #suspend(row: number, { delay, setbacks }: UpdateOf<'delayed'>, time: number, { ttl }: Command['limits']): void {
     const parked = this.version > 2 ? setbacks?.parked : undefined
     this.#unlink(row)
     if (parked === undefined) {
-      this.#delay(row, time + amount, Status.retrying)
+      this.#delay(row, time + delay, Status.retrying)
       return
     }
     const { until, seen, quota, noQuota, expires, isRetry } = parked
@@ -567,9 +569,16 @@ export class JobTable {
   }
 
   /** Any notification wakes a job that waits for one, because the table keeps no names. */
-  #notify(row: number, update: Update, time: number, { ttl }: Command['limits'], page: number, item: number): number {
+  #notify(
+    row: number,
+    update: UpdateOf<'notified'>,
+    time: number,
+    { ttl }: Command['limits'],
+    page: number,
+    item: number
+  ): number {
     const inbox = this.inboxes.get(row) ?? new Inbox()
-    const [, key = '', nonce = 0] = update.setbacks?.notification ?? []
+    const [, key = '', nonce = 0] = update.facts?.notification ?? []
     const id = keyFingerprint(update.agent, key)
     const bytes = update.data.length + RECORD_OVERHEAD
     if (inbox.ids.has(id)) return inbox.resultOf(id, nonce)!
@@ -592,11 +601,11 @@ export class JobTable {
    * A run numbers its steps from the count that it has loaded. A position that is taken is therefore a repeated report
    * if the same worker stored the latest step. Otherwise the run has missed a step of another, and is refused.
    */
-  #addStep(row: number, update: Update, time: number, page: number, item: number): boolean {
-    const { agent, worker, amount, data, setbacks } = update
+  #addStep(row: number, update: UpdateOf<'step'>, time: number, page: number, item: number): boolean {
+    const { agent, worker, position, data, facts } = update
     const steps = this.steps.get(row) ?? new Steps()
     const writer = keyFingerprint(agent, worker)
-    if (amount !== steps.length) return amount < steps.length && writer === steps.writer
+    if (position !== steps.length) return position < steps.length && writer === steps.writer
     const bytes = data.length + RECORD_OVERHEAD
     steps.writer = writer
     steps.bytes += bytes
@@ -605,14 +614,14 @@ export class JobTable {
     this.retain(page)
     this.#chargeStep(row, bytes)
     this.steps.set(row, steps)
-    if (setbacks === undefined) return true
-    if (setbacks.usage !== undefined) {
-      this.usage.add(row, setbacks.usage.key, setbacks.usage.used)
-      this.limits.correct(this.subjectOf(row), setbacks.usage, time)
+    if (facts === undefined) return true
+    if (facts.usage !== undefined) {
+      this.usage.add(row, facts.usage.key, facts.usage.used)
+      this.limits.correct(this.subjectOf(row), facts.usage, time)
     }
-    if (setbacks.undoing) steps.undoable = Math.max(0, steps.undoable + (setbacks.undoing === 'has' ? 1 : -1))
+    if (facts.undoing) steps.undoable = Math.max(0, steps.undoable + (facts.undoing === 'has' ? 1 : -1))
     // The step has a copy of the notification.
-    const taken = this.inboxes.get(row)?.take(setbacks.takes ?? 0)
+    const taken = this.inboxes.get(row)?.take(facts.takes ?? 0)
     if (taken === undefined) return true
     this.#release(taken[0])
     this.#chargeStep(row, -taken[2])
@@ -655,7 +664,7 @@ export class JobTable {
     if (holdsKey) this.#passKey(rows.key[row]!)
   }
 
-  #requeue(row: number, { amount: ttl, setbacks }: Update, time: number): void {
+  #requeue(row: number, { ttl, setbacks }: UpdateOf<'requeued'>, time: number): void {
     const dueAt = Math.max(time, (this.version > 2 && setbacks?.dueAt) || 0)
     this.finished.remove(row)
     this.rows.endsAt[row] = dueAt + ttl
@@ -737,13 +746,13 @@ export class JobTable {
    * A repeated part is ignored. A job drops its oldest parts beyond its limit, and all of them if its worker has skipped
    * some. While its agent has more than its share of all progress, it keeps only its latest part.
    */
-  #addPart(row: number, update: Update, page: number, item: number, limits: Command['limits']): boolean {
-    const { attempt, amount, data, id } = update
+  #addPart(row: number, update: UpdateOf<'progress'>, page: number, item: number, limits: Command['limits']): boolean {
+    const { attempt, position, data, id } = update
     const progress = this.progress.get(row) ?? new Progress()
-    const skipped = amount - (attempt === progress.attempt ? progress.next : 0)
+    const skipped = position - (attempt === progress.attempt ? progress.next : 0)
     if (skipped < 0) return false
     const before = progress.bytes
-    const label = (this.version > 2 && update.setbacks?.step) || ''
+    const label = (this.version > 2 && update.facts?.step) || ''
     const bytes = data.length + (this.version === 1 ? RECORD_OVERHEAD : id.length + label.length + partOverhead(item))
     if (this.version === 1) {
       const isFull = this.backlogBytes > PROGRESS_HEADROOM * limits.backlogBytes + MAX_PROGRESS_BYTES
@@ -757,7 +766,7 @@ export class JobTable {
     }
     progress.push(page, item, bytes)
     progress.attempt = attempt
-    progress.next = amount + 1
+    progress.next = position + 1
     const growth = progress.bytes - before
     this.retain(page)
     this.rows.bytes[row]! += growth

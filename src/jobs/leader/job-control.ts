@@ -57,8 +57,8 @@ export class JobControl {
     if (row === NONE) return { changed: false, state: undefined }
     // The descendants are queued before the job, and must find its new budget.
     if (op === 'extend' && (await this.#read(row, mayRetry, id))) {
-      const address = { agent, id, sequence: table.rows.sequence[row]!, attempt: 0, worker: '', amount: 0 }
-      proposer.add({ kind: 'budgeted', ...address, ...NO_VALUE, setbacks: { budget: call.budget } })
+      const address = { agent, id, sequence: table.rows.sequence[row]!, attempt: 0, worker: '' }
+      proposer.add({ kind: 'budgeted', ...address, ...NO_VALUE, facts: { budget: call.budget } })
     }
     if (op === 'cancel') await this.#cancelUnfinished(row, id, effects)
     else if (op === 'retry' && call.hasOtherData && (await this.#endedBeforeRedo(row)))
@@ -166,7 +166,7 @@ export class JobControl {
     if (dryRun) return true
     proposer.requireUpgrade('purge()')
     const address = { agent: table.flowOf(row).agent, id: stored.job.id, sequence: table.rows.sequence[row]! }
-    const update = { ...NO_VALUE, ...address, attempt: 0, worker: '', amount: 0, setbacks: undefined }
+    const update = { ...NO_VALUE, ...address, attempt: 0, worker: '' }
     return this.#effectOf(proposer.add({ ...update, kind: 'purged' }))
   }
 
@@ -279,7 +279,7 @@ export class JobControl {
     const { at, delay, ttl = proposer.limits.ttl } = stored.job
     const dueAt = at > 0 ? Math.ceil(at) : stored.submittedAt + delay
     const isEarly = at + delay > 0 && dueAt > sending.clock.now() && proposer.upgrade(3) > 2
-    return this.#effectOf(dispatcher.record(send, 'requeued', ttl, isEarly ? { dueAt } : undefined))
+    return this.#effectOf(dispatcher.recordTransition(send, { kind: 'requeued', ttl }, isEarly ? { dueAt } : undefined))
   }
 
   /** A retry would meet the outcome of a descendant that has not ended yet, and so cannot be retried with it. */

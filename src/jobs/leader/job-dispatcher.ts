@@ -12,7 +12,7 @@ import type {
   Portable,
   RunFailure,
   Setbacks,
-  UpdateKind,
+  Transition,
   Value
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
@@ -282,7 +282,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { template, id, sequence, recorded, storedSetbacks: setbacks } = send
     const kind = recorded.kind === 'running' ? 'running' : 'waiting'
     send.hasUpdates = true
-    proposer.add({ ...recorded, ...NO_VALUE, kind, agent: template.name, id, sequence, amount: 0, setbacks })
+    proposer.add({ ...recorded, ...NO_VALUE, kind, agent: template.name, id, sequence, setbacks })
   }
 
   /** The worker's slots now bound the job, so it needs neither the window nor its data. */
@@ -324,7 +324,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { router } = this.#components.sending
     send.bound = ephemeral ? 'ephemeral' : 'persistent'
     send.coordinated = router.group(send.template.name)?.targets.get(send.worker)?.members[0]?.coordinated
-    this.#record(send, 'waiting', send.attempts - 1)
+    this.#record(send, { kind: 'waiting' }, send.attempts - 1)
   }
 
   /** `send.error` is kept with the result. It says why there is none, or that the handler did not finish. */
@@ -344,7 +344,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       this.#endUndo(send)
       return
     }
-    const index = this.#record(send, 'succeeded', send.attempts, result)
+    const index = this.#record(send, { kind: 'succeeded' }, send.attempts, result)
     if (unfinished) this.#announce('job-unfinished', send, index)
   }
 
@@ -398,7 +398,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.waits = retryAt === undefined ? undefined : waits
     const wakeable = (awaited.quota || send.kept || instance !== undefined) && { quota: true, noQuota: !awaited.quota }
     const parked = { ...(retryAt === undefined ? waits : untilRetry(waits, retryAt)), ...wakeable, expires, instance }
-    const index = this.record(send, 'delayed', 0, { parked })
+    const index = this.recordTransition(send, { kind: 'delayed', delay: 0 }, { parked })
     this.#settle(send)
     if (instance !== undefined)
       this.#components.proposer.onApplied(index, () => this.#components.onParked(row, worker, instance))
@@ -469,23 +469,21 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   // ---- recording ---------------------------------------------------------------------------------------------------
 
-  /** `own` has the setbacks that later updates do not repeat. */
-  record(send: JobSend, kind: UpdateKind, amount = 0, own?: Setbacks): number {
+  record(send: JobSend, kind: 'running' | 'waiting' | 'cancelled' | 'cleared'): number {
     const { sending, state } = this.#components
-    const extendsTtl = kind === 'waiting' && send.resumeBy > state.table.rows.endsAt[send.row]!
-    const given = extendsTtl ? Math.max(0, send.resumeBy - Math.floor(sending.clock.now())) : amount
-    return this.#record(send, kind, Math.max(send.closed, send.attemptsMade), NO_VALUE, given, own)
+    if (kind !== 'waiting' || send.resumeBy <= state.table.rows.endsAt[send.row]!)
+      return this.recordTransition(send, { kind })
+    return this.recordTransition(send, { kind, minTtl: Math.max(0, send.resumeBy - Math.floor(sending.clock.now())) })
+  }
+
+  /** `own` has the setbacks that later updates do not repeat. */
+  recordTransition(send: JobSend, transition: Transition, own?: Setbacks): number {
+    return this.#record(send, transition, Math.max(send.closed, send.attemptsMade), NO_VALUE, own)
   }
 
   /** Returns the update's index in its command. */
-  #record(
-    send: JobSend,
-    kind: UpdateKind,
-    attempt: number,
-    { code, data } = NO_VALUE,
-    amount = 0,
-    own?: Setbacks
-  ): number {
+  #record(send: JobSend, transition: Transition, attempt: number, { code, data } = NO_VALUE, own?: Setbacks): number {
+    const { kind } = transition
     const { template, id, isAlias, sequence, worker } = send
     let setbacks = send.storedSetbacks
     if (template.attributes.guarantee!.job!.turn) setbacks = { ...setbacks, isTurn: true }
@@ -493,8 +491,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.hasUpdates = true
     if (kind !== 'succeeded') send.recorded = { kind, attempt, worker, setbacks }
     const agent = template.name
-    const update = { kind, agent, id, isAlias, sequence, attempt, worker, amount, setbacks, code, data }
-    return this.#components.proposer.add(update)
+    const update = { kind, agent, id, isAlias, sequence, attempt, worker, setbacks, code, data }
+    return this.#components.proposer.add(Object.assign(update, transition))
   }
 
   /**
@@ -726,7 +724,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const peers = sending.router.group(send.template.name)?.targets.keys()
     if (peers?.some((peer) => roster.holdsRetries(peer))) return false
     send.waits = undefined
-    this.record(send, 'delayed', Math.max(0, Math.ceil(send.retryAt! - clock.now())))
+    this.recordTransition(send, { kind: 'delayed', delay: Math.max(0, Math.ceil(send.retryAt! - clock.now())) })
     this.#settle(send)
     return true
   }
@@ -803,7 +801,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
       const dueAt = Math.ceil(this.#components.clock.now() + delay)
       const parked = send.waits && { ...untilRetry(send.waits, dueAt), expires: true, isRetry: true }
       if (parked !== undefined) send.retryAt = Math.max(send.retryAt ?? 0, dueAt)
-      this.record(send, 'delayed', Math.ceil(delay), parked && { parked })
+      this.recordTransition(send, { kind: 'delayed', delay: Math.ceil(delay) }, parked && { parked })
       this.#settle(send)
       return
     }
@@ -825,7 +823,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     this.#settle(send)
     send.error = shape
     send.closed = attempts
-    if (send.undo === undefined) this.#announce('job-failed', send, this.#record(send, 'failed', attempts))
+    if (send.undo === undefined) this.#announce('job-failed', send, this.#record(send, { kind: 'failed' }, attempts))
     else this.#undoFailed(send, send.failedStep)
   }
 
@@ -835,7 +833,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { code, message } = send.error!
     const event = { kind: 'job-undo-failed', agent: send.template.name, id: send.id, step, code, message } as const
     send.restart(withFailure(send.undo!, step, send.error!))
-    const index = step === undefined ? this.#endUndo(send) : this.#record(send, 'delayed', send.attempts)
+    const index =
+      step === undefined ? this.#endUndo(send) : this.#record(send, { kind: 'delayed', delay: 0 }, send.attempts)
     proposer.onApplied(index, (result) => result === UpdateResult.applied && emit(event))
   }
 
@@ -844,7 +843,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const { outcome, error } = send.undo!
     send.error = error
     send.closed = send.attempts
-    const index = this.#record(send, outcome, send.attempts)
+    const index = this.#record(send, { kind: outcome }, send.attempts)
     if (outcome === 'failed' && error !== undefined) this.#announce('job-failed', send, index)
     return index
   }

@@ -10,12 +10,12 @@ import {
   type Keeper,
   type OpenWaits,
   type Portable,
+  type StateUpdate,
   type Setbacks as StoredSetbacks,
   type Submission,
   type Submitter,
   shownAttempt,
   type Undo,
-  type Update,
   type Wakes
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
@@ -30,7 +30,7 @@ import type { Member } from '../../routing/core/target-group.ts'
 import type { Term } from './term.ts'
 
 /** The state of a job's attempts in its latest update, which may not be committed yet. */
-export type Recorded = Pick<Update, 'kind' | 'attempt' | 'worker' | 'setbacks'>
+export type Recorded = Pick<StateUpdate, 'kind' | 'attempt' | 'worker' | 'setbacks'>
 
 const NO_ATTEMPT: Recorded = { kind: 'waiting', attempt: 0, worker: '', setbacks: undefined }
 

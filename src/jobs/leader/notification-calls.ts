@@ -11,7 +11,7 @@ import {
   UpdateResult
 } from '../../../protocols/replicated-jobs/constants.ts'
 import { readValue } from '../../../protocols/replicated-jobs/fields.ts'
-import type { CallOf, InboxReply, StoredNotification, Update } from '../../../protocols/replicated-jobs/messages.ts'
+import type { CallOf, InboxReply, StoredNotification, UpdateOf } from '../../../protocols/replicated-jobs/messages.ts'
 import { formatSize } from '../../base/units.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { NONE } from '../core/rows.ts'
@@ -61,11 +61,11 @@ export async function notify(
     const why = `The voters have no room for more notifications, and agent "${agent}" has used its share.`
     return { status: 'full', why: `${why} Raise limits.jobBacklogBytes, and check their disk space.` }
   }
-  const address = { agent, id, sequence: table.rows.sequence[row]!, attempt: 0, worker: '', amount: 0 }
+  const address = { agent, id, sequence: table.rows.sequence[row]!, attempt: 0, worker: '' }
   const index = proposer.add({
     kind: 'notified',
     ...address,
-    setbacks: { notification: [name, key, nonce] },
+    facts: { notification: [name, key, nonce] },
     code,
     data
   })
@@ -99,9 +99,9 @@ export async function readInbox(parts: Serving, peer: string, call: CallOf<'inbo
     if (number <= call.after) continue
     if (bytes >= REPLY_BYTES) return { time, count, unread, through: number - 1 }
     const command = await state.pages.read(page)
-    const { code, data, setbacks } = command.items[item] as Update
+    const { code, data, facts } = command.items[item] as UpdateOf<'notified'>
     // A view would keep its page in memory.
-    unread.push({ number, name: setbacks!.notification![0], time: command.time, code, data: new Uint8Array(data) })
+    unread.push({ number, name: facts!.notification![0], time: command.time, code, data: new Uint8Array(data) })
     bytes += size
   }
   return { time, count, unread, through: count }

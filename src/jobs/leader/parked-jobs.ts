@@ -3,7 +3,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { CallOf, Update, WakeReply } from '../../../protocols/replicated-jobs/messages.ts'
+import type { CallOf, StateUpdate, WakeReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { ANY_INSTANCE } from '../../routing/core/target-group.ts'
 import { aliasOf } from '../core/id-index.ts'
@@ -134,7 +134,7 @@ export class ParkedJobs {
     const { state, proposer } = this.#components
     const { rows } = state.table
     const address = { agent: state.table.flowOf(row).agent, id: aliasOf(rows, row), sequence: rows.sequence[row]! }
-    const rest = { isAlias: true, attempt: 0, worker: '', amount: 0, setbacks: undefined }
+    const rest = { isAlias: true, attempt: 0, worker: '' }
     if (!this.#stopped) proposer.add({ kind: 'woken', ...address, ...rest, ...NO_VALUE })
   }
 
@@ -180,7 +180,7 @@ export class ParkedJobs {
   }
 
   /** Tells the worker of a job that has ended, and lets a due job overtake the backlog if it has to. */
-  async #review(row: number, { agent, id, setbacks = {} }: Update): Promise<void> {
+  async #review(row: number, { agent, id, setbacks = {} }: StateUpdate): Promise<void> {
     const { clock, state, scheduler, dispatcher } = this.#components
     const { keepers, gate } = dispatcher
     const { kept = keepers.wakers.get(row), waits } = setbacks
@@ -197,12 +197,12 @@ export class ParkedJobs {
   }
 
   /** Skips a job that has changed meanwhile, which is reviewed again, and one whose page cannot be read. */
-  async #read<T>(row: number, use: (update: Update, time: number) => T): Promise<T | undefined> {
+  async #read<T>(row: number, use: (update: StateUpdate, time: number) => T): Promise<T | undefined> {
     const { table, pages } = this.#components.state
     const index = table.rows.updatePage[row]!
     const page = index === 0 ? undefined : await pages.read(index).catch(() => undefined)
     if (page === undefined || this.#stopped || table.rows.updatePage[row] !== index) return undefined
-    return use(page.items[table.rows.updateItem[row]!] as Update, page.time)
+    return use(page.items[table.rows.updateItem[row]!] as StateUpdate, page.time)
   }
 
   #setDeadline(row: number, at: number | undefined): void {

@@ -106,7 +106,7 @@ export class JobProposer extends Proposer<Section> {
     if (change.kind !== 'succeeded' && change.kind !== 'reach' && change.kind !== 'spent') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
     if (!('data' in change)) return this.addSection(change, 1, 0)
-    const { setbacks } = change
+    const setbacks = 'setbacks' in change ? change.setbacks : undefined
     const bytes =
       setbacks === undefined ? 0 : (setbacks.history?.length ?? 0) + nameBytes(setbacks.waits ?? setbacks.parked)
     return this.addSection(change, 1, change.data.length + bytes)

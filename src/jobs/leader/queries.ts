@@ -16,7 +16,7 @@ import {
   type Position,
   type Scan,
   shownAttempt,
-  type Update,
+  type UpdateOf,
   type Value,
   type WireRecord,
   type WireState
@@ -387,10 +387,10 @@ export class Queries {
   }
 
   /** Undefined if the part has been dropped meanwhile, or is lost. */
-  async #part(page: number, item: number): Promise<Update | undefined> {
+  async #part(page: number, item: number): Promise<UpdateOf<'progress'> | undefined> {
     const { pages, table } = this.#components.state
     try {
-      return (await pages.read(page)).items[item] as Update
+      return (await pages.read(page)).items[item] as UpdateOf<'progress'>
     } catch (error) {
       if (table.pages.has(page) && !pages.lost.has(page)) throw error
       return undefined
@@ -522,7 +522,7 @@ export class Queries {
     for (let at = 0, bytes = 0; at < wanted.length && bytes < POLL_BYTES; at += 3) {
       const part = await this.#part(wanted[at]!, wanted[at + 1]!)
       if (part === undefined) break
-      const { step, shownAttempt: attempt = part.attempt } = part.setbacks ?? {}
+      const { step, shownAttempt: attempt = part.attempt } = part.facts ?? {}
       found.push({ sequence: first + at / 3 + 1, attempt, step, ...copied(part) })
       bytes += part.data.length
     }

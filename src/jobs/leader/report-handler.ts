@@ -10,11 +10,11 @@ import {
   Verdict
 } from '../../../protocols/replicated-jobs/constants.ts'
 import type {
+  Facts,
   ReportHeader,
   ReportReply,
   RunOutcome,
-  RunReport,
-  Setbacks
+  RunReport
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { decodeStep, isUndoStep } from '../../../protocols/replicated-jobs/step-codec.ts'
@@ -83,6 +83,8 @@ export class ReportHandler {
       const row = (rows[i] = mayHost ? table.find(run.agent, run.id) : FORBIDDEN)
       if (row === NONE || row === FORBIDDEN) continue
       sequences[i] = table.rows.sequence[row]!
+      // An earlier leader may have ended the job without reaching this worker.
+      if (run.phase === 'running' && table.isFinished(row)) dispatcher.gate.settling.hold(row, peer)
       if (!table.isQueued(row)) continue
       const loaded = dispatcher.get(row)
       const verdict =
@@ -193,7 +195,6 @@ export class ReportHandler {
     // Version 1 cannot record that the worker has dropped parts.
     if (parts.length > 0 && firstPart > (stored?.attempt === attempt ? stored.next : 0)) proposer.upgrade()
     for (const [i, { code, data, step, repeated }] of parts.entries()) {
-      const amount = firstPart + i
       proposer.add({
         kind: 'progress',
         agent,
@@ -201,8 +202,8 @@ export class ReportHandler {
         sequence,
         attempt,
         worker: peer,
-        amount,
-        setbacks: withShownAttempt(
+        position: firstPart + i,
+        facts: withShownAttempt(
           send,
           (step ?? repeated) === undefined ? undefined : { ...(step && { step }), ...(repeated && { repeated }) }
         ),
@@ -257,9 +258,19 @@ export class ReportHandler {
     const { sequence, worker } = send
     const code = DataCode.bytes
     for (const [i, data] of unsaved.entries()) {
-      const setbacks = withShownAttempt(send, factsOf(data))
-      const amount = first + i
-      const index = proposer.add({ kind: 'step', agent, id, sequence, attempt, worker, amount, setbacks, code, data })
+      const facts = withShownAttempt(send, factsOf(data))
+      const index = proposer.add({
+        kind: 'step',
+        agent,
+        id,
+        sequence,
+        attempt,
+        worker,
+        position: first + i,
+        facts,
+        code,
+        data
+      })
       proposed.push({ position, applied: proposer.committed, index })
     }
     // The job has got further than the point at which its workers died, so it did not kill them.
@@ -285,7 +296,7 @@ export class ReportHandler {
 }
 
 /** What the table must know about a step, which it does not decode. */
-function factsOf(step: Uint8Array): Setbacks | undefined {
+function factsOf(step: Uint8Array): Facts<'step'> | undefined {
   const { key, details } = decodeStep(step)
   if (details === undefined) return undefined
   if (details.notification > 0) return { takes: details.notification }
@@ -293,6 +304,6 @@ function factsOf(step: Uint8Array): Setbacks | undefined {
   return details.hasUndo || isUndoStep(details) ? { ...usage, undoing: details.hasUndo ? 'has' : 'is' } : usage
 }
 
-function withShownAttempt(send: JobSend, setbacks: Setbacks | undefined): Setbacks | undefined {
-  return send.wakes === undefined ? setbacks : { ...setbacks, shownAttempt: send.shown(send.attempts) }
+function withShownAttempt<T>(send: JobSend, facts: T): T | { shownAttempt: number } {
+  return send.wakes === undefined ? facts : { ...facts, shownAttempt: send.shown(send.attempts) }
 }

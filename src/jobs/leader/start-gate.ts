@@ -119,8 +119,8 @@ export class StartGate {
     // A run that resumes after a wait continues its attempt.
     if (wakes?.[1] === attempts - 1) recorded()
     else {
-      const update = { agent: template.name, id, isAlias, sequence, attempt: attempts, worker, amount: 0 }
-      proposer.onApplied(proposer.add({ kind: 'spent', ...update, ...NO_VALUE, setbacks: undefined }), recorded)
+      const update = { agent: template.name, id, isAlias, sequence, attempt: attempts, worker }
+      proposer.onApplied(proposer.add({ kind: 'spent', ...update, ...NO_VALUE }), recorded)
     }
   }
 

@@ -11,7 +11,7 @@ import type {
   Parent,
   StepsReply,
   StoredStep,
-  Update,
+  UpdateOf,
   Value,
   WireStep
 } from '../../../protocols/replicated-jobs/messages.ts'
@@ -172,18 +172,18 @@ export async function* storedSteps(
   for await (const found of read(state, steps, from, Math.min(to, steps.length))) {
     position++
     if (found === undefined || found instanceof MeshError) continue
-    const { data, attempt, setbacks } = found.update
-    yield { ...decodeStep(data), position, attempt: setbacks?.shownAttempt ?? attempt, time: found.time }
+    const { data, attempt, facts } = found.update
+    yield { ...decodeStep(data), position, attempt: facts?.shownAttempt ?? attempt, time: found.time }
   }
 }
 
-type Found = { update: Update; time: number } | MeshError | undefined
+type Found = { update: UpdateOf<'step'>; time: number } | MeshError | undefined
 
 /** Yields undefined for a step that is lost on every voter. */
 async function* read({ pages }: JobState, steps: Steps, from: number, to: number): AsyncGenerator<Found> {
   const one = (page: number, item: number): Promise<Found> =>
     pages.read(page).then(
-      ({ items, time }) => ({ update: items[item] as Update, time }),
+      ({ items, time }) => ({ update: items[item] as UpdateOf<'step'>, time }),
       (error: MeshError) => (pages.lost.has(page) ? undefined : error)
     )
   for (let at = from; at < to; at += READ_AHEAD) {

@@ -3,7 +3,7 @@
 import { encodeAttributes } from '../../../protocols/envelope/header/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { CallOf, Part, TakeoverReply, Update } from '../../../protocols/replicated-jobs/messages.ts'
+import type { CallOf, Part, TakeoverReply, UpdateOf } from '../../../protocols/replicated-jobs/messages.ts'
 import type { JobState } from '../replica/job-state.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 
@@ -52,7 +52,7 @@ async function latestParts({ table, pages }: JobState, row: number, count: numbe
   for (let at = places.length - 3, bytes = 0; at >= 0 && bytes < MAX_PART_BYTES; at -= 3) {
     const page = await pages.read(places[at]!).catch(() => undefined)
     if (page === undefined) break
-    const { code, data, setbacks: { step, repeated } = {} } = page.items[places[at + 1]!] as Update
+    const { code, data, facts: { step, repeated } = {} } = page.items[places[at + 1]!] as UpdateOf<'progress'>
     bytes += places[at + 2]!
     parts.push({ ...(step === undefined ? NO_VALUE : { code, data }), step, repeated })
   }

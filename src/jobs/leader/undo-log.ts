@@ -2,7 +2,7 @@
 
 import type { RemoteErrorShape } from '../../../protocols/errors.ts'
 import { MAX_UNDO_FAILURES } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Undo, Update, WireRecord } from '../../../protocols/replicated-jobs/messages.ts'
+import type { StateUpdate, Undo, WireRecord } from '../../../protocols/replicated-jobs/messages.ts'
 import type { JobTable } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
 
@@ -10,7 +10,7 @@ import { Status } from '../core/rows.ts'
 const FAILURE_CHARS = 500
 
 /** The job's undo. It has no update of its own until its first attempt starts. */
-export function undoOf({ undoing }: JobTable, row: number, update: Update | undefined): Undo | undefined {
+export function undoOf({ undoing }: JobTable, row: number, update: StateUpdate | undefined): Undo | undefined {
   const { undo, error } = update?.setbacks ?? {}
   if (undo !== undefined || !undoing.has(row)) return undo
   return { outcome: undoing.get(row) === Status.failed ? 'failed' : 'cancelled', error, skipped: 0, failures: [] }

@@ -48,8 +48,8 @@ export class Quotas {
     const at = Math.floor(clock.now())
     proposer.requireWaits('A step with "uses"')
     const spend = async (asked: Estimate): Promise<number | undefined> => {
-      const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer, amount: 0 }
-      const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, setbacks: { estimate: asked } })
+      const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer }
+      const index = proposer.add({ kind: 'spent', ...address, ...NO_VALUE, facts: { estimate: asked } })
       return (await proposer.committed).results[index]
     }
     if (table.usage.hasEarlier(row, attempt))

@@ -6,7 +6,7 @@ import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import { decodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { Command, SubmittedJob, Update } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Command, StateUpdate, SubmittedJob } from '../../../protocols/replicated-jobs/messages.ts'
 import type { PageFormat } from '../../consensus/paged/page-store.ts'
 import { PagedState, type PagedStateComponents } from '../../consensus/paged/paged-state.ts'
 import { ALIAS_PREFIX, aliasOf } from '../core/id-index.ts'
@@ -19,7 +19,7 @@ import { decodeTable, encodeTable, prefixesIn } from './table-snapshot.ts'
 /** What the pages say about a job. */
 export interface StoredJob extends SubmittedJob {
   readonly submittedAt: number
-  readonly update: Update | undefined
+  readonly update: StateUpdate | undefined
   readonly updatedAt: number | undefined
   /** Set only by `readPartly`. */
   readonly unreadable?: Unreadable
@@ -175,7 +175,7 @@ export class JobState extends PagedState<Command> {
       if (!isCurrent()) continue
       const [submitted, updated] = results.map((result) => (result.status === 'fulfilled' ? result.value : undefined))
       const [submission, update] = results.map((result) => (result.status === 'rejected' ? result.reason : undefined))
-      const command = submitted ?? this.#standIn(row, id ?? (updated?.items[updateItem] as Update | undefined)?.id)
+      const command = submitted ?? this.#standIn(row, id ?? (updated?.items[updateItem] as StateUpdate | undefined)?.id)
       const job = storedJob(command, submitted === undefined ? 0 : rows.item[row]!, updated, updateItem)
       if ((submission ?? update) === undefined) return use(job)
       const { lost } = this.pages
@@ -217,6 +217,6 @@ function storedJob(
   updateItem: number
 ): StoredJob {
   const { kind, owner, zone, attributes, job, tick } = submitted.items[item] as SubmittedJob
-  const update = updated?.items[updateItem] as Update | undefined
+  const update = updated?.items[updateItem] as StateUpdate | undefined
   return { kind, owner, zone, attributes, job, tick, submittedAt: submitted.time, update, updatedAt: updated?.time }
 }

@@ -3,7 +3,7 @@ import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
 import { decodeCall, encodeCall } from '../../../protocols/paged-groups/codec.ts'
 import { decodeBatch, writeBatch } from '../../../protocols/replicated-jobs/batch-codec.ts'
 import { JOB_CALLS } from '../../../protocols/replicated-jobs/call-codec.ts'
-import { decodeCommand, encodeCommand } from '../../../protocols/replicated-jobs/command-codec.ts'
+import { decodeCommand, encodeCommand, updateOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import {
   MAX_AWAITED_LIST,
   MAX_NOTIFICATION_NAME_BYTES,
@@ -19,7 +19,6 @@ import {
   type AwaitedEvents,
   type Call,
   type RunReport,
-  type Setbacks,
   type StepDetails,
   type Submission,
   type UpdateKind,
@@ -107,7 +106,7 @@ describe('the codecs of replicated jobs', () => {
   it('keep the version and the setbacks of a command, and refuse a later version', () => {
     const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6 }
     const setbacks = { error, unreached: [0, 2], dueAt: 99, step: 'plan', repeated: 1 }
-    const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', amount: 0, setbacks, ...value }
+    const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', ttl: 0, setbacks, ...value }
     const copy = (version: number) =>
       decodeCommand(encodeCommand(1, { ...limits, version }, [{ kind: 'requeued', ...update }]))
     assert.deepEqual([versionOf(copy(2).limits), versionOf(copy(3).limits)], [2, 3])
@@ -136,7 +135,7 @@ describe('the codecs of replicated jobs', () => {
   it('keep the setbacks of waits, notifications and an undo', () => {
     const limits = { backlog: 1, backlogBytes: 2, retention: 3, finishedBytes: 4, ttl: 5, progressBytes: 6, version: 3 }
     const parked = { notifications: ['approve'], sleeps: ['nap'], until: NEVER, seen: 0, expires: true }
-    const changes: [UpdateKind, Setbacks][] = [
+    const changes: [UpdateKind, object][] = [
       ['notified', { notification: ['approve', 'click-1', 2 ** 47] }],
       ['delayed', { parked, wakes: [2, 3] }],
       ['step', { takes: 2, undoing: 'has', shownAttempt: 1 }],
@@ -144,7 +143,7 @@ describe('the codecs of replicated jobs', () => {
       ['failed', { undo: { outcome: 'cancelled', error, skipped: 1, failures: [{ step: 'seat (undo)', error }] } }]
     ]
     const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', amount: 0, ...value }
-    const updates = changes.map(([kind, setbacks]) => ({ ...update, kind, setbacks }))
+    const updates = changes.map(([kind, setbacks]) => updateOf({ ...update, kind, setbacks }))
     assert.partialDeepStrictEqual(decodeCommand(new Uint8Array(encodeCommand(1, limits, updates))).items, updates)
   })
 
@@ -260,7 +259,7 @@ describe('the codecs of replicated jobs', () => {
         { agent: 'a', owner: '' }
       ]
       const parked = { notifications: [], sleeps: ['ask'], until: NEVER, quota: true, expires: false }
-      const changes: [UpdateKind, Setbacks][] = [
+      const changes: [UpdateKind, object][] = [
         ['spent', { estimate: { key: 'k', nonce: 2 ** 47, uses: amounts } }],
         ['step', { usage: { key: 'k', used: amounts, granted: amounts, grantedAt: 1, holdMs: 2 } }],
         ['budgeted', { budget: amounts }],
@@ -270,7 +269,7 @@ describe('the codecs of replicated jobs', () => {
       const update = { agent: 'a', id: 'j', sequence: 1, attempt: 1, worker: 'w', amount: 0, ...value }
       const sections = [
         ...declared.map((limit) => ({ kind: 'limit', limit }) as const),
-        ...changes.map(([kind, setbacks]) => ({ ...update, kind, setbacks }))
+        ...changes.map(([kind, setbacks]) => updateOf({ ...update, kind, setbacks }))
       ]
       for (const own of [limits, { ...limits, hasRules: true }]) {
         const command = decodeCommand(new Uint8Array(encodeCommand(1, own, sections)))
