@@ -94,6 +94,7 @@ export class ReplicatedJobs implements JobSubmissions {
         else if (call.op === 'notified') this.#worker.notified(call)
         else if (call.op === 'proceed') this.#worker.proceed(call)
         else if (call.op === 'discard') this.#worker.discard(call)
+        return call.op === 'settling' ? this.#worker.busyKeys(call) : undefined
       }
     })
     const { leader: client, locator } = this.#group

@@ -41,6 +41,7 @@ import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run
 import { ParkedRuns } from './parked-runs.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
 import { resumedMessage } from './resumed-message.ts'
+import { SettlingRuns } from './settling-runs.ts'
 import type { StepWarning } from './step-replay.ts'
 import { NO_ROOM } from './step-store.ts'
 
@@ -80,6 +81,7 @@ export class JobWorker implements RunHost {
   waitingBytes = 0
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
+  readonly #settling = new SettlingRuns()
   readonly #claims: Claims
   readonly #reporter: Reporter<ReportedRun>
   /** For each attribute set of a leader, the set with the submitter's source. */
@@ -167,6 +169,10 @@ export class JobWorker implements RunHost {
     if (run?.attempt === attempt) run.discard(isEnded)
   }
 
+  busyKeys(call: CallOf<'settling'>): number[] {
+    return this.#settling.busyKeys(call, this.#runs.values())
+  }
+
   accept(inbound: Inbound): void {
     const { peer, target } = inbound
     const message = inbound.message as WireMessage
@@ -192,6 +198,11 @@ export class JobWorker implements RunHost {
     const known = this.#runs.get(key)
     if (known instanceof JobRun) {
       known.attach(inbound)
+      return
+    }
+    // Without its handler, the job has no reason to overtake others or to wait for this worker.
+    if (message.extra?.kept === true) {
+      inbound.refuse(RETURNED)
       return
     }
     message.vouchedAs(this.#submittedAttributes(message.attributes))
@@ -326,11 +337,13 @@ export class JobWorker implements RunHost {
     for (const [position, run] of runs.entries()) {
       if (run.agent !== runs[position - 1]?.agent && registry.first(run.agent)?.usesLocalState?.())
         stateful.push(position)
+      if (run.phase === 'ended') this.#settling.follow(run)
       if (!isBlocked(run)) continue
       suspects ??= [...this.#runs.values()].filter(isBlocked).length
       blocked.push([position, run.blockedMs, Number(suspects === 1 || run.suspect)])
     }
-    return { ephemeral, stateful, ...(blocked.length > 0 && { blocked }) }
+    const settling = this.#settling.unknownTo(this.#reporter.leadershipIndex)
+    return { ephemeral, stateful, ...(settling && { settling }), ...(blocked.length > 0 && { blocked }) }
   }
 
   #onVerdict(
@@ -372,6 +385,7 @@ export class JobWorker implements RunHost {
     if (run.phase === 'ended') return
     run.hasMoved = hasMoved
     run.dropped = true
+    this.#settling.follow(run)
     this.#claims.delete(run)
     this.#components.handling.abortCancelled()
   }
@@ -482,6 +496,7 @@ export class JobWorker implements RunHost {
   }
 
   forget(run: ReportedRun): void {
+    this.#settling.follow(run)
     if (run instanceof JobRun && run.needsClaim) this.#claims.delete(run)
     if (this.#runs.get(run.key) === run) this.#runs.delete(run.key)
   }
