@@ -3,6 +3,8 @@
 import { MAX_AWAITED, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AwaitedEvents, OpenWaits, Parking } from '../../../protocols/replicated-jobs/messages.ts'
 
+export const ANY_NOTIFICATION: OpenWaits = { notifications: [], sleeps: [], until: NEVER, seen: 0 }
+
 /** `seen` is the number of notifications that the run knew of. */
 export function openWaits({ notifications, sleeps, until }: AwaitedEvents, seen: number): OpenWaits {
   return { notifications, sleeps, until, ...(notifications.length > 0 && { seen }) }

@@ -9,6 +9,7 @@ import { decodeTrace, encodeTrace, type JobAttempt } from '../../../protocols/re
 import type {
   AwaitedEvents,
   BlockedRun,
+  OpenWaits,
   Portable,
   RunFailure,
   Setbacks,
@@ -22,7 +23,7 @@ import { hasCode } from '../../delivery/failures.ts'
 import { AttemptRunner, type AttemptRunnerOwner } from '../../delivery/sender/attempts/attempt-runner.ts'
 import type { Attempt } from '../../delivery/sender/sends/attempt.ts'
 import { aliasOf } from '../core/id-index.ts'
-import { afterFailure, hasNews, openWaits, untilRetry } from '../core/open-waits.ts'
+import { ANY_NOTIFICATION, afterFailure, hasNews, openWaits, untilRetry } from '../core/open-waits.ts'
 import { seriesOf } from '../core/retry-plan.ts'
 import type { Scheduler } from '../core/scheduler.ts'
 import { childOf, MAY_HAVE_COMMITTED } from '../records.ts'
@@ -330,6 +331,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** `send.error` is kept with the result. It says why there is none, or that the handler did not finish. */
   succeeded(send: JobSend, result: Value, trace?: string): void {
     const { attempt, error } = send
+    // A wait may have ended the probe in the middle of its call. If the call has worked, its step has shown that.
+    if (send.isProbe) send.skipsRetry = this.#hasNews(send, send.waits ?? ANY_NOTIFICATION)
     send.kept = send.retryAt = send.waits = undefined
     const unfinished = error?.code === 'ERR_UNFINISHED'
     this.gate.started(send)
@@ -629,12 +632,18 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** Whether the job runs for one of its waits, and not for its retry. */
-  #isEarly({ row, retryAt = 0, waits, isProbe }: JobSend): boolean {
-    if (isProbe || (retryAt === 0 && waits === undefined)) return false
-    const { clock, state } = this.#components
+  #isEarly(send: JobSend): boolean {
+    const { retryAt, waits, isProbe } = send
+    if (isProbe) return false
     return (
-      clock.now() < retryAt || (waits !== undefined && hasNews(waits, state.table.notificationsOf(row), clock.now()))
+      (retryAt !== undefined && this.#components.clock.now() < retryAt) ||
+      (waits !== undefined && this.#hasNews(send, waits))
     )
+  }
+
+  #hasNews({ row }: JobSend, waits: OpenWaits): boolean {
+    const { clock, state } = this.#components
+    return hasNews(waits, state.table.notificationsOf(row), clock.now())
   }
 
   /** A retry finds its committed state only on the same worker. That worker may be broken, so the last of several moves. */

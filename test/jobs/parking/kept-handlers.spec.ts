@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict'
+import { mutex, parkingMesh } from './kit.ts'
+
+describe('a job whose worker keeps its parked handler [slow]', function () {
+  this.timeout(180_000)
+
+  for (const [what, count, bytes, options] of [
+    ['3,000 jobs', 3_000, 0, {}],
+    ['large jobs', 1_500, 30_000, {}],
+    ['jobs of high priority', 1_500, 30_000, { priority: 'high' }],
+    ['jobs under a new leader', 3_000, 0, {}]
+  ] as const) {
+    it(`overtakes ${what} that wait for its permit`, async () => {
+      await using kit = await parkingMesh()
+      const { mesh, jobs } = kit
+      const limit = mutex()
+      let starts = 0
+      await kit.hostAll(({ id }, ctx) => limit(() => id === 'job' && ++starts && ctx.waitFor('go')), { concurrency: 4 })
+      await kit.send('job', options, new Uint8Array(bytes))
+      await kit.parked()
+      await kit.sendMany(count, options, new Uint8Array(bytes))
+      await mesh.advance(2_000)
+      const movesLeader = what.includes('leader')
+      if (movesLeader) await jobs.pause('worker')
+      await jobs.notify('worker', 'job', 'go')
+      if (movesLeader) {
+        await kit.replaceLeader()
+        await mesh.advance(5_000)
+        assert.partialDeepStrictEqual(await kit.record(), { state: 'waiting', paused: true })
+        await jobs.resume('worker')
+      }
+      await kit.succeeded(count + 1, 'worker', 60_000)
+      assert.equal(starts, 1)
+    })
+  }
+
+  it('finishes a backlog whose limiters are held across waits for a quota', async () => {
+    await using kit = await parkingMesh()
+    const limits = [mutex(), mutex()]
+    let calls = 0
+    await kit.jobs.limit({ agent: 'worker', resource: 'tokens' }, { rate: 300, per: 10_000 })
+    await kit.hostAll((_, ctx, i) => limits[i]!(() => ctx.step('ask', () => calls++, { uses: { tokens: 1 } })), {
+      concurrency: 4
+    })
+    await kit.sendMany(1_500)
+    await kit.succeeded(1_500)
+    assert.equal(calls, 1_500)
+  })
+
+  it('is woken at no charge when that handler goes on, also under a new leader', async () => {
+    await using kit = await parkingMesh({ voters: 3 })
+    await kit.hostAll((_, ctx) => Promise.race([ctx.waitFor('go'), kit.mesh.sleep(20_000).then(() => 'late')]))
+    await kit.send('job', { maxRetries: 0 })
+    await kit.mesh.advance(5_000)
+    await kit.replaceLeader()
+    assert.equal(await kit.result(), 'late')
+    assert.equal((await kit.record()).attempts, 1)
+  })
+
+  for (const end of ['cancel', 'cancelAll', 'parent', 'onKey', 'ttl', 'cancel under a new leader']) {
+    it(`unwinds that handler when it ends by ${end}`, async () => {
+      await using kit = await parkingMesh()
+      const { jobs } = kit
+      let unwound = 0
+      await kit.hostAll(async ({ id }, ctx) => {
+        if (id === 'parent') return ctx.child('child', 'worker', null, { type: 'work' })
+        try {
+          return await ctx.waitFor('go')
+        } finally {
+          unwound++
+        }
+      })
+      const id = end === 'parent' ? end : 'job'
+      await kit.send(id, { key: 'k', ...(end === 'ttl' && { ttl: 6_000 }) })
+      await kit.mesh.advance(5_000)
+      if (end.includes('leader')) await kit.replaceLeader()
+      assert.equal(unwound, 0)
+      if (end === 'cancelAll') await jobs.cancelAll({ waitingFor: 'go' })
+      else if (end === 'onKey') await kit.send('next', { key: 'k', onKey: 'restart' })
+      else if (end !== 'ttl') await jobs.cancel('worker', id)
+      await kit.until(() => unwound === 1, 10_000)
+    })
+  }
+
+  it('goes to another worker if that one is cut off', async () => {
+    await using kit = await parkingMesh()
+    const handler = (_, ctx, worker) => ctx.waitFor('go').then(() => worker)
+    await kit.host(0, handler)
+    await kit.send()
+    await kit.parked()
+    await kit.host(1, handler)
+    kit.mesh.partition([2], [0, 1, 3])
+    await kit.jobs.notify('worker', 'job', 'go')
+    assert.equal(await kit.result('job', 15_000), 1)
+  })
+
+  it('is replayed if the worker has had to drop that handler', async () => {
+    await using kit = await parkingMesh({ workers: 1 })
+    const dueAt = kit.mesh.now + 60_000
+    await kit.hostAll((_, ctx) => ctx.sleep('nap', Math.max(1, dueAt - kit.mesh.now)), { concurrency: 256 })
+    await kit.sendMany(6_000, { maxRetries: 0 })
+    await kit.succeeded(6_000)
+  })
+})
