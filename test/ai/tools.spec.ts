@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { isStepCount, ToolLoopAgent, tool } from 'ai'
 import { durable, stepOf } from '../../src/ai/index.ts'
 import type { Receiver } from '../../src/index.ts'
+import { alwaysReplayed } from '../jobs/replay/kit.ts'
 import { until } from '../kit/until.ts'
 import { ask, MODES, NEVER, QUERY, researcher, searchTool, useJobs } from './kit.ts'
 import { mockProvider, TOKENS } from './provider.ts'
@@ -93,34 +94,39 @@ describe('durable tools', () => {
       assert.deepEqual(await job.result(), [503, 503])
     })
 
-    it(`may use steps, children and a durable model, and leave the worker for a wait [slow]: ${mode}`, async () => {
-      const plan = researcher(['a'])
-      await using provider = await mockProvider((request) =>
-        request.body.includes('Summarise') ? { tokens: ['sum', 'mary'] } : plan(request)
-      )
-      const model = provider.models.responses
-      const effects: string[] = []
-      await node().agent(`reader-${mode}`, { receive: { read: () => effects.push('child') } })
-      const job = await run(async (_, ctx) => {
-        effects.push('handler')
-        const ai = durable(ctx)
-        const tools = searchTool(async () => {
-          await ctx.step('note', () => effects.push('step'))
-          await ctx.child('read', `reader-${mode}`, null, { type: 'read' })
-          const summary = await ask(ai, mode, { model, prompt: 'Summarise.' })
-          await ctx.sleep('pause', 1)
-          return `page ${summary}_${(await ctx.waitFor('approve'))!.data}`
-        })
-        return await ask(ai, mode, { model, tools, abortSignal: ctx.signal }).finally(() => effects.push('finally'))
+    for (const way of ['kept', 'replayed'])
+      it(`may use steps, children and a durable model, and park for a wait [slow]: ${mode}, ${way}`, async () => {
+        const plan = researcher(['a'])
+        await using provider = await mockProvider((request) =>
+          request.body.includes('Summarise') ? { tokens: ['sum', 'mary'] } : plan(request)
+        )
+        const model = provider.models.responses
+        const effects: string[] = []
+        await node().agent(`reader-${mode}-${way}`, { receive: { read: () => effects.push('child') } })
+        const work: Receiver = async (_, ctx) => {
+          effects.push('handler')
+          const ai = durable(ctx)
+          const tools = searchTool(async () => {
+            await ctx.step('note', () => effects.push('step'))
+            await ctx.child('read', `reader-${mode}-${way}`, null, { type: 'read' })
+            const summary = await ask(ai, mode, { model, prompt: 'Summarise.' })
+            await ctx.sleep('pause', 1)
+            return `page ${summary}_${(await ctx.waitFor('approve'))!.data}`
+          })
+          return await ask(ai, mode, { model, tools, abortSignal: ctx.signal }).finally(() => effects.push('finally'))
+        }
+        const job = await run(way === 'kept' ? work : await alwaysReplayed(node(), work))
+        await until('the job has left', async () => (await job.record()).state === 'scheduled')
+        await node().jobs.notify(job.agent, job.id, 'approve', 'yes')
+        assert.equal(await job.result(), 'Found: page summary_yes')
+        assert.deepEqual(
+          [effects, provider.requests.length],
+          [['handler', 'step', 'child', ...(way === 'kept' ? [] : ['handler']), 'finally'], 3]
+        )
+        assert.equal((await job.shown()).join(''), mode === 'stream' ? 'summaryFound: page summary_yes' : '')
+        const names = (await job.record()).steps!.map(({ name }) => name)
+        assert.equal(names.filter((name) => new RegExp(`^tool search \\w+/${mode} gpt-4o \\w+$`).test(name)).length, 1)
       })
-      await until('the job has left', async () => (await job.record()).state === 'scheduled')
-      await node().jobs.notify(job.agent, job.id, 'approve', 'yes')
-      assert.equal(await job.result(), 'Found: page summary_yes')
-      assert.deepEqual([effects, provider.requests.length], [['handler', 'step', 'child', 'handler', 'finally'], 3])
-      assert.equal((await job.shown()).join(''), mode === 'stream' ? 'summaryFound: page summary_yes' : '')
-      const names = (await job.record()).steps!.map(({ name }) => name)
-      assert.equal(names.filter((name) => new RegExp(`^tool search \\w+/${mode} gpt-4o \\w+$`).test(name)).length, 1)
-    })
 
     it(`continue the children that the budget has stopped, after a retry with a larger one: ${mode}`, async () => {
       await using provider = await mockProvider(researcher(['a', 'b', 'c']))

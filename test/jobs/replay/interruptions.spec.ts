@@ -294,7 +294,7 @@ describe('changed code', () => {
   })
 
   it('is reported while it waits if the names of its steps differ in each attempt', async () => {
-    await using kit = await replayMesh()
+    await using kit = await replayMesh({}, 'receive', { replays: true })
     let runs = 0
     await kit.start(async (ctx) => {
       const answer = await ctx.step(`model ${++runs}`, () => runs)

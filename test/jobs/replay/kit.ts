@@ -1,16 +1,31 @@
 import assert from 'node:assert/strict'
-import type { Agent, NodeEvent } from '../../../src/index.ts'
+import type { Agent, Node, NodeEvent } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 
 export const hang = (signal: AbortSignal) =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
 
+let locks = 0
+
+/** Makes each wake of a parked job a replay, because a worker does not keep a handler that holds a lock. */
+export async function alwaysReplayed(node: Node, handler) {
+  const group = await node.consensus('control-plane')
+  return (message, ctx) => {
+    group.lock(`run-${locks++}`).catch(() => {})
+    return handler(message, ctx)
+  }
+}
+
 /**
- * One voter, which also hosts the children, and one worker. `failures` says how often the paid service fails for each
- * item. The job has the id `job`.
+ * One voter, which also hosts the children, and one worker at a time: each deployment goes to the next of `workers`.
+ * `failures` says how often the paid service fails for each item. The job has the id `job`.
  */
-export async function replayMesh(failures: Record<string, number> = {}, kind = 'receive') {
-  const mesh = await createMesh({ nodes: 2, disks: true, controlPlane: { voters: [0] } })
+export async function replayMesh(
+  failures: Record<string, number> = {},
+  kind = 'receive',
+  { workers = 1, replays = false } = {}
+) {
+  const mesh = await createMesh({ nodes: 1 + workers, disks: true, controlPlane: { voters: [0] } })
   const [voter] = mesh.nodes
   const { jobs } = voter!
   const events: NodeEvent[] = []
@@ -34,7 +49,8 @@ export async function replayMesh(failures: Record<string, number> = {}, kind = '
       assert.ok(mesh.now < end, `never true: ${condition}`)
   }
   let worker: Agent | undefined
-  let declared: unknown
+  let declared: [handler: unknown, options: object]
+  let deployments = 0
   /** Replaces the worker's agent, by default with the same handler. */
   const deploy = async (handler?, options = {}) => {
     const calling = (ctx) => ({
@@ -44,10 +60,12 @@ export async function replayMesh(failures: Record<string, number> = {}, kind = '
     })
     if (handler !== undefined) declared = [(_, ctx) => handler(ctx, calling(ctx)), options]
     await worker?.close()
-    worker = await mesh.nodes[1]!.agent('worker', { [kind]: { work: declared } })
+    const node = mesh.nodes[1 + (deployments++ % workers)]!
+    const work = replays ? await alwaysReplayed(node, declared[0]) : declared[0]
+    worker = await node.agent('worker', { [kind]: { work: [work, declared[1]] } })
   }
   return {
-    ...{ mesh, jobs, calls, pay, until, deploy },
+    ...{ mesh, jobs, front, calls, pay, until, deploy },
     async start(handler, options = {}, handlerOptions = {}) {
       await deploy(handler, handlerOptions)
       await front.send('worker', null, { durable: 'replicated', type: 'work', id: 'job', retryDelay: 10, ...options })

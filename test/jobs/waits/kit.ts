@@ -21,3 +21,8 @@ export async function waitsMesh(...args: Parameters<typeof replayMesh>) {
     failure: () => kit.result().then(JSON.stringify, ({ code, message }) => ({ code, message }))
   }
 }
+
+/** Declares a test twice: a parked job continues in its kept handler, or is replayed. */
+export function bothWays(title: string, test: (way: { replays: boolean }) => Promise<void>): void {
+  for (const replays of [false, true]) it(`${title} (${replays ? 'replayed' : 'kept'})`, () => test({ replays }))
+}

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
 import { collect, jobsMesh, progressOf, REPLICATED } from '../kit.ts'
-import { hang } from '../replay/kit.ts'
-import { HOUR, waitsMesh } from './kit.ts'
+import { alwaysReplayed, hang } from '../replay/kit.ts'
+import { bothWays, HOUR, waitsMesh } from './kit.ts'
+
+const serve = async (node, work, replays: boolean) =>
+  node.agent('worker', { receive: { work: replays ? await alwaysReplayed(node, work) : work } })
 
 describe('ctx.sleep()', () => {
   for (const kind of ['receive', 'handle']) {
@@ -42,11 +45,11 @@ describe('ctx.sleep()', () => {
     })
   }
 
-  it('frees its slot at once, and keeps its key', async () => {
+  bothWays('frees its slot at once, and keeps its key', async ({ replays }) => {
     await using kit = await jobsMesh({ voters: 1 })
     const started: string[] = []
     const work = ({ data }, ctx) => started.push(data) && data === 'first' && ctx.sleep('nap', 20_000)
-    await kit.workers[0]!.agent('worker', { receive: { work } })
+    await serve(kit.workers[0]!, work, replays)
     await kit.front.send('worker', 'first', { ...REPLICATED, key: 'k' })
     await kit.until(() => started.length === 1)
     const second = await kit.front.send('worker', 'second', { ...REPLICATED, key: 'k' })
@@ -54,7 +57,7 @@ describe('ctx.sleep()', () => {
     await kit.mesh.advance(300)
     assert.deepEqual(started, ['first', 'other'])
     await second.settled
-    assert.deepEqual(started, ['first', 'other', 'first', 'second'])
+    assert.deepEqual(started, ['first', 'other', ...(replays ? ['first'] : []), 'second'])
   })
 
   it('stays on its worker for a short time, and takes a date or a negative duration', async () => {
@@ -70,18 +73,18 @@ describe('ctx.sleep()', () => {
     assert.equal(runs, 1)
   })
 
-  it('outlasts the default ttl, and not one that the job has set', async () => {
+  bothWays('outlasts the default ttl, and not one that the job has set', async ({ replays }) => {
     await using kit = await jobsMesh({ voters: 1, limits: { durableTtl: 5_000 } })
     const work = (_, ctx) => ctx.sleep('nap', 15_000).then(() => 'awake')
-    await kit.workers[0]!.agent('worker', { receive: { work } })
+    await serve(kit.workers[0]!, work, replays)
     await kit.front.send('worker', null, { ...REPLICATED, id: 'default' })
     await kit.front.send('worker', null, { ...REPLICATED, id: 'own', ttl: 5_000 })
     await assert.rejects(kit.jobs.result('worker', 'own'), { code: 'ERR_TTL' })
     assert.equal(await kit.jobs.result('worker', 'default'), 'awake')
   })
 
-  it('costs no retry, however often the job wakes', async () => {
-    await using kit = await waitsMesh({ last: 1 })
+  bothWays('costs no retry, however often the job wakes', async (way) => {
+    await using kit = await waitsMesh({ last: 1 }, 'receive', way)
     const handler = async (ctx, { step }) => {
       for (let i = 0; i < 12; i++) await ctx.sleep('poll', 3_000)
       return `${await step('last')} ${ctx.attempt}`
@@ -94,8 +97,8 @@ describe('ctx.sleep()', () => {
     )
   })
 
-  it("parks a job during the long delay of a step's own retry", async () => {
-    await using kit = await waitsMesh()
+  bothWays("parks a job during the long delay of a step's own retry", async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     let calls = 0
     const ask = () => {
       if (calls++ === 0) throw Object.assign(new Error('busy'), { status: 429, headers: { 'retry-after': '90' } })
@@ -119,8 +122,8 @@ describe('ctx.sleep()', () => {
     assert.equal(paid, 1)
   })
 
-  it('repeats no progress if it is in the retry of an outer step', async () => {
-    await using kit = await waitsMesh({ ask: 1 })
+  bothWays('repeats no progress if it is in the retry of an outer step', async (way) => {
+    await using kit = await waitsMesh({ ask: 1 }, 'receive', way)
     const outer = async (ctx, step) => {
       await step('ask')
       ctx.progress('asked')
@@ -171,8 +174,8 @@ describe('ctx.sleep()', () => {
 })
 
 describe('ctx.waitFor()', () => {
-  it('shows what it waits for, and resumes with the notification', async () => {
-    await using kit = await waitsMesh()
+  bothWays('shows what it waits for, and resumes with the notification', async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     await kit.start((ctx) => ctx.waitFor(['approve', 'reject']))
     const { waitingFor, dueAt } = await kit.parked()
     assert.deepEqual(
@@ -213,8 +216,8 @@ describe('ctx.waitFor()', () => {
     )
   })
 
-  it('takes early notifications once and in order, across interruptions', async () => {
-    await using kit = await waitsMesh()
+  bothWays('takes early notifications once and in order, across interruptions', async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     const handler = async (ctx, { step }) => {
       const taken = [await ctx.waitFor('vote'), await step('a', { ms: 500 })]
       taken.push(...(await Promise.all([ctx.waitFor('vote'), ctx.waitFor('vote')])), await ctx.waitFor('vote'))
@@ -250,10 +253,10 @@ describe('ctx.waitFor()', () => {
     })
   }
 
-  it('keeps its notifications and its deadline through a change of leader', async () => {
+  bothWays('keeps its notifications and its deadline through a change of leader', async ({ replays }) => {
     await using kit = await jobsMesh()
     const work = async (_, ctx) => [await ctx.waitFor('go'), await ctx.waitFor('early')].map(({ data }) => data)
-    await kit.mesh.nodes[4]!.agent('worker', { receive: { work } })
+    await serve(kit.workers[0]!, work, replays)
     await kit.front.send('worker', null, { ...REPLICATED, id: 'job' })
     await kit.jobs.notify('worker', 'job', 'early', 1, { id: 'e' })
     await kit.mesh.advance(3_000)
@@ -263,11 +266,10 @@ describe('ctx.waitFor()', () => {
     assert.deepEqual(await kit.jobs.result('worker', 'job'), [2, 1])
   })
 
-  it('misses no notification that arrives while the job leaves its worker', async () => {
+  bothWays('misses no notification that arrives while the job leaves its worker', async ({ replays }) => {
     await using kit = await jobsMesh()
-    await kit.mesh.nodes[4]!.agent('worker', {
-      receive: { work: (_, ctx) => ctx.waitFor('go').then(({ data }) => data) }
-    })
+    const work = (_, ctx) => ctx.waitFor('go').then(({ data }) => data)
+    await serve(kit.workers[0]!, work, replays)
     const results = Array.from({ length: 60 }, async (_, i) => {
       await kit.front.send('worker', null, { ...REPLICATED, id: `j${i}` })
       await kit.mesh.sleep(900 + 4 * i)
@@ -323,8 +325,8 @@ describe('a race with a wait', () => {
     'with finally()': (ctx) => ctx.waitFor('go', { timeout: HOUR }).finally(() => {})
   }
   for (const [how, loser] of Object.entries(losers)) {
-    it(`leaves the notification to the next wait if the wait has lost ${how}`, async () => {
-      await using kit = await waitsMesh()
+    bothWays(`leaves the notification to the next wait if the wait has lost ${how}`, async (way) => {
+      await using kit = await waitsMesh({}, 'receive', way)
       await kit.start(async (ctx, { step }) => {
         await Promise.race([loser(ctx), ctx.sleep('deadline', 5_000)])
         await step('remind', { ms: 2_000 })
@@ -337,8 +339,8 @@ describe('a race with a wait', () => {
     })
   }
 
-  it('gives a notification to the latest wait if the loser is inside an async function', async () => {
-    await using kit = await waitsMesh()
+  bothWays('gives a notification to the latest wait if the loser is inside an async function', async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     await kit.start(async (ctx, { step }) => {
       const ask = async () => (await ctx.waitFor('go')).data
       await Promise.race([ask(), step('quick')])
@@ -349,8 +351,8 @@ describe('a race with a wait', () => {
     assert.equal(await kit.result(), 'mine')
   })
 
-  it('keeps one wait through the rounds of a reminder loop', async () => {
-    await using kit = await waitsMesh()
+  bothWays('keeps one wait through the rounds of a reminder loop', async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     await kit.start(async (ctx, { step }) => {
       const approval = ctx.waitFor('go')
       while (!(await Promise.race([approval, ctx.sleep('day', 5_000)]))) await step('remind', { ms: 500 })
@@ -373,8 +375,8 @@ describe('a race with a wait', () => {
     assert.deepEqual(await kit.result(), ['reject', 'approve'])
   })
 
-  it('takes each notification once beside other work in Promise.all()', async () => {
-    await using kit = await waitsMesh()
+  bothWays('takes each notification once beside other work in Promise.all()', async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     await kit.start(async (ctx, { step }) => {
       const round = () => Promise.all([ctx.waitFor('go'), step('a').then(() => step('b', { ms: 500 }))])
       return [(await round())[0].data, (await round())[0].data]
@@ -407,8 +409,8 @@ describe('a race with a wait', () => {
     assert.equal((await kit.result(200)).name, 'stop')
   })
 
-  it('does not park a handler that has gone on with plain code, or races a plain timer', async () => {
-    await using kit = await waitsMesh()
+  bothWays('does not park a handler that has gone on with plain code, or races a plain timer', async (way) => {
+    await using kit = await waitsMesh({}, 'receive', way)
     let runs = 0
     await kit.start(async (ctx, { step }) => {
       runs++
