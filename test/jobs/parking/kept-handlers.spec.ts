@@ -4,14 +4,15 @@ import { mutex, parkingMesh } from './kit.ts'
 describe('a job whose worker keeps its parked handler [slow]', function () {
   this.timeout(180_000)
 
-  for (const [what, count, bytes, options] of [
+  for (const [what, count, bytes, options, workers = 2] of [
     ['3,000 jobs', 3_000, 0, {}],
     ['large jobs', 1_500, 30_000, {}],
-    ['jobs of high priority', 1_500, 30_000, { priority: 'high' }],
+    ['a full link of jobs', 1_500, 30_000, {}, 1],
+    ['a full link of urgent jobs', 1_500, 30_000, { priority: 'high' }, 1],
     ['jobs under a new leader', 3_000, 0, {}]
   ] as const) {
     it(`overtakes ${what} that wait for its permit`, async () => {
-      await using kit = await parkingMesh()
+      await using kit = await parkingMesh({ workers })
       const { mesh, jobs } = kit
       const limit = mutex()
       let starts = 0
@@ -45,6 +46,19 @@ describe('a job whose worker keeps its parked handler [slow]', function () {
     await kit.sendMany(1_500)
     await kit.succeeded(1_500)
     assert.equal(calls, 1_500)
+  })
+
+  it('is the next probe of a failing pool, whose other probes would wait for its permit', async () => {
+    await using kit = await parkingMesh({ workers: 1 })
+    const [limit, upAt] = [mutex(), kit.mesh.now + 120_000]
+    const ask = () => kit.mesh.now > upAt || Promise.reject(Object.assign(new Error('Down.'), { status: 503 }))
+    const quota = { agent: 'worker', resource: 'tokens' }
+    await kit.jobs.limit(quota, { rate: 10, per: 30_000 })
+    await kit.hostAll((_, ctx) => limit(() => ctx.step('ask', ask, { uses: { tokens: 1 } })), { concurrency: 4 })
+    await kit.sendMany(1_200)
+    await kit.mesh.advance(150_000)
+    await kit.jobs.limit(quota, { rate: 10_000, per: 30_000 })
+    await kit.succeeded(1_200)
   })
 
   it('is woken at no charge when that handler goes on, also under a new leader', async () => {

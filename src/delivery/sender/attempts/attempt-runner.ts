@@ -215,7 +215,8 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       get gone(): boolean {
         return send.gone
       },
-      runs: send.attempts - 1,
+      // Any other probe may have to wait for an item that overtakes.
+      runs: send.overtakes ? -1 : send.attempts - 1,
       isLast: setbacks?.charges.isLast(maxRetries) ?? maxRetries === 0,
       origin: [
         attributes.guarantee?.job?.source ?? attributes.source,
