@@ -1,5 +1,6 @@
 /** Compile-time tests of the jobs of a contract. This code is never run. */
 
+import OpenAI from 'openai'
 import * as v from 'valibot'
 import { z } from 'zod'
 import {
@@ -7,6 +8,7 @@ import {
   type Context,
   type ContractHandlers,
   defineAgent,
+  type HandlerOptions,
   type JobRecord,
   type JobUpdate,
   type Message,
@@ -69,6 +71,9 @@ export async function handlers(): Promise<void> {
         // @ts-expect-error The field has the wrong type.
         ctx.progress({ words: 'many' })
         exactly<{ by: string }>()((await ctx.waitFor('approve')).data)
+        exactly<{ by: string }>()((await ctx.waitFor('approve', { signal: ctx.signal })).data)
+        const first = await ctx.race([ctx.waitFor('approve'), ctx.waitFor('link')])
+        if (first.name === 'link') exactly<string>()(first.data)
         // A URL is stored as text.
         exactly<string>()((await ctx.waitFor('link')).data)
         const answer = await ctx.waitFor(['approve', 'stop'], { timeout: 1 })
@@ -255,3 +260,36 @@ export async function usage(): Promise<void> {
   // @ts-expect-error Amounts have names.
   await ctx.step('a', ({ used }) => used(1))
 }
+
+export async function racesAndSignals(signal: AbortSignal | undefined): Promise<void> {
+  exactly<string | number>()(await ctx.race([ctx.step('ask', model), ctx.child<number>('count', 'counter', null)]))
+  exactly<string>()(await ctx.race(['a', 'b'].map((name) => ctx.step(name, model))))
+  exactly<'a' | 'b'>()((await ctx.race([ctx.waitFor('a'), ctx.waitFor('b')])).name)
+  const answer = await ctx.race([ctx.waitFor('a'), ctx.sleep('deadline', 1, { signal })])
+  // @ts-expect-error The sleep may win.
+  answer.name
+  // @ts-expect-error The contenders are one array.
+  await ctx.race(ctx.waitFor('a'), ctx.waitFor('b'))
+
+  // A signal rejects the wait, so only a timeout can leave it without a notification.
+  exactly<'a'>()((await ctx.waitFor('a', { signal })).name)
+  const timed = await ctx.waitFor('a', { signal, timeout: 1 })
+  // @ts-expect-error The wait may time out.
+  timed.name
+  // @ts-expect-error A controller is no signal.
+  await ctx.waitFor('a', { signal: new AbortController() })
+  // @ts-expect-error A sleep has no timeout.
+  await ctx.sleep('nap', 1, { timeout: 1 })
+}
+
+abstract class AbstractError extends Error {}
+
+export const errorClasses: HandlerOptions[] = [
+  { errors: [OpenAI.RateLimitError, OpenAI.APIError, AbstractError, TypeError] },
+  // @ts-expect-error A name is no class.
+  { errors: ['RateLimitError'] },
+  // @ts-expect-error An instance is no class.
+  { errors: [new Error()] },
+  // @ts-expect-error The class does not extend Error.
+  { errors: [Date] }
+]

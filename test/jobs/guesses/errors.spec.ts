@@ -1,0 +1,270 @@
+import assert from 'node:assert/strict'
+import Anthropic from '@anthropic-ai/sdk'
+import OpenAI from 'openai'
+import { numbers } from '../../kit/numbers.ts'
+import { httpError } from '../retries/kit.ts'
+import { ALL, type GuessMesh, guessMesh, inEach, KEPT, REPLAYED } from './kit.ts'
+
+const rateLimit = (client: typeof OpenAI | typeof Anthropic = OpenAI) =>
+  new client.RateLimitError(429, {}, 'busy', new Headers())
+
+/** Only the first call of the large model fails. `recover` handles that error. */
+const editor =
+  (kit: GuessMesh, recover) =>
+  async (ctx, { step }) => {
+    const large = () => kit.pay('large').then((text) => (kit.calls.length === 1 ? Promise.reject(rateLimit()) : text))
+    const draft = await ctx.step('large', large).catch((error) => recover(error, step, ctx))
+    await ctx.waitFor('go')
+    return step(`publish ${draft}`, { name: 'publish' })
+  }
+
+const isLimit = (error: unknown) => error instanceof OpenAI.RateLimitError
+
+describe('instanceof on a replayed error whose class is not listed', () => {
+  const otherwise = {
+    rethrows: (error) => Promise.reject(error),
+    'wraps the error': (cause) => Promise.reject(new Error('no draft', { cause })),
+    'throws another error': () => Promise.reject(new Error('no draft')),
+    'calls another step': (_, step) => step('apology'),
+    'goes on with another value': () => 'nothing',
+    postpones: (_, __, ctx) => ctx.postpone(1_000)
+  }
+  for (const [name, other] of Object.entries(otherwise)) {
+    inEach(REPLAYED, `fails a handler that then ${name}, until a fix and retry()`, async (kit) => {
+      const handler = editor(kit, (error, step, ctx) => (isLimit(error) ? step('small') : other(error, step, ctx)))
+      await kit.start(handler)
+      await kit.mesh.advance(3_000)
+      await kit.jobs.pause('worker')
+      await kit.pass(0)
+      await kit.notify('go')
+      await kit.jobs.resume('worker')
+      await assert.rejects(kit.result(), { code: 'ERR_REPLAY_DIVERGED', message: /large".*RateLimitError.*"errors"/ })
+      assert.deepEqual(kit.calls, ['large', 'small'])
+      await kit.deploy(handler, { errors: [OpenAI.RateLimitError] })
+      await kit.jobs.retry('worker', 'job')
+      assert.deepEqual([await kit.result(), kit.calls], ['publish small', ['large', 'small', 'publish small']])
+    })
+  }
+
+  inEach(REPLAYED, 'never silently publishes another draft if both branches make the same calls', async (kit) => {
+    await kit.start(editor(kit, (error) => (isLimit(error) ? 'template' : 'nothing')))
+    await kit.pass(3_000)
+    await kit.notify('go')
+    assert.match(await kit.result().catch(({ code }) => code), /^(publish template|ERR_REPLAY_DIVERGED)$/)
+  })
+
+  inEach(ALL, 'does not disturb a handler that tests for Error and a field', async (kit) => {
+    await kit.start(
+      editor(
+        kit,
+        (error, step) => error instanceof Error && error.status === 429 && kit.io(3_000).then(() => step('small'))
+      )
+    )
+    await kit.pass(6_000)
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'publish small')
+  })
+
+  it('does not disturb a deployment that adds a step to the catch block', async () => {
+    await using kit = await guessMesh()
+    await kit.start(editor(kit, (error, step) => error instanceof Error && step('small')))
+    await kit.parked()
+    await kit.deploy(editor(kit, (error, step) => error instanceof Error && step('audit').then(() => step('small'))))
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'publish small')
+  })
+})
+
+describe('the handler option errors', () => {
+  /** Returns what `examine` finds in the error as it was thrown, and as it is replayed. */
+  async function examined(errors, error, examine) {
+    await using kit = await guessMesh({ replays: true })
+    const found: unknown[] = []
+    await kit.start(
+      async (ctx) => {
+        found.push(await ctx.step('ask', () => Promise.reject(error)).catch(examine))
+        await ctx.sleep('nap', 3_000)
+      },
+      {},
+      { errors }
+    )
+    await kit.result()
+    return found
+  }
+  const twice = (value) => [value, value]
+
+  it('restores a class with its bases and fields, also in a cause', async () => {
+    const examine = ({ cause }) => [isLimit(cause), cause instanceof OpenAI.APIError, cause.status]
+    assert.deepEqual(
+      await examined([OpenAI.RateLimitError], new Error('no', { cause: rateLimit() }), examine),
+      twice([true, true, 429])
+    )
+  })
+
+  it('restores a listed base class', async () => {
+    const examine = (error) => [
+      error instanceof OpenAI.APIError,
+      error instanceof OpenAI.BadRequestError,
+      error.constructor.name
+    ]
+    assert.deepEqual(
+      await examined([OpenAI.APIError, OpenAI.BadRequestError], rateLimit(), examine),
+      twice([true, false, 'RateLimitError'])
+    )
+  })
+
+  for (const errors of [[OpenAI.RateLimitError], [OpenAI.RateLimitError, Anthropic.RateLimitError]]) {
+    it(`tells two clients' classes of one name apart, with ${errors.length} of them listed`, async () => {
+      const examine = (error) => errors.findIndex((one) => error instanceof one)
+      assert.deepEqual(await examined(errors, rateLimit(Anthropic), examine), twice(errors.length === 2 ? 1 : -1))
+    })
+  }
+
+  it('tells two listed classes apart whose bases have equal names too', async () => {
+    const errors = numbers(2).map(() => class TimeoutError extends Error {})
+    assert.deepEqual(
+      await examined(errors, new errors[1]!(), (error) => errors.map((one) => error instanceof one)),
+      twice([false, true])
+    )
+  })
+
+  it('restores methods, and the value of a getter for a private field', async () => {
+    class QuotaError extends RangeError {
+      readonly #left = 3
+      get left() {
+        return this.#left
+      }
+      describe() {
+        return `${this.left} left`
+      }
+    }
+    assert.deepEqual(await examined([QuotaError], new QuotaError(), (error) => error.describe()), twice('3 left'))
+  })
+
+  it('rejects anything but an array of error classes', async () => {
+    await using kit = await guessMesh()
+    for (const errors of [Error, null, ['Error'], [undefined], [new Error()], [Date], [() => {}]])
+      await assert.rejects(
+        kit.deploy(() => {}, { errors }),
+        { code: 'ERR_CONFIG', message: /errors/ }
+      )
+  })
+})
+
+describe('a handled failure before a wait', () => {
+  const setbacks = {
+    throws: () => Promise.reject(new Error('no connection')),
+    'meets an outage': () => Promise.reject(httpError(503)),
+    postpones: (ctx) => ctx.postpone(500)
+  }
+  for (const [name, setback] of Object.entries(setbacks)) {
+    inEach(ALL, `stays final if a later turn ${name} three times`, async (kit) => {
+      let left = 3
+      kit.failures.a = 1
+      await kit.start(
+        async (ctx, { step }) => {
+          const answers: string[] = []
+          for (const turn of numbers(3)) {
+            const { data } = await ctx.waitFor('message')
+            if (turn === 2 && left-- > 0) return setback(ctx)
+            answers.push(await step(data).catch(() => 'sorry'))
+            await step(`mail ${answers}`)
+          }
+          return answers
+        },
+        { maxRetries: 5 }
+      )
+      for (const text of ['a', 'b', 'c']) await kit.notify('message', text).then(() => kit.pass(2_000))
+      assert.deepEqual(await kit.result(), ['sorry', 'b', 'c'])
+      assert.deepEqual(kit.calls, ['a', 'mail sorry', 'b', 'mail sorry,b', 'c', 'mail sorry,b,c'])
+    })
+  }
+
+  inEach(ALL, 'stays final through retry() of the failed job', async (kit) => {
+    kit.failures['publish small'] = 3
+    await kit.start(
+      editor(kit, (_, step) => step('small')),
+      { maxRetries: 2 }
+    )
+    await kit.pass(2_000)
+    await kit.notify('go')
+    await assert.rejects(kit.result(), /is down/)
+    await kit.jobs.retry('worker', 'job')
+    assert.deepEqual([await kit.result(), kit.calls.lastIndexOf('large')], ['publish small', 0])
+  })
+
+  inEach(REPLAYED, 'stays final if a replay throws on its way back to the wait', async (kit) => {
+    await kit.start(
+      editor(kit, (_, step) => ([2, 3].includes(kit.runs()) ? Promise.reject(httpError(503)) : step('small')))
+    )
+    await kit.pass(2_000)
+    await kit.notify('go')
+    assert.deepEqual([await kit.result(), kit.calls], ['publish small', ['large', 'small', 'publish small']])
+  })
+
+  inEach(ALL, 'runs again if the handler throws its error after the wait', async (kit) => {
+    kit.failures.ask = 1
+    await kit.start((ctx, { step }) =>
+      step('ask').catch((error) => ctx.waitFor('go').then(() => Promise.reject(error)))
+    )
+    await kit.pass(2_000)
+    await kit.notify('go')
+    assert.deepEqual([await kit.result(), kit.calls], ['ask', ['ask', 'ask']])
+  })
+})
+
+describe('a mistake in a handler', () => {
+  for (const call of ['step', 'child']) {
+    inEach(ALL, `is reported if a ${call} fails and is never awaited`, async (kit) => {
+      Object.assign(kit.failures, { audit: 9, late: 9 })
+      await kit.start(async (ctx, calls) => {
+        void calls[call]('audit')
+        const late = calls[call]('late')
+        await ctx.sleep('nap', 4_000)
+        await late.catch(() => {})
+      })
+      await kit.pass(2_000)
+      await kit.result()
+      assert.match(kit.dropped(), /^.*audit".*never awaited.*audit is down.*$/)
+    })
+  }
+
+  const mistakes = {
+    'a step without a function': (ctx) => ctx.step('ask', Promise.resolve()),
+    'an unknown option of a step': (ctx) => ctx.step('ask', () => {}, { retry: 1 }),
+    'a wrong amount': (ctx) => ctx.step('ask', ({ used }) => used({ tokens: 'many' }), { retries: 2 }),
+    'a child without an agent': (ctx) => ctx.child('read'),
+    'a wrong option of a child': (ctx) => ctx.child('read', 'service', null, { delay: 'soon' }),
+    'a function as data': (ctx) => ctx.child('read', 'service', { reply() {} }),
+    'text as a duration': (ctx) => ctx.sleep('nap', '3d'),
+    'a signal as options': (ctx) => ctx.sleep('nap', 1, ctx.signal),
+    'a controller as a signal': (ctx) => ctx.waitFor('go', { signal: new AbortController() }),
+    'an empty race': (ctx) => ctx.race([]),
+    'a race of functions': (ctx) => ctx.race([() => ctx.waitFor('go')]),
+    'a postponement without a time': (ctx) => ctx.postpone(),
+    'a negative delay': (ctx) => ctx.nak(-1),
+    'a change without a key': (ctx) => ctx.commit([{ type: 'put' }]),
+    'a number as a key': (ctx) => ctx.state.get(1)
+  }
+  inEach(KEPT, 'fails the job without a retry if it is a wrong argument', async (kit) => {
+    const outcomes = {}
+    for (const [id, mistake] of Object.entries(mistakes)) {
+      await kit.deploy(mistake)
+      await kit.submit(id, { retryDelay: 10, maxRetries: 1 })
+      await kit.jobs.result('worker', id).catch(() => {})
+      const { state, attempts } = (await kit.jobs.get('worker', id))!
+      if (state !== 'failed' || attempts !== 1) outcomes[id] = { state, attempts }
+    }
+    assert.deepEqual(outcomes, {})
+  })
+
+  it("is not assumed for a step's own error with the code ERR_CONFIG", async () => {
+    await using kit = await guessMesh()
+    await kit.start((ctx) =>
+      ctx.step('ask', () =>
+        ctx.attempt > 1 ? 'answer' : Promise.reject(Object.assign(new Error('no key'), { code: 'ERR_CONFIG' }))
+      )
+    )
+    assert.equal(await kit.result(), 'answer')
+  })
+})

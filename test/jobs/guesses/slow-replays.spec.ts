@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict'
+import { ALL, type GuessMesh, guessMesh, inEach, REPLAYED } from './kit.ts'
+
+const connect = (kit: GuessMesh) => kit.io(kit.runs() === 1 ? 50 : 30_000)
+
+/** The timer beats the large model, whose step still ends before that of the small one. */
+const hedged =
+  (kit: GuessMesh, fallback = 'small', before = () => kit.io(50)) =>
+  async (ctx, { step }) => {
+    const large = step('large', { ms: 4_000 })
+    await before()
+    const draft = (await Promise.race([large, kit.io(2_000)])) ?? (await step(fallback, { ms: 3_000 }))
+    await ctx.waitFor('go')
+    return draft
+  }
+
+describe('a replay that is 30 s slower', () => {
+  inEach(REPLAYED, 'keeps a timer as the winner of a race', async (kit) => {
+    await kit.start(hedged(kit, 'small', () => connect(kit)))
+    await kit.pass(8_000)
+    await kit.notify('go')
+    assert.deepEqual(
+      [await kit.result(), kit.calls, kit.eventsOf('job-replay-stalled')],
+      ['small', ['large', 'small'], []]
+    )
+  })
+
+  const races = {
+    'Promise.race()': (kit, _, call) => Promise.race([call, kit.io(3_000)]),
+    'ctx.race()': (kit, ctx, call) => ctx.race([call, kit.io(3_000)]),
+    'p-timeout': (kit, _, call) => kit.within(call, 3_000),
+    'a race, through then()': (kit, _, call) => Promise.race([call.then((text) => text), kit.io(3_000)]),
+    'a race, through an async function': (kit, _, call) => Promise.race([(async () => await call)(), kit.io(3_000)]),
+    'ctx.race(), through an async function': (kit, ctx, call) => ctx.race([(async () => await call)(), kit.io(3_000)])
+  }
+  for (const [name, race] of Object.entries(races)) {
+    inEach(REPLAYED, `in a sibling branch keeps a step as the winner of ${name}`, async (kit) => {
+      await kit.start(async (ctx, { step }) => {
+        const write = async () => (await race(kit, ctx, step('large', { ms: 1_000 }))) ?? step('small')
+        const [draft] = await Promise.all([write(), connect(kit).then(() => step('log'))])
+        await ctx.waitFor('go')
+        return draft
+      })
+      await kit.pass(5_000)
+      await kit.notify('go')
+      assert.deepEqual([await kit.result(), kit.calls], ['large', ['large', 'log']])
+    })
+  }
+
+  inEach(REPLAYED, 'keeps the winner of two branches that connect first', async (kit) => {
+    await kit.start(async (ctx, { step }) => {
+      const draft = await Promise.race([connect(kit).then(() => step('near')), kit.io(500).then(() => step('far'))])
+      await ctx.waitFor('go')
+      return draft
+    })
+    await kit.pass(5_000)
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'near')
+  })
+
+  inEach(ALL, 'undoes every step, in reverse order', async (kit) => {
+    await kit.start(async (ctx) => {
+      const approval = ctx.waitFor('go')
+      for (const name of ['seat', 'room']) {
+        await connect(kit)
+        await ctx.step(name, () => name, { undo: (booked) => kit.pay(`release ${booked}`) })
+      }
+      await approval
+    })
+    await kit.pass(3_000)
+    await kit.cancel()
+    await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+    assert.deepEqual([(await kit.record()).undo!.state, kit.calls], ['succeeded', ['release room', 'release seat']])
+  })
+})
+
+describe('changed code beside a stored race', () => {
+  async function change(kit: GuessMesh, handler) {
+    await kit.start(hedged(kit))
+    await kit.parked()
+    await kit.deploy(handler)
+    await kit.notify('go')
+    return kit.result()
+  }
+
+  it('runs a renamed step again', async () => {
+    await using kit = await guessMesh()
+    assert.deepEqual([await change(kit, hedged(kit, 'mini')), kit.calls], ['mini', ['large', 'small', 'mini']])
+    assert.deepEqual((await kit.record()).unreachedSteps, ['small'])
+  })
+
+  it('runs a step that is added before the race, and keeps the winner', async () => {
+    await using kit = await guessMesh()
+    const handler = (ctx, calls) => calls.step('audit').then(() => hedged(kit)(ctx, calls))
+    assert.deepEqual([await change(kit, handler), kit.calls], ['small', ['large', 'small', 'audit']])
+  })
+
+  it('goes on without a removed step after a minute, and reports that', async () => {
+    await using kit = await guessMesh()
+    const start = kit.mesh.now
+    assert.equal(await change(kit, (ctx, { step }) => step('large').finally(() => ctx.waitFor('go'))), 'large')
+    assert.ok(kit.mesh.now - start > 60_000)
+    assert.partialDeepStrictEqual(kit.eventsOf('job-replay-stalled'), [{ agent: 'worker', id: 'job', step: 'small' }])
+  })
+})
+
+describe('children that share a name', () => {
+  const PEOPLE = ['a', 'b', 'c', 'd']
+
+  for (const end of ['postpones', 'throws']) {
+    inEach(ALL, `keep their results if one branch has caught an error and the handler ${end}`, async (kit) => {
+      let rounds = 0
+      kit.failures['find b'] = 9
+      await kit.start(async (ctx, { child }) => {
+        const write = async (person) => {
+          await child(`find ${person}`, { name: 'find', ms: 300 }).catch(() => {})
+          return child(person, { name: 'greet' })
+        }
+        const letters = await Promise.all(PEOPLE.map(write))
+        if (rounds++ > 0) return letters
+        if (end === 'throws') throw new Error('no connection')
+        return ctx.postpone(1_000)
+      })
+      await kit.pass(200)
+      assert.deepEqual([await kit.result(), kit.calls.filter((item) => PEOPLE.includes(item)).sort()], [PEOPLE, PEOPLE])
+      assert.deepEqual(kit.eventsOf('job-child-mismatch'), [])
+    })
+  }
+
+  for (const [begun, ms] of [
+    ['one has', 1_500],
+    ['all have', 8_000]
+  ] as const) {
+    inEach(REPLAYED, `keep their results if ${begun} begun and a replay reverses their order`, async (kit) => {
+      await kit.start(async (ctx, { child }) => {
+        const greet = (person, n) =>
+          kit.io(1_000 * (kit.runs() === 1 ? n + 1 : 4 - n)).then(() => child(person, { name: 'greet', ms: 2_000 }))
+        return (await Promise.all([Promise.all(PEOPLE.map(greet)), ctx.waitFor('go')]))[0]
+      })
+      await kit.pass(ms)
+      await kit.notify('go')
+      assert.deepEqual([await kit.result(), kit.calls.toSorted()], [PEOPLE, PEOPLE])
+    })
+  }
+
+  inEach(REPLAYED, 'stay separate jobs if their data is equal', async (kit) => {
+    await kit.start(async (ctx, { child }) => {
+      await Promise.all([child('sample'), child('sample')])
+      await ctx.sleep('nap', 5_000)
+      await child('sample')
+    })
+    await kit.pass(2_000)
+    await kit.result()
+    assert.equal(kit.calls.length, 3)
+  })
+})
