@@ -14,6 +14,7 @@ export interface Outcome {
   elapsed: number
   violation: Violation | undefined
   figures: readonly string[]
+  tallied: readonly string[]
   trace: readonly string[]
 }
 
@@ -28,6 +29,8 @@ export interface Summary {
   /** Real ms. */
   took: number
   failures: number
+  /** How often the seeds have tallied each label. */
+  tally: Record<string, number>
 }
 
 export async function runSeed(scenario: Scenario, seed: number): Promise<Outcome> {
@@ -46,8 +49,8 @@ export async function runSeed(scenario: Scenario, seed: number): Promise<Outcome
   } finally {
     process.off('unhandledRejection', listen)
   }
-  const { messages, faults, elapsed, trace, violation, figures } = sim
-  return { scenario: scenario.name, seed, messages, faults, elapsed, violation, figures, trace }
+  const { messages, faults, elapsed, trace, violation, figures, tallied } = sim
+  return { scenario: scenario.name, seed, messages, faults, elapsed, violation, figures, tallied, trace }
 }
 
 /** Runs `count` seeds starting at `first`, and reports each outcome. */
@@ -59,13 +62,15 @@ export async function campaign(
 ): Promise<Summary> {
   const began = performance.now()
   const sum = { scenario: scenario.name, seeds: count, messages: 0, faults: 0, elapsed: 0, took: 0, failures: 0 }
+  const tally: Summary['tally'] = {}
   for (let seed = first; seed < first + count; seed++) {
     const outcome = await runSeed(scenario, seed)
     sum.messages += outcome.messages
     sum.faults += outcome.faults
     sum.elapsed += outcome.elapsed
     if (outcome.violation !== undefined) sum.failures++
+    for (const label of outcome.tallied) tally[label] = (tally[label] ?? 0) + 1
     told(outcome)
   }
-  return { ...sum, took: performance.now() - began }
+  return { ...sum, tally, took: performance.now() - began }
 }

@@ -20,11 +20,14 @@ export function failureObject(outcome: Outcome): object {
   return { kind: 'failure', scenario, seed, invariant: violation?.invariant, details, replay: replay(outcome) }
 }
 
-export function summaryText({ scenario, seeds, messages, faults, elapsed, took, failures }: Summary): string {
+export function summaryText({ scenario, seeds, messages, faults, elapsed, took, failures, tally }: Summary): string {
   const virtual = `${(elapsed / 60_000).toFixed(1)} min virtual in ${(took / 1_000).toFixed(1)} s`
   const rate = `${(seeds / (took / 1_000)).toFixed(1)} seeds/s`
   const end = failures === 0 ? 'all held' : `${failures} FAILED`
-  return `${scenario.padEnd(18)} ${seeds} seeds, ${messages} messages, ${faults} faults, ${virtual}, ${rate}: ${end}`
+  const counts = Object.keys(tally)
+    .sort()
+    .map((label) => `${tally[label]} ${label}, `)
+  return `${scenario.padEnd(18)} ${seeds} seeds, ${messages} messages, ${faults} faults, ${counts.join('')}${virtual}, ${rate}: ${end}`
 }
 
 export function summaryObject(summary: Summary): object {

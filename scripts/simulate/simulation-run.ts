@@ -27,6 +27,8 @@ export class SimulationRun {
   faults = 0
   /** The run's measurements, one per line. */
   readonly figures: string[] = []
+  /** Labels that the summary counts over all seeds. */
+  readonly tallied: string[] = []
   violation: Violation | undefined
   readonly #meshes: Mesh[] = []
   readonly #parts: Part[] = []

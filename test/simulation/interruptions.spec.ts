@@ -10,12 +10,22 @@ import {
 import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
 /** The notes that show that the seeds have reached each way to interrupt or repeat a job. */
-const REACHED = [/with postpone$/, /with nak$/, /with term$/, /# retry /, /# deploy /, /# kill /, /# change the leader/]
+const REACHED = [
+  /with postpone$/,
+  /with nak$/,
+  /with term$/,
+  /# retry /,
+  /# deploy /,
+  /# kill /,
+  /# change the leader/,
+  / delays job-\S+ by \d{4,} ms/
+]
 /** The same for the retries and timeouts of steps, which only nodes and the route `commands` have. */
 const REACHED_BY_NODES = [/ fails try 2 of /, / fails the outer step /, / took longer than its timeout /]
 /** The same for waits and undo. */
 const REACHED_BY_WAITS = [
   / parks /,
+  / without a replay$/,
   / takes note-/,
   / reaches its deadline$/,
   /: duplicate$/,
@@ -23,7 +33,7 @@ const REACHED_BY_WAITS = [
   / undoes job-/
 ]
 const SCENARIOS = new Map([
-  [interruptions, [...REACHED, ...REACHED_BY_NODES]],
+  [interruptions, [...REACHED, ...REACHED_BY_NODES, / is diverged$/]],
   [waitInterruptions, [...REACHED, ...REACHED_BY_WAITS]],
   [httpInterruptions, REACHED],
   [

@@ -12,13 +12,18 @@ export const CLIENT = 4
 export const WORKERS = [5, 6] as const
 /** A call outlasts every fault, so its outcome is known. */
 export const PATIENT = { timeout: 100_000 }
+/** Virtual time for the jobs to end. Each attempt repeats its plain delays. */
+const LIMIT_MS = 600_000
 
 export abstract class Cluster<Applications = object> extends SimulatedHosts<Applications> {
   abstract readonly dialect: Dialect
+  abstract readonly isLocal: boolean
   readonly ledger = new Ledger(
     (text) => this.note(text),
     () => this.world.time.now
   )
+  /** The ids of the jobs for which a worker has raised these events. */
+  readonly warned = { 'job-replay-stalled': new Set<string>(), 'job-result-dropped': new Set<string>() }
   readonly voters: number[]
   client!: { readonly node: Node; readonly front: Agent }
 
@@ -36,7 +41,18 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
 
   protected async launch(host: number, running: RunningHost<Applications>): Promise<void> {
     if (host === CLIENT) this.client = { node: running.node, front: await running.node.agent('front') }
-    else await this.launchWorker(host, running)
+    else {
+      void this.#watch(running.node)
+      await this.launchWorker(host, running)
+    }
+  }
+
+  async #watch(node: Node): Promise<void> {
+    for await (const event of node.events()) {
+      if (event.kind !== 'job-replay-stalled' && event.kind !== 'job-result-dropped') continue
+      this.note(`${event.kind} for ${event.id}`)
+      this.warned[event.kind].add(event.id)
+    }
   }
 
   /** Stops the host gracefully, and starts its successor. `timeout` bounds the drain. */
@@ -48,6 +64,6 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
   }
 
   override run<T>(promise: Promise<T>): Promise<T> {
-    return super.run(promise)
+    return this.world.time.run(promise, LIMIT_MS)
   }
 }

@@ -11,10 +11,11 @@ import { membersOf } from '../../../../src/gateways/http2/workers/worker-values.
 import type { Response } from '../http-workers/balancer.ts'
 import { type Call, Interpreter, type Notification, type Runtime, type StepCallOptions } from './interpreter.ts'
 import type { Ledger } from './ledger.ts'
-import { AGENT, DELAY_MS, type JobData, optionsOf, type Verdict } from './program.ts'
+import { Limiter } from './limiter.ts'
+import { AGENT, DELAY_MS, ESTIMATE, type JobData, optionsOf, PERMITS, type Verdict } from './program.ts'
 
-/** It outlasts the requests that a gateway forwards to one that has gone. */
-const LEASE_MS = 10_000
+/** It outlasts two requests in a row that end at the balancer's timeout, because their gateways have crashed. */
+const LEASE_MS = 15_000
 const NEVER = (): Promise<never> => new Promise(() => {})
 /** Ends a function whose call will get no outcome, because the attempt is ending. */
 const INTERRUPTED = new Error('The attempt is ending.')
@@ -31,6 +32,7 @@ interface WorkerEnvironment {
 /** A process that runs any number of jobs at a time. */
 export class CommandWorker {
   readonly name: string
+  readonly limiter: Limiter = new Limiter(PERMITS.process)
   readonly #attempts = new Set<RemoteAttempt>()
   isLeaving = false
   readonly #environment: WorkerEnvironment
@@ -241,7 +243,8 @@ class RemoteAttempt implements Runtime {
 
   step({ name, path }: Call, work: (key: string) => Promise<unknown>, options: StepCallOptions): Promise<unknown> {
     const { retries, timeout, undo } = options
-    return this.#call({ op: 'step', name, retries, timeout, undo: undo !== undefined }, { path, work, options })
+    const uses = options.uses ? ESTIMATE : undefined
+    return this.#call({ op: 'step', name, retries, timeout, uses, undo: undo !== undefined }, { path, work, options })
   }
 
   wait(name: string, names: readonly string[], ms: number | undefined, path: string): Promise<Notification | void> {
@@ -260,6 +263,10 @@ class RemoteAttempt implements Runtime {
 
   progress(_: Call, data: string): void {
     this.#send({ op: 'progress', data })
+  }
+
+  limit(work: () => Promise<unknown>): Promise<unknown> {
+    return this.#worker.limiter.run(work, this.#abort.signal)
   }
 
   end(op: Verdict): void {

@@ -10,6 +10,7 @@ interface OutsideWorker {
 }
 
 export abstract class GatewayCluster<Worker extends OutsideWorker> extends Cluster {
+  readonly isLocal = false
   protected readonly balancer: Balancer = new Balancer(this.world.time.clock(), WORKERS)
   protected readonly workers: Map<string, Worker> = new Map()
   #starting: WorkerGateway | undefined

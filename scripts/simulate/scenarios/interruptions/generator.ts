@@ -1,19 +1,19 @@
 /** Generates random programs, within the limits that docs/job-reference.md gives for the names of steps. */
 
 import type { SeededRandom } from '../../seeded-random.ts'
-import { BUSY, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES, type Wait } from './program.ts'
+import { BUSY, contains, type Expression, MAX_TRIES, type PaidStep, type Program, TYPES, type Wait } from './program.ts'
 
 const MAX_DEPTH = 3
 const ENOUGH_RETRIES = 50
-const SHARED_NAME = 'call'
+export const SHARED_NAME = 'call'
 /** A call that succeeds ends this long before its timeout. */
 const SPARE_MS = 20
 const UNREACHED_TIMEOUT_MS = 3_600_000
 const SHARED_NOTIFICATIONS = ['approve', 'reject']
 /** A run parks after a second, unless its deadline is within another. */
-const WAIT_MS = [0, 50, 900, 2_500, 4_000]
+export const WAIT_MS = [0, 50, 900, 2_500, 4_000]
 /** Some notifications arrive just as their job parks. */
-const ANSWER_MS = [0, 300, 960, 1_000, 2_450, 3_000]
+export const ANSWER_MS = [0, 300, 960, 1_000, 2_450, 3_000]
 
 /**
  * The worker protocol has no nested steps and no options of steps, and does not replay concurrent outcomes in their
@@ -101,7 +101,7 @@ class Generator {
     for (let left = context.depth === 0 ? chance.below(3) : 0; left > 0; left--)
       items.splice(chance.below(items.length + 1), 0, this.#wait(context))
     const early = Array.from({ length: chance.pick([0, 0, 1, 3]) }, () => chance.pick(SHARED_NOTIFICATIONS))
-    return { ...options, body: { kind: 'sequence', items }, early, undoes: context.undoes }
+    return { ...options, body: withRethrows({ kind: 'sequence', items }), early, undoes: context.undoes }
   }
 
   #several(context: Context, count: number): Expression[] {
@@ -258,6 +258,26 @@ class Generator {
     const how = this.#chance.pick(['postpone', 'postpone', 'nak', 'term', 'throw'] as const)
     return how === 'throw' ? { kind: 'throw', error: 'unrelated' } : { kind: 'end', verdict: how }
   }
+}
+
+/**
+ * A wait in another branch may end after an error, which then runs again only if the handler throws it. In a job with
+ * such a wait, a `catch` block that ends the attempt in another way therefore throws its error on the next visit.
+ */
+export function withRethrows(body: Expression): Expression {
+  if (!contains(body, (part) => part.kind === 'wait' && part.isLoose)) return body
+  const rewrite = (part: Expression): Expression => {
+    if (part.kind === 'end' || (part.kind === 'throw' && part.error === 'unrelated'))
+      return {
+        kind: 'sequence',
+        items: [
+          { kind: 'once', body: part },
+          { kind: 'throw', error: 'wrapped' }
+        ]
+      }
+    return part.kind === 'sequence' ? { ...part, items: part.items.map(rewrite) } : part
+  }
+  return JSON.parse(JSON.stringify(body), (key, part) => (key === 'busy' || key === 'other' ? rewrite(part) : part))
 }
 
 function riskier(context: Context): Context {

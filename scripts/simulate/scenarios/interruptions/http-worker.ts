@@ -3,7 +3,8 @@
 import type { Balancer, Response } from '../http-workers/balancer.ts'
 import { type Call, Interpreter, type Runtime } from './interpreter.ts'
 import type { Ledger } from './ledger.ts'
-import { AGENT, DELAY_MS, type JobData, optionsOf, type Verdict } from './program.ts'
+import { Limiter } from './limiter.ts'
+import { AGENT, DELAY_MS, type JobData, optionsOf, PERMITS, type Verdict } from './program.ts'
 
 /** It outlasts the requests that a gateway forwards to one that has gone. */
 const LEASE_MS = 10_000
@@ -14,6 +15,7 @@ const NEVER = (): Promise<never> => new Promise(() => {})
 /** A process that runs any number of jobs at a time, and repeats each request until a gateway answers it. */
 export class HttpWorker {
   readonly name: string
+  readonly limiter: Limiter = new Limiter(PERMITS.process)
   readonly #balancer: Balancer
   readonly #ledger: Ledger
   #isDead = false
@@ -121,6 +123,10 @@ class Assignment implements Runtime {
   progress(call: Call, token: string): void {
     const query = { step: nameOf(call), index: this.#parts++ }
     this.#progress = this.#progress.then(() => this.#post('progress', query, token))
+  }
+
+  limit(work: () => Promise<unknown>): Promise<unknown> {
+    return this.#worker.limiter.run(work)
   }
 
   end(verdict: Verdict): void {

@@ -1,5 +1,6 @@
 /** Runs a program as one attempt of a job. */
 
+import { Limiter } from './limiter.ts'
 import {
   announcementOf,
   BUSY,
@@ -9,8 +10,9 @@ import {
   type JobData,
   namesOf,
   type PaidStep,
+  PERMITS,
   type Place,
-  retryAfterOf,
+  type Race,
   type StepOptions,
   TIMED_OUT,
   tokensOf,
@@ -19,10 +21,12 @@ import {
   type Wait,
   within
 } from './program.ts'
+import { errorOf, hasBusyClass } from './service-errors.ts'
 
 export interface Call extends Place {
   readonly kind: 'step' | 'outer' | 'child' | 'wait'
   readonly name: string
+  readonly isKnownByData?: boolean
 }
 
 export interface Notification {
@@ -40,13 +44,22 @@ export interface StepCallOptions extends StepOptions {
 export interface Runtime {
   step(call: Call, work: (idempotencyKey: string) => Promise<unknown>, options: StepCallOptions): Promise<unknown>
   /** Returns the very promise of `ctx`, which watches how it is used. It resolves with a notification or nothing. */
-  wait?(name: string, names: readonly string[], ms: number | undefined, path: string): Promise<Notification | void>
+  wait?(
+    name: string,
+    names: readonly string[],
+    ms: number | undefined,
+    path: string,
+    signal?: AbortSignal
+  ): Promise<Notification | void>
+  race?<T>(rivals: Promise<T>[]): Promise<T>
   /** A race between the calls at these paths is over. A worker outside a node has to give up the losing waits. */
   decided?(rivals: readonly string[]): void
   child(call: Call, data: JobData): Promise<unknown>
   progress(call: Call, token: string): void
   end(verdict: Verdict): void
   sleep(ms: number): Promise<void>
+  /** Runs `work` under the limiter that the worker's jobs share. */
+  limit(work: () => Promise<unknown>): Promise<unknown>
 }
 
 /** The world outside the handler: the paid service, and optionally a record of what the handler sees. */
@@ -54,17 +67,26 @@ export interface Observer {
   /** Has the step's effect, and returns whether the step fails. */
   pay(step: PaidStep, place: Place, idempotencyKey: string): boolean | Promise<boolean>
   isFirstVisit(path: string): boolean
+  /** How long a plain delay takes this time. */
+  delayOf?(path: string, maxMs: number): number
+  /** `instanceof` has given the wrong answer for the error of the step at `path`. */
+  misjudged?(path: string): void
   called?(call: Call): void
   /** A paid call returns its value. */
   returned?(call: Call): void
+  /** A paid call returns after its timeout. Its value is its idempotency key. */
+  returnedLate?(call: Call, key: string): void
   /** A paid call throws, or is about to time out. */
   failed?(call: Call): void
   /** The function of an outer step begins, and throws. */
   entered?(call: Call): void
   threw?(call: Call, error: unknown, hasRetries: boolean): void
   settled?(call: Call, outcome: PromiseSettledResult<unknown>): void
-  /** A branch has won a race, or was the first to reject. `isFinal` means that not even a retry may change that. */
-  decided?(path: string, branch: number, isFinal: boolean): void
+  /**
+   * A branch has won a race, or was the first to reject. `isFinal` means that not even a retry may change that. The win
+   * of a plain timer is stored with the call that follows it, whose path is `storedWith`.
+   */
+  decided?(path: string, branch: number, isFinal: boolean, storedWith?: string): void
   /** A verdict has the `path` of its expression. */
   ended?(how: Ending, path?: string): void
   /** `rivals` has the paths of the calls in its race. */
@@ -79,8 +101,10 @@ const ENDED = new Error('The handler has ended the attempt.')
 
 /** How long after its timeout a late call goes on. */
 const LATE_MS = 5
+/** The value of a plain timer. */
+const LATE = 'late'
 
-/** A program reads only these fields, because a replayed error has lost its class. */
+/** The fields that a program reads. */
 export type Caught = Error & {
   readonly code?: string
   readonly status?: number
@@ -100,6 +124,7 @@ export class Interpreter {
   readonly #observer: Observer
   /** The outer steps with retries whose function has thrown. */
   readonly #failedOuters = new Set<string>()
+  readonly #limiter = new Limiter(PERMITS.job)
   #isOver = false
   #hasSeenError = false
 
@@ -137,7 +162,14 @@ export class Interpreter {
       case 'constant':
         return expression.value
       case 'timer':
-        return this.#runtime.sleep(expression.ms).then(() => 'late')
+        return this.#runtime.sleep(expression.ms).then(() => LATE)
+      case 'delayed':
+        await this.#delay(place, expression.maxMs)
+        return this.#evaluate(expression.body, place, caught)
+      case 'limited': {
+        const work = () => this.#evaluate(expression.body, place, caught)
+        return expression.scope === 'job' ? this.#limiter.run(work) : this.#runtime.limit(work)
+      }
       case 'sequence': {
         const values: unknown[] = []
         for (const [index, item] of expression.items.entries()) values.push(await inner(item, index))
@@ -152,7 +184,7 @@ export class Interpreter {
       case 'catch':
         return inner(expression.body, 'body').catch(async (error: Caught) => {
           if (error === ENDED) throw error
-          const branch = error.status === BUSY && error.child === undefined ? 'busy' : 'other'
+          const branch = this.#isBusy(expression, error) ? 'busy' : 'other'
           return {
             caught: labelOf(error),
             value: await this.#evaluate(expression[branch], within(place, branch), error)
@@ -175,14 +207,35 @@ export class Interpreter {
     }
   }
 
-  async #call(expression: Of<Call['kind']>, place: Place): Promise<unknown> {
+  async #delay({ path }: Place, maxMs: number): Promise<void> {
+    const ms = this.#observer.delayOf!(path, maxMs)
+    if (ms > 0) await this.#runtime.sleep(ms)
+  }
+
+  #isBusy({ byClass }: Of<'catch'>, error: Caught): boolean {
+    const isBusy = error.status === BUSY && error.child === undefined
+    if (!byClass || hasBusyClass(error) === isBusy) return isBusy
+    this.#observer.misjudged?.(error.message)
+    return !isBusy
+  }
+
+  #call(expression: Of<Call['kind']>, place: Place): Promise<unknown> {
     const call = this.#begin(expression, place)
-    const [outcome] = await Promise.allSettled([this.#start(expression, call)])
+    return this.#observe(call, this.#start(expression, call))
+  }
+
+  async #observe(call: Call, started: Promise<unknown>): Promise<unknown> {
+    const [outcome] = await Promise.allSettled([started])
     return this.#settle(call, outcome)
   }
 
-  #begin({ kind, name }: Of<Call['kind']>, place: Place): Call {
-    const call = { ...place, kind, name }
+  #begin(expression: Of<Call['kind']>, place: Place): Call {
+    const call = {
+      ...place,
+      kind: expression.kind,
+      name: expression.name,
+      isKnownByData: 'isKnownByData' in expression
+    }
     this.#observer.called?.(call)
     return call
   }
@@ -203,7 +256,7 @@ export class Interpreter {
 
   #start(expression: Of<Call['kind']>, call: Call): Promise<unknown> {
     const runtime = this.#runtime
-    if (expression.kind === 'wait') return this.#wait(expression, call, [])
+    if (expression.kind === 'wait') return this.#wait(expression, call, []).then((taken) => taken ?? null)
     if (expression.kind === 'step') {
       const undo = expression.undo && this.#undoOf(expression.undo, call)
       return runtime.step(call, (key) => this.#pay(expression, call, key), { ...expression, undo })
@@ -212,10 +265,10 @@ export class Interpreter {
     return runtime.step(call, () => this.#enter(expression, call), expression)
   }
 
-  #wait(wait: Wait, call: Call, rivals: readonly string[]): Promise<unknown> {
+  #wait(wait: Wait, call: Call, rivals: readonly string[], signal?: AbortSignal): Promise<unknown> {
     this.#observer.waits?.(wait, call, rivals)
     if (wait.isAnnounced) this.#runtime.progress(call, announcementOf(call.path))
-    return this.#runtime.wait!(wait.name, namesOf(wait, call), wait.ms, call.path).then((taken) => taken ?? null)
+    return this.#runtime.wait!(wait.name, namesOf(wait, call), wait.ms, call.path, signal)
   }
 
   #undoOf({ ms }: Undo, { path }: Call): StepCallOptions['undo'] {
@@ -239,7 +292,7 @@ export class Interpreter {
   /** Ignores its signal, like a call that is paid for already. */
   async #pay(step: PaidStep, call: Call, key: string): Promise<string> {
     const fails = await this.#observer.pay(step, call, key)
-    if (fails && step.timeout !== undefined) return this.#answerLate(step, call, step.timeout)
+    if (fails && step.timeout !== undefined) return this.#answerLate(step, call, step.timeout, key)
     const pause = async () => step.ms > 0 && this.#runtime.sleep(step.ms / (step.tokens + 1))
     for (const token of tokensOf(step, call.path)) {
       await pause()
@@ -251,22 +304,17 @@ export class Interpreter {
       return call.path
     }
     this.#observer.failed?.(call)
-    const fields = {
-      name: 'ServiceError',
-      code: `E${step.status}`,
-      status: step.status,
-      retryAfter: retryAfterOf(step)
-    }
-    throw Object.assign(new Error(call.path), fields)
+    throw errorOf(step, call.path)
   }
 
-  /** Neither the tokens nor the value may reach anyone. */
-  async #answerLate(step: PaidStep, call: Call, timeout: number): Promise<string> {
+  /** Neither the tokens nor the value may reach anyone, except that an `undo` gets the value. */
+  async #answerLate(step: PaidStep, call: Call, timeout: number, key: string): Promise<string> {
     await this.#runtime.sleep(timeout - 1)
     this.#observer.failed?.(call)
     await this.#runtime.sleep(LATE_MS)
     for (const token of tokensOf(step, call.path)) this.#runtime.progress(call, token)
-    return call.path
+    this.#observer.returnedLate?.(call, key)
+    return key
   }
 
   #all(branches: Promise<unknown>[], { path }: Place): Promise<unknown> {
@@ -287,29 +335,71 @@ export class Interpreter {
     )
   }
 
-  async #race({ items, next }: Of<'race'>, place: Place): Promise<unknown> {
+  async #race(race: Race, place: Place): Promise<unknown> {
+    const { items, next, via } = race
     const paths = items.map((_, index) => within(place, index).path)
-    const { winner, outcome, wait } = await Promise.race(
-      items.map((item, index) => this.#contend(item, place, index, paths))
-    )
+    const losers = via === 'signal' ? new AbortController() : undefined
+    const contend = (item: Expression, index: number) => this.#contend(item, place, index, paths, losers?.signal)
+    const isTimeout = via !== undefined && items[1]!.kind === 'timer'
+    const { winner, outcome, wait } = await (isTimeout
+      ? this.#timeOut(race, place)
+      : this.#first(race, items.map(contend)))
+    losers?.abort()
     this.#runtime.decided?.(paths)
     if (wait !== undefined) await this.#settle(wait, outcome)
-    this.#observer.decided?.(place.path, winner, outcome.status === 'fulfilled' && items[winner]!.kind !== 'timer')
+    const sequel = within(place, `next${winner}`)
+    if (items[winner]!.kind === 'timer') this.#observer.decided?.(place.path, winner, false, sequel.path)
+    else this.#observer.decided?.(place.path, winner, outcome.status === 'fulfilled')
     if (outcome.status === 'rejected') throw outcome.reason
     // A retry that runs an earlier failed call again also forgets which timers have won since.
     const isFinal = !this.#hasSeenError
-    const value = await this.#evaluate(next[winner]!, within(place, `next${winner}`))
+    const value = await this.#evaluate(next[winner]!, sequel)
     this.#observer.decided?.(place.path, winner, isFinal)
     return [outcome.value, value]
   }
 
+  #first<T>({ via }: Race, rivals: Promise<T>[]): Promise<T> {
+    if (via === 'ctx') return this.#runtime.race!(rivals)
+    if (via !== 'wrapper') return Promise.race(rivals)
+    return new Promise((resolve, reject) => {
+      for (const rival of rivals) rival.then(resolve, reject)
+    })
+  }
+
+  /** Races the very promise of a call with a plain timer. */
+  async #timeOut(race: Race, place: Place): Promise<Contender> {
+    const [item, { ms }] = race.items as [Of<Call['kind']>, Of<'timer'>]
+    const call = this.#begin(item, within(place, 0))
+    const timeout = race.via === 'signal' ? new AbortController() : undefined
+    const isWait = item.kind === 'wait'
+    const started = isWait ? this.#wait(item, call, [], timeout?.signal) : this.#start(item, call)
+    const observed = isWait ? undefined : this.#contendWith(this.#observe(call, started), 0)
+    if (race.maxGapMs !== undefined) await this.#delay(call, race.maxGapMs)
+    const timer = this.#runtime.sleep(ms).then(() => {
+      timeout?.abort(LATE)
+      return LATE
+    })
+    const [outcome] = await Promise.allSettled([timeout ? started : this.#first(race, [started, timer])])
+    const value = outcome.status === 'fulfilled' ? (outcome.value ?? null) : outcome.reason
+    if (value === LATE) return { winner: 1, outcome: { status: 'fulfilled', value } }
+    return (
+      observed ?? { winner: 0, wait: call, outcome: outcome.status === 'fulfilled' ? { ...outcome, value } : outcome }
+    )
+  }
+
   /** A wait enters its race directly. Inside an async function it would still be awaited after it has lost. */
-  #contend(item: Expression, race: Place, winner: number, rivals: readonly string[]): Promise<Contender> {
+  #contend(
+    item: Expression,
+    race: Place,
+    winner: number,
+    rivals: readonly string[],
+    signal?: AbortSignal
+  ): Promise<Contender> {
     const place = within(race, winner)
     if (item.kind !== 'wait') return this.#contendWith(this.#evaluate(item, place), winner)
     const wait = this.#begin(item, place)
-    return this.#wait(item, wait, rivals).then(
-      (value): Contender => ({ winner, wait, outcome: { status: 'fulfilled', value } }),
+    return this.#wait(item, wait, rivals, signal).then(
+      (value): Contender => ({ winner, wait, outcome: { status: 'fulfilled', value: value ?? null } }),
       (reason): Contender => ({ winner, wait, outcome: { status: 'rejected', reason } })
     )
   }

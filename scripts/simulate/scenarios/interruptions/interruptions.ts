@@ -8,12 +8,15 @@ import { CLIENT, type Cluster, PATIENT, WORKERS } from './cluster.ts'
 import { CommandCluster } from './command-cluster.ts'
 import { generate } from './generator.ts'
 import { HttpCluster } from './http-cluster.ts'
+import type { Comparison } from './ledger.ts'
 import { NodeCluster } from './node-cluster.ts'
 import { Notifier } from './notifier.ts'
-import { AGENT, isWithin, type JobData, optionsOf } from './program.ts'
+import { addPlainCode } from './plain-code.ts'
+import { AGENT, isWithin, type JobData, optionsOf, type Program, QUOTA } from './program.ts'
 import { UndoObserver } from './undo-observer.ts'
 
 const JOBS = 3
+const PLAIN_CODE_SHARE = 0.5
 const MAX_FAULTS = 4
 /** The most events of handlers between two faults. The long gap reaches the late attempts of a job. */
 const MAX_GAPS = [16, 16, 16, 64]
@@ -22,7 +25,15 @@ const MAX_CRASHES = 2
 /** In a program with waits, some faults come late enough to meet a job that is parking or parked. */
 const MAX_LATE_FAULT_MS = 1_500
 
+interface FinishedJob {
+  readonly data: JobData
+  readonly result?: unknown
+  readonly retries: number
+  readonly hasDiverged?: boolean
+}
+
 class Nemesis extends VoterNemesis {
+  readonly comparisons: Comparison[] = []
   readonly #cluster: Cluster
   /** For each job that the client will cancel, the number of events until then. */
   readonly #eventsToCancel = new Map<JobData, number>()
@@ -40,9 +51,11 @@ class Nemesis extends VoterNemesis {
     const jobs = Array.from({ length: JOBS }, (_, index) => ({
       path: `job-${index}`,
       round: 0,
-      program: generate(chance, cluster.dialect)
+      program: this.#generate()
     }))
     for (const host of [...this.voters, ...WORKERS, CLIENT]) await cluster.start(host)
+    if (cluster.dialect === 'waits') await cluster.run(cluster.client.node.jobs.limit({ resource: 'calls' }, QUOTA))
+    ledger.drawDelay = (maxMs) => chance.pick([0, chance.below(maxMs), maxMs])
     const notifier = new Notifier(cluster, cluster.world.time.clock())
     ledger.onActivity = (job, isStart) => {
       if (isStart) notifier.started(job)
@@ -61,15 +74,23 @@ class Nemesis extends VoterNemesis {
     }
     await cluster.run(ended)
     if (ledger.violation !== undefined) throw ledger.violation
-    for (const { data, result, retries } of await finished)
-      cluster.note(`${data.path} is ${ledger.compare(data, result, retries)}`)
+    for (const { data, result, retries, hasDiverged } of await finished) {
+      this.comparisons.push(hasDiverged ? 'diverged' : ledger.compare(data, result, retries))
+      cluster.note(`${data.path} is ${this.comparisons.at(-1)}`)
+    }
     await cluster.run(Promise.race([this.#checkProgress(), ledger.violated]))
     if (cluster.dialect === 'waits') await cluster.run(notifier.stop().then(() => this.#checkRecords()))
     if (ledger.violation !== undefined) throw ledger.violation
   }
 
+  #generate(): Program {
+    const { chance, dialect } = this.#cluster
+    const program = generate(chance, dialect)
+    return chance.happens(PLAIN_CODE_SHARE) ? addPlainCode(program, chance, this.#cluster) : program
+  }
+
   /** Submits a job, and retries it until it succeeds. A job with `undo` steps ends at its first failure. */
-  async #finish(data: JobData): Promise<{ data: JobData; result: unknown; retries: number }> {
+  async #finish(data: JobData): Promise<FinishedJob> {
     const { ledger, client } = this.#cluster
     const { path: id, program } = data
     ledger.submitted(data)
@@ -78,9 +99,14 @@ class Nemesis extends VoterNemesis {
     for (let retries = 0; ; retries++) {
       const [outcome] = await Promise.allSettled([client.node.jobs.result(AGENT, id)])
       if (outcome.status === 'fulfilled') return { data, result: outcome.value, retries }
+      if (outcome.reason.code === 'ERR_REPLAY_DIVERGED') {
+        const isExplained = ledger.jobs.get(id)?.hasDiverged === true
+        ledger.must(isExplained, 'only an unlisted class makes a replay diverge', id, { error: outcome.reason })
+        return { data, retries, hasDiverged: true }
+      }
       const hasAsked = retries < (ledger.jobs.get(id)?.ends ?? 0) || ledger.isCancelled(id)
       if (!hasAsked) ledger.violate('only its handler fails a job', id, { error: outcome.reason })
-      if (program.undoes) return { data, result: undefined, retries }
+      if (program.undoes) return { data, retries }
       ledger.note(`retry ${id}`)
       await client.node.jobs.retry(AGENT, id, PATIENT)
     }
@@ -142,11 +168,12 @@ class Nemesis extends VoterNemesis {
   }
 
   async #checkRecords(): Promise<void> {
-    const { ledger, client } = this.#cluster
+    const { ledger, client, isLocal, warned } = this.#cluster
     const checks = Array.from(ledger.jobs.values(), async (job) => {
       const record = (await client.node.jobs.get(AGENT, job.id, PATIENT))!
       ledger.waits.checkRecord(job, record)
       ledger.undos.checkRecord(job, record)
+      if (isLocal && !warned['job-result-dropped'].has(job.id)) ledger.undos.checkLateCalls(job)
     })
     await Promise.all(checks)
   }
@@ -164,9 +191,12 @@ function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster
       const nemesis = new Nemesis(cluster)
       using observer = new UndoObserver()
       cluster.ledger.isUndoing = (id) => observer.isUndoing(id)
+      observer.onParked = (id, awaited) => cluster.ledger.parked(id, awaited)
       try {
         await nemesis.run()
         await cluster.stop()
+        sim.tallied.push(...nemesis.comparisons.map((comparison) => `jobs ${comparison}`))
+        sim.tallied.push(...Array.from(cluster.warned['job-replay-stalled'], () => 'stalled replays'))
       } catch (error) {
         sim.violation = cluster.ledger.violation ?? (error instanceof Violation ? error : undefined)
         throw error

@@ -5,6 +5,7 @@
  * - A step with `retries` makes exactly that many more calls before the handler sees its error, and none of them early.
  * - A step keeps its idempotency key, and a call gets only its own value or error, the same in every attempt.
  * - The winner of a race stays the same once a later call has begun.
+ * - Only an unlisted class makes a replay take another path, and that replay pays for nothing.
  * - A client that discards its output when `attempt` changes has each token once.
  *
  * `wait-ledger.ts` and `undo-ledger.ts` have the guarantees of waits and of `undo`.
@@ -37,12 +38,12 @@ import { WaitLedger } from './wait-ledger.ts'
 
 /** Far more than the failures of any program. */
 const MAX_ASKS = 40
-/** The reason of the handler's signal when its job parks. */
-const PARKED = /left this worker to wait/
 
 /** Something that a handler has seen. A crash may undo it until it is known to be stored. */
 interface Fact {
   isStored: boolean
+  /** Only the step at this path shows that it is stored, and not one in a parallel branch. */
+  readonly storedWith?: string | undefined
   /** The job's `asks` before the last attempt that saw it. */
   asks: number
 }
@@ -67,12 +68,14 @@ export interface Job {
   /** The same, plus the errors of outer steps with retries, which also run failed calls again. */
   asks: number
   last?: Attempt
+  /** A replay has taken the wrong path, because an error had lost its unlisted class. */
+  hasDiverged?: boolean
   /** The calls of all its attempts. */
   readonly calls: NumberedCall[]
 }
 
 /** Whether a job was compared with a prediction, or why it has none. */
-export type Comparison = 'compared' | 'unpredictable' | 'in doubt' | 'renumbered' | 'cancelled'
+export type Comparison = 'compared' | 'unpredictable' | 'in doubt' | 'renumbered' | 'cancelled' | 'diverged'
 
 /** The records of a run. All maps are by path. */
 export class Ledger {
@@ -93,6 +96,7 @@ export class Ledger {
   readonly cancelled: string[] = []
   readonly waits: WaitLedger = new WaitLedger(this)
   readonly undos: UndoLedger = new UndoLedger(this)
+  drawDelay: (maxMs: number) => number = () => 0
   isUndoing: (id: string) => boolean = () => false
   /** Called when an attempt starts, and when its handler gets an outcome. */
   onActivity: ((job: Job, isStart: boolean) => void) | undefined
@@ -152,6 +156,13 @@ export class Ledger {
     job.last = new Attempt(this, job, process, signal)
     this.onActivity?.(job, true)
     return job.last
+  }
+
+  parked(id: string, awaited: readonly string[]): void {
+    const attempt = this.jobs.values().find((job) => job.id === id)?.last
+    if (attempt?.isLost !== false) return
+    attempt.hasParked = true
+    this.waits.parked(attempt, awaited)
   }
 
   isCancelled(path: string): boolean {
@@ -219,6 +230,7 @@ export class Attempt implements Observer {
   readonly process: string
   /** Its worker has crashed, perhaps before the voters knew how it ended. */
   isLost = false
+  hasParked = false
   readonly #ledger: Ledger
   #asks: number
   /** What the handler has seen, in order, and how much of it came before each call. */
@@ -231,6 +243,7 @@ export class Attempt implements Observer {
   readonly #signal: AbortSignal | undefined
   /** The replay for an undo counts as over from its start, because it may get the outcomes of earlier attempts. */
   #isOver: boolean
+  #hasDiverged = false
 
   constructor(ledger: Ledger, job: Job, process: string, signal: AbortSignal | undefined) {
     this.#signal = signal
@@ -239,9 +252,6 @@ export class Attempt implements Observer {
     this.process = process
     this.#asks = job.asks
     this.#isOver = ledger.isUndoing(job.id)
-    signal?.addEventListener('abort', () => {
-      if (!this.isLost && PARKED.test(signal.reason?.message)) ledger.waits.parked(this)
-    })
   }
 
   /** A branch that outlives the attempt sees errors that no call threw, and cannot act on them. */
@@ -253,7 +263,8 @@ export class Attempt implements Observer {
   called(call: Call): void {
     const { path, name } = call
     const numbered = this.#numbering.called(call, this.#asks)
-    if (this.job.calls.some((earlier) => isRenumbered(earlier, numbered))) this.#ledger.renumbered.push(path)
+    if (!call.isKnownByData && this.job.calls.some((earlier) => isRenumbered(earlier, numbered)))
+      this.#ledger.renumbered.push(path)
     this.job.calls.push(numbered)
     if (!this.#isLive) return
     this.#ledger.note(`${this.process} calls ${path} as ${name}`)
@@ -261,11 +272,28 @@ export class Attempt implements Observer {
     this.#asksBefore.set(path, this.#asks)
   }
 
+  delayOf(path: string, maxMs: number): number {
+    const ms = this.#ledger.drawDelay(maxMs)
+    this.#ledger.note(`${this.process} delays ${path} by ${ms} ms`)
+    return ms
+  }
+
+  misjudged(path: string): void {
+    const ledger = this.#ledger
+    const payment = ledger.payments.get(path)
+    const isExplained = payment?.step.isUnlisted === true && payment.attempt !== this
+    ledger.must(isExplained, 'only a replayed error of an unlisted class loses its class', path)
+    ledger.note(`${this.process} does not recognise the error of ${path}`)
+    this.#isOver = this.#hasDiverged = this.job.hasDiverged = true
+  }
+
   pay(step: PaidStep, place: Place, key: string): boolean {
     const ledger = this.#ledger
     const { path } = place
     if (this.isLost) return false
     const last = ledger.payments.get(path)
+    ledger.must(!this.#hasDiverged, 'a replay that has diverged pays for nothing', path)
+    if (last === undefined) ledger.waits.asked(path)
     const mayBeLost = last?.attempt.isLost === true && !last.isStored
     const isRetry = last?.fails === true && this.job.asks > last.asks
     const isOwnRetry = last?.fails === true && last.tries.least <= (step.retries ?? 0)
@@ -273,7 +301,8 @@ export class Attempt implements Observer {
     ledger.mustUnlessRenumbered(last === undefined || mayBeLost || isRetry || isOwnRetry, invariant, path, {
       hadFailed: last?.fails
     })
-    ledger.mustUnlessRenumbered((last?.key ?? key) === key, 'a step keeps its idempotency key', path)
+    if (last?.fails && last.key !== key && ledger.undos.hasReturnedLate(last.key)) ledger.undos.replaced(last.key)
+    else ledger.mustUnlessRenumbered((last?.key ?? key) === key, 'a step keeps its idempotency key', path)
     const other = ledger.payments.entries().find(([at, payment]) => at !== path && payment.key === key)?.[0]
     ledger.mustUnlessRenumbered(other === undefined, 'no two steps share an idempotency key', path, { other })
     const mayHaveCounted = mayBeLost && last.failure !== undefined
@@ -287,7 +316,8 @@ export class Attempt implements Observer {
     this.#paid.add(path)
     ledger.undos.paid(this, step, path, key)
     ledger.note(`${this.process} pays for ${path}${payment.fails ? ', which will fail' : ''}`)
-    for (const fact of this.#facts.slice(0, this.#factsBefore.get(path) ?? 0)) fact.isStored = true
+    for (const fact of this.#facts.slice(0, this.#factsBefore.get(path) ?? 0))
+      fact.isStored ||= (fact.storedWith ?? path) === path
     ledger.onEvent?.(this, false)
     return payment.fails
   }
@@ -315,8 +345,18 @@ export class Attempt implements Observer {
     this.#ledger.undos.returned(this, path)
   }
 
+  returnedLate({ path }: Call, key: string): void {
+    this.#ledger.undos.returnedLate(this, path, key)
+  }
+
   undo(path: string, value: unknown, key: string): boolean {
     if (this.isLost) return false
+    if (this.#ledger.undos.hasReturnedLate(value)) {
+      const payment = this.#ledger.payments.get(path)!
+      this.#ledger.must(payment.fails || payment.key !== value, 'a late undo spares a retry that has succeeded', path)
+      this.#ledger.undos.undoneLate(this, path, value)
+      return false
+    }
     if (!this.#paid.has(path)) return this.#ledger.undos.begun(this, path, value, key)
     this.#ledger.must(!this.#isLive, 'only a step that outlasts its attempt is undone by that attempt', path)
     this.#ledger.undos.unstored(this, path, value)
@@ -354,6 +394,8 @@ export class Attempt implements Observer {
     if (!this.#isLive) return
     const ledger = this.#ledger
     const { path } = call
+    if (this.hasParked) ledger.note(`${this.process} continues ${this.job.data.path} without a replay`)
+    this.hasParked = false
     this.#numbering.settled(call, result.status)
     const isError = result.status === 'rejected'
     const outcome = isError ? fieldsOf(result.reason) : result.value
@@ -415,7 +457,7 @@ export class Attempt implements Observer {
     return this.job.asks > asks || (attempt.isLost && !isStored)
   }
 
-  decided(path: string, branch: number, isFinal: boolean): void {
+  decided(path: string, branch: number, isFinal: boolean, storedWith?: string): void {
     // A plain timer still fires after a handover, but the handler's next call never starts.
     if (!this.#isLive || this.#signal?.aborted) return
     const ledger = this.#ledger
@@ -433,6 +475,7 @@ export class Attempt implements Observer {
     const began = this.#asksBefore.entries().flatMap(([call, asks]) => (isWithin(call, path) ? [asks] : []))
     const fact = {
       branch,
+      storedWith,
       attempt: this,
       asks: Math.min(this.#asks, ...began),
       isStored: isKept && last.isStored,

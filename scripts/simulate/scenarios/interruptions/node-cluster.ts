@@ -13,6 +13,7 @@ interface Worker {
 
 export class NodeCluster extends Cluster<Worker> {
   readonly dialect: Dialect
+  readonly isLocal = true
   /** With 1, parents and children compete for a slot. */
   readonly #concurrency = this.chance.pick([1, 4, 4])
 

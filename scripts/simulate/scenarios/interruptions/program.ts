@@ -19,6 +19,11 @@ export const DELAY_MS = 20
 const RETRY_AFTER_MS = 3_000
 /** What a program knows a step's timeout by, because the message has the number of the call. */
 export const TIMED_OUT = 'timeout'
+/** The estimate of a step that `uses` the quota, and that quota. */
+export const ESTIMATE = { calls: 1 }
+export const QUOTA = { rate: 2, per: 3_000 }
+/** The permits of the limiter of one run of a handler, and of the one that a worker's jobs share. */
+export const PERMITS = { job: 1, process: 2 }
 
 export interface Program {
   readonly type: (typeof TYPES)[number]
@@ -48,6 +53,7 @@ export interface JobData extends Place {
 export interface StepOptions {
   readonly retries?: number | undefined
   readonly timeout?: number | undefined
+  readonly uses?: boolean
 }
 
 /**
@@ -65,6 +71,8 @@ export interface PaidStep extends StepOptions {
   /** A failing call streams nothing, because its retry may stream in the same attempt. */
   readonly failsSilently: boolean
   readonly undo?: Undo | undefined
+  /** The handler does not list the class of its error. */
+  readonly isUnlisted?: boolean
 }
 
 /** It takes `ms`, and its first `failures` calls throw. */
@@ -82,12 +90,28 @@ export interface Wait {
   readonly ms: number | undefined
   /** A notification is sent this long after the handler has first begun the wait. */
   readonly answerMs: number | undefined
+  /** `answerMs` counts from the first call of the step beside it instead. */
+  readonly isAsked?: boolean
   /** Its names also belong to other waits of the job. */
   readonly sharesNames: boolean
   /** It is in a branch that the handler may abandon, where it can take a notification unobserved. */
   readonly isLoose: boolean
   /** The handler streams one part of progress before it. */
   readonly isAnnounced: boolean
+}
+
+/** Continues with the expression in `next` that has the winner's index. */
+export interface Race {
+  readonly kind: 'race'
+  readonly items: readonly Expression[]
+  readonly next: readonly Expression[]
+  /**
+   * `Promise.race()`, `ctx.race()`, a signal that aborts the losing waits, or a wrapper like the package `p-timeout`.
+   * If it is set, a call enters a race with a timer directly, and otherwise through an async function.
+   */
+  readonly via?: 'promise' | 'ctx' | 'signal' | 'wrapper' | undefined
+  /** The longest plain delay between the start of that call and the start of its timer. */
+  readonly maxGapMs?: number | undefined
 }
 
 /** The ways to end an attempt through `ctx`. */
@@ -98,17 +122,27 @@ export type Expression =
   | Wait
   /** It never reaches its `timeout`, because an interruption would restart that. */
   | ({ readonly kind: 'outer'; readonly name: string; readonly body: Expression } & StepOptions)
-  | { readonly kind: 'child'; readonly name: string; readonly program: Program }
+  /** With `isKnownByData`, timing decides its number among the children with its name. */
+  | { readonly kind: 'child'; readonly name: string; readonly program: Program; readonly isKnownByData?: boolean }
   | { readonly kind: 'constant'; readonly value: string }
   /** A plain timer, of which nothing is stored. */
   | { readonly kind: 'timer'; readonly ms: number }
+  /** Plain I/O before `body`, which takes another time in each attempt. Like `limited`, it adds nothing to the path. */
+  | { readonly kind: 'delayed'; readonly maxMs: number; readonly body: Expression }
+  | { readonly kind: 'limited'; readonly scope: keyof typeof PERMITS; readonly body: Expression }
   | { readonly kind: 'sequence'; readonly items: readonly Expression[] }
   | { readonly kind: 'all'; readonly items: readonly Expression[] }
   /** With `throws`, it collects the errors in an `AggregateError`. */
   | { readonly kind: 'allSettled'; readonly items: readonly Expression[]; readonly throws: boolean }
-  /** Continues with the expression in `next` that has the winner's index. */
-  | { readonly kind: 'race'; readonly items: readonly Expression[]; readonly next: readonly Expression[] }
-  | { readonly kind: 'catch'; readonly body: Expression; readonly busy: Expression; readonly other: Expression }
+  | Race
+  /** With `byClass`, it chooses its block with `instanceof`. */
+  | {
+      readonly kind: 'catch'
+      readonly body: Expression
+      readonly busy: Expression
+      readonly other: Expression
+      readonly byClass?: boolean
+    }
   /** Repeats `body` until it succeeds, and throws the error of the last try. */
   | { readonly kind: 'loop'; readonly tries: number; readonly body: Expression }
   /** Throws the error that the enclosing `catch` has caught, a new error with that `cause`, or an unrelated one. */
@@ -122,6 +156,12 @@ export type Expression =
  */
 export function fails({ failures, retries = 0 }: PaidStep, { round }: Place, earlier: number): boolean {
   return round * (retries + 1) + earlier < failures
+}
+
+/** Searches an expression and its parts, without the programs of children. */
+export function contains(expression: Expression, matches: (part: Expression) => boolean): boolean {
+  const parts = Object.values(expression).flat()
+  return matches(expression) || parts.some((part) => part?.kind !== undefined && contains(part, matches))
 }
 
 export function retryAfterOf({ retries = 0, timeout, status }: PaidStep): number | undefined {

@@ -83,6 +83,7 @@ interface Call {
 
 /** One run of a handler, or of the function of an outer step. */
 interface Scope {
+  readonly path: string
   readonly calls: Call[]
   hasBackground: boolean
 }
@@ -98,7 +99,9 @@ type CallExpression = Of<'step' | 'outer' | 'child' | 'wait'>
 
 class Reference {
   readonly #timing: Timing
+  /** In the order in which they were stored. */
   readonly #stored = new Map<string, Outcome>()
+  readonly #waits = new Set<string>()
   readonly #retried = new Set<string>()
   readonly #visited = new Set<string>()
   readonly #calls = new Map<string, number>()
@@ -131,7 +134,7 @@ class Reference {
   }
 
   #run(body: Expression, place: Place): Outcome {
-    const scope: Scope = { calls: [], hasBackground: false }
+    const scope: Scope = { path: place.path, calls: [], hasBackground: false }
     const outcome = settle(() => this.#evaluate(body, place, { scope, seen: new Set(), isParallel: false }))
     const { failure } = outcome
     return failure === undefined ? outcome : { failure, onRetry: () => this.#retry(scope, [...failure.calls]) }
@@ -159,7 +162,15 @@ class Reference {
     }
   }
 
-  #runsAgain(call: Call, { calls, hasBackground }: Scope): boolean {
+  /** Whether a wait of the caller, or of one of its outer steps, has ended since the call. */
+  #precedesWait(call: Call, caller: string): boolean {
+    const paths = [...this.#stored.keys()]
+    const isOwn = (path: string): boolean => isWithin(path, caller) && !path.includes('.job.', caller.length)
+    return paths.slice(paths.indexOf(call.path)).some((path) => this.#waits.has(path) && isOwn(path))
+  }
+
+  #runsAgain(call: Call, { path, calls, hasBackground }: Scope): boolean {
+    if (!call.isParallel && this.#precedesWait(call, path)) return false
     const later = calls.filter(({ after }) => after.has(call))
     const succeeded = later.filter((call) => !hasFailed(call))
     const newFailures = calls.filter((call) => call.isNew && hasFailed(call))
@@ -184,6 +195,9 @@ class Reference {
         return expression.value
       case 'timer':
         return 'late'
+      case 'delayed':
+      case 'limited':
+        return this.#evaluate(expression.body, place, branch, caught)
       case 'sequence':
         return expression.items.map((item, index) => inner(item, index))
       case 'all':
@@ -236,6 +250,7 @@ class Reference {
     scope.calls.push({ ...call, after: new Set(seen) })
     seen.add(scope.calls.at(-1)!)
     this.#stored.set(path, outcome)
+    if (expression.kind === 'wait') this.#waits.add(path)
     if (failure !== undefined) throw failure
     return outcome.value
   }

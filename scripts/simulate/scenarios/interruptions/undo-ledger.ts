@@ -5,6 +5,7 @@
  * - The functions run one at a time, latest step first, and no step runs once they have begun.
  * - An `undo` is called again only if it has failed or was in flight at a crash, and then with the same key.
  * - A step that returns after the end of its job is undone at most once, by the worker that ran it.
+ * - So is a call that returns after its timeout. Its idempotency key is then never used again.
  */
 
 import type { JobRecord } from '../../../../src/index.ts'
@@ -29,6 +30,14 @@ interface Booking {
   call?: { readonly attempt: ObservedAttempt; readonly key: string; readonly count: number; hasEnded: boolean }
 }
 
+/** The calls with one idempotency key that have returned after their timeout. */
+interface LateCalls {
+  readonly path: string
+  /** The attempts of those that are not undone. */
+  readonly pending: ObservedAttempt[]
+  isUndone: boolean
+}
+
 export class UndoLedger {
   readonly #ledger: MainLedger
   readonly #bookings = new Map<string, Booking>()
@@ -36,6 +45,8 @@ export class UndoLedger {
   readonly #keys = new Map<string, string>()
   /** For each job, the step whose `undo` has begun last. */
   readonly #latest = new Map<ObservedJob, Booking>()
+  /** By idempotency key. */
+  readonly #late = new Map<unknown, LateCalls>()
   #order = 0
 
   constructor(ledger: MainLedger) {
@@ -44,6 +55,7 @@ export class UndoLedger {
 
   paid(attempt: ObservedAttempt, { undo }: PaidStep, path: string, key: string): void {
     this.#ledger.must(!this.#latest.has(attempt.job), 'no step runs once the undo has begun', path)
+    this.#ledger.must(!this.#late.get(key)?.isUndone, 'a step that was undone gets a new idempotency key', path)
     this.#keys.set(key, path)
     if (undo !== undefined) this.#bookings.set(path, { undo, attempt, paid: this.#now() })
   }
@@ -51,6 +63,35 @@ export class UndoLedger {
   returned(attempt: ObservedAttempt, path: string): void {
     const booking = this.#bookings.get(path)
     if (booking?.attempt === attempt) booking.returned = this.#now()
+  }
+
+  returnedLate(attempt: ObservedAttempt, path: string, key: string): void {
+    if (!this.#bookings.has(path)) return
+    if (!this.#late.has(key)) this.#late.set(key, { path, pending: [], isUndone: false })
+    this.#late.get(key)!.pending.push(attempt)
+  }
+
+  hasReturnedLate(key: unknown): boolean {
+    return this.#late.has(key)
+  }
+
+  undoneLate(attempt: ObservedAttempt, path: string, key: unknown): void {
+    const late = this.#late.get(key)!
+    const index = late.pending.indexOf(attempt)
+    this.#ledger.note(`${attempt.process} undoes the late ${path}`)
+    this.#ledger.must(late.path === path && index >= 0, 'a late call is undone once, by its own worker', path)
+    late.pending.splice(index, 1)
+    late.isUndone = true
+  }
+
+  /** The step has got a new key, so no retry covers the late calls with this one. */
+  replaced(key: string): void {
+    const { path, pending, isUndone } = this.#late.get(key)!
+    this.#ledger.must(
+      isUndone || pending.some(({ isLost }) => isLost),
+      'a late call is undone before its step gets a new key',
+      path
+    )
   }
 
   /** Returns whether the call fails. */
@@ -116,6 +157,15 @@ export class UndoLedger {
     const isShown = this.#latest.has(job) ? undo?.outcome === state : undo === undefined
     const details = { state, outcome: undo?.outcome, failures, givenUp }
     ledger.must(isShown && failures.length === givenUp, 'the record shows the undo and its failures', id, details)
+  }
+
+  /** Call once the job has ended, unless a worker has reported a dropped result. */
+  checkLateCalls(job: ObservedJob): void {
+    for (const { path, pending, isUndone } of this.#late.values()) {
+      const isCovered = isUndone || this.#bookings.get(path)!.returned !== undefined
+      const isOwed = pending.every((attempt) => attempt.job === job && !attempt.isLost)
+      this.#ledger.must(isCovered || !isOwed, 'a late call is undone, repeated or reported', path)
+    }
   }
 
   #now(): Moment {

@@ -67,15 +67,23 @@ export class WaitLedger {
       const names = namesOf(wait, place)
       const earliestDue = this.#ledger.now() + (wait.ms ?? Number.POSITIVE_INFINITY) - CLOCK_ERROR_MS
       this.#waits.set(place.path, { job, wait, names, rivals, earliestDue, attempt, hasEnded: false })
-      if (wait.answerMs !== undefined) this.onBegun?.(job, names[0]!, wait.answerMs)
+      if (wait.answerMs !== undefined && !wait.isAsked) this.onBegun?.(job, names[0]!, wait.answerMs)
     }
     if (!known?.hasEnded) this.#ledger.onEvent?.(attempt, false)
   }
 
-  parked(attempt: ObservedAttempt): void {
+  /** The step at `path` is called for the first time. A wait that it asks for is the first of its siblings. */
+  asked(path: string): void {
+    const begun = this.#waits.get(path.replace(/\w+$/, '0'))
+    if (begun?.wait.isAsked) this.onBegun?.(begun.job, begun.names[0]!, begun.wait.answerMs!)
+  }
+
+  /** A parked handler may begin further waits, which are not among the `awaited` names. */
+  parked(attempt: ObservedAttempt, awaited?: readonly string[]): void {
     const ledger = this.#ledger
     for (const begun of this.#waits.values())
-      if (begun.attempt === attempt) begun.parked ??= { at: ledger.now(), attempt }
+      if (begun.attempt === attempt && (awaited?.includes(begun.names[0]!) ?? true))
+        begun.parked ??= { at: ledger.now(), attempt }
     ledger.note(`${attempt.process} parks ${attempt.job.data.path}`)
     ledger.onEvent?.(attempt, true)
   }
