@@ -39,6 +39,7 @@ import { membership } from './membership.ts'
 import { monitoring } from './monitoring.ts'
 import { outages } from './outages/outages.ts'
 import { overlays } from './overlays.ts'
+import { parkedJobs } from './parked-jobs.ts'
 import { pipeline } from './pipeline.ts'
 import { protectedBacklogs } from './protected-backlogs.ts'
 import { protectedMessages } from './protected-messages.ts'
@@ -93,6 +94,7 @@ const claims: readonly Scenario[] = [
   workerPool,
   jobEngine,
   jobOutcomes,
+  parkedJobs,
   flow,
   rateLimits,
   invitations,
