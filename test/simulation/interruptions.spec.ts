@@ -65,7 +65,7 @@ for (const [scenario, patterns] of SCENARIOS) {
       const notes = await play(scenario, 6, 40)
       const count = (pattern: RegExp): number => notes.filter((note) => pattern.test(note)).length
       for (const pattern of patterns) assert.ok(count(pattern) > 0, `no note matches ${pattern}`)
-      const share = count(/ is compared$/) / count(/# job-\d+ is /)
+      const share = count(/ is compared$/) / count(/# job-\d+ is (?!diverged)/)
       assert.ok(share >= MIN_COMPARED_SHARE, `only ${share} of the jobs have a prediction`)
     })
   })

@@ -1,6 +1,6 @@
 /** Generates the programs of a seed, and adapts them to real time and to Python's two kinds of handlers. */
 
-import { generate } from '../../../scripts/simulate/scenarios/interruptions/generator.ts'
+import { generate, silenced } from '../../../scripts/simulate/scenarios/interruptions/generator.ts'
 import type { Expression, JobData, Program } from '../../../scripts/simulate/scenarios/interruptions/program.ts'
 import { SeededRandom } from '../../../scripts/simulate/seeded-random.ts'
 
@@ -36,20 +36,6 @@ function adapted(program: Program, prefersPlain: boolean): Program {
     if (part?.kind !== 'step' || part.timeout === undefined) return part
     return { ...part, timeout: part.failures > 0 ? part.ms + SPARE_MS : UNREACHED_TIMEOUT_MS }
   })
-}
-
-/**
- * A retry gets no new attempt within an outer step that has done work of its own, and a slow round trip counts as such
- * work. The calls that may be retried there fail without streaming, as the generator's do beside a parallel call.
- */
-function silenced<Part>(part: Part, isRetried: boolean): Part {
-  if (Array.isArray(part)) return part.map((item) => silenced(item, isRetried)) as Part
-  if (typeof part !== 'object') return part
-  const { kind, retries = 0 } = part as { kind?: string; retries?: number }
-  const mayRetry = isRetried || retries > 0
-  if (kind === 'child') return part
-  if (kind === 'step') return mayRetry ? { ...part, failsSilently: true } : part
-  return Object.fromEntries(Object.entries(part!).map(([key, inner]) => [key, silenced(inner, mayRetry)])) as Part
 }
 
 /** A child is another job, with a handler of its own. */

@@ -5,8 +5,9 @@ import type { Agent, Node } from '../../../../src/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { MEMBERS } from '../paged-groups/hosts.ts'
 import { type RunningHost, SimulatedHosts } from '../paged-groups/simulated-hosts.ts'
-import type { Dialect } from './generator.ts'
+import { type Dialect, generate } from './generator.ts'
 import { Ledger } from './ledger.ts'
+import type { Program } from './program.ts'
 
 export const CLIENT = 4
 export const WORKERS = [5, 6] as const
@@ -38,6 +39,10 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
   abstract handOver(process: string): Promise<void>
   abstract kill(process: string): Promise<void>
   protected abstract launchWorker(host: number, running: RunningHost<Applications>): Promise<void>
+
+  generate(): Program {
+    return generate(this.chance, this.dialect)
+  }
 
   protected async launch(host: number, running: RunningHost<Applications>): Promise<void> {
     if (host === CLIENT) this.client = { node: running.node, front: await running.node.agent('front') }

@@ -5,19 +5,29 @@ import type { Response } from '../http-workers/balancer.ts'
 import { WORKERS } from './cluster.ts'
 import { CommandWorker } from './command-worker.ts'
 import { GatewayCluster } from './gateway-cluster.ts'
-import type { Dialect } from './generator.ts'
+import { type Dialect, silenced } from './generator.ts'
+import type { Program } from './program.ts'
 
 const RETRY_MS = 20
+const SLOW_LATENCY_MS = 80
 
 export class CommandCluster extends GatewayCluster<CommandWorker> {
   readonly dialect: Dialect
   readonly #clock = this.world.time.clock()
   /** With a latency, requests overtake each other and calls cross outcomes. */
-  readonly #maxLatencyMs = this.chance.pick([0, 3, 3, 80])
+  readonly #maxLatencyMs = this.chance.pick([0, 3, 3, SLOW_LATENCY_MS])
 
   constructor(sim: SimulationRun) {
     super(sim)
     this.dialect = this.chance.pick(['node', 'waits'])
+  }
+
+  override generate(): Program {
+    const program = super.generate()
+    if (this.#maxLatencyMs < SLOW_LATENCY_MS) return program
+    return JSON.parse(JSON.stringify(program), (_, part) =>
+      part?.kind === 'outer' ? { ...part, body: silenced(part.body, false) } : part
+    )
   }
 
   protected newWorker(name: string): CommandWorker {

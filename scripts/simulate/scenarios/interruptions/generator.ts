@@ -280,6 +280,21 @@ export function withRethrows(body: Expression): Expression {
   return JSON.parse(JSON.stringify(body), (key, part) => (key === 'busy' || key === 'other' ? rewrite(part) : part))
 }
 
+/**
+ * A retry gets no new attempt within an outer step that has done work of its own, and a slow round trip counts as such
+ * work. The calls that may be retried there fail without streaming, as they do beside a parallel call.
+ */
+export function silenced<Part>(part: Part, isRetried: boolean): Part {
+  if (Array.isArray(part)) return part.map((item) => silenced(item, isRetried)) as Part
+  if (typeof part !== 'object') return part
+  const { kind, retries = 0 } = part as { kind?: string; retries?: number }
+  const mayRetry = isRetried || retries > 0
+  if (kind === 'child') return part
+  if (kind === 'wait') return mayRetry ? { ...part, isAnnounced: false } : part
+  if (kind === 'step') return mayRetry ? { ...part, failsSilently: true } : part
+  return Object.fromEntries(Object.entries(part!).map(([key, inner]) => [key, silenced(inner, mayRetry)])) as Part
+}
+
 function riskier(context: Context): Context {
   return { ...context, risk: context.risk === 0 ? 0 : 0.5 }
 }

@@ -6,7 +6,6 @@ import { VoterNemesis } from '../paged-groups/voter-nemesis.ts'
 import type { Scenario } from '../types.ts'
 import { CLIENT, type Cluster, PATIENT, WORKERS } from './cluster.ts'
 import { CommandCluster } from './command-cluster.ts'
-import { generate } from './generator.ts'
 import { HttpCluster } from './http-cluster.ts'
 import type { Comparison } from './ledger.ts'
 import { NodeCluster } from './node-cluster.ts'
@@ -84,8 +83,8 @@ class Nemesis extends VoterNemesis {
   }
 
   #generate(): Program {
-    const { chance, dialect } = this.#cluster
-    const program = generate(chance, dialect)
+    const { chance } = this.#cluster
+    const program = this.#cluster.generate()
     return chance.happens(PLAIN_CODE_SHARE) ? addPlainCode(program, chance, this.#cluster) : program
   }
 

@@ -55,7 +55,10 @@ class Rewriter {
   rewrite(isRoot: boolean): Program {
     const program = this.#program
     const body = withRethrows(this.#rewrite(program.body, {}))
-    if (!isRoot || !this.#worker.isLocal || program.undoes || !this.#chance.happens(0.15)) return { ...program, body }
+    const { dialect, isLocal } = this.#worker
+    if (!isLocal && dialect !== 'http' && this.#chance.happens(0.25))
+      return { ...program, body: sequence(this.#lostRace(), body) }
+    if (!isRoot || !isLocal || program.undoes || !this.#chance.happens(0.15)) return { ...program, body }
     return { ...program, body: sequence(this.#unlistedCatch(), body) }
   }
 
@@ -68,7 +71,9 @@ class Rewriter {
       case 'child':
       case 'wait': {
         const call = this.#wrap(this.#call(expression, position), position)
-        return this.#worker.dialect !== 'http' && chance.happens(0.12) ? sequence(this.#pattern(position), call) : call
+        return this.#worker.dialect !== 'http' && chance.happens(this.#worker.isLocal ? 0.12 : 0.04)
+          ? sequence(this.#pattern(position), call)
+          : call
       }
       case 'sequence':
         return { ...expression, items: expression.items.map((item) => this.#rewrite(item, position)) }
@@ -136,7 +141,7 @@ class Rewriter {
     const chance = this.#chance
     const items = race.items.map((item) => this.#call(item, position))
     const next = race.next.map((item) => this.#call(item, position))
-    if (items[1]!.kind === 'timer') return this.#withTimeout({ ...race, items, next }, position)
+    if (items[1]!.kind === 'timer' && this.#worker.isLocal) return this.#withTimeout({ ...race, items, next }, position)
     const via = this.#worker.isLocal ? chance.pick(['promise', 'ctx', 'signal'] as const) : undefined
     return this.#wrap({ ...race, items, next, via }, position)
   }
@@ -145,7 +150,7 @@ class Rewriter {
     const chance = this.#chance
     const isWait = race.items[0]!.kind === 'wait'
     const ways = ['promise', 'wrapper', 'ctx', isWait ? 'signal' : 'promise'] as const
-    const via = this.#worker.isLocal ? chance.pick(ways) : 'promise'
+    const via = chance.pick(ways)
     const maxGapMs = !isWait && chance.happens(0.4) ? this.#maxDelay(position) : undefined
     // A wrapper still awaits its wait after the timeout.
     const items = race.items.map((item) =>
@@ -159,11 +164,24 @@ class Rewriter {
     const { dialect, isLocal } = this.#worker
     const mayWait = dialect === 'waits' && isLocal && !position.isGuarded
     if (mayWait && this.#chance.happens(0.3)) return this.#question(position)
-    if (this.#chance.happens(0.25)) return this.#namesakes(position)
+    if (!isLocal || this.#chance.happens(0.25)) return this.#namesakes(position)
     const step = { ...this.#step(), ms: this.#chance.pick([10, 250, 1_000]) }
     const call = mayWait && this.#chance.happens(0.6) ? this.#wait() : step
     const items = [call, { kind: 'timer', ms: this.#chance.pick(TIMERS_MS) }] as const
     return this.#withTimeout({ kind: 'race', items, next: [this.#step(), this.#step()] }, position)
+  }
+
+  /**
+   * A step that outlasts its timer, at the start of a job, where no retry decides the race again. A gateway cannot keep a
+   * worker's timer from beating a replayed winner.
+   */
+  #lostRace(): Expression {
+    const [maxGapMs, ms] = [this.#chance.pick(DELAYS_MS), Math.max(...TIMERS_MS)]
+    const items = [
+      { ...this.#step(), ms: maxGapMs + 2 * ms },
+      { kind: 'timer', ms }
+    ] as const
+    return { kind: 'race', items, next: [this.#step(), this.#step()], via: 'promise', maxGapMs }
   }
 
   /** A wait whose notification comes only once a slow branch beside it has asked for it. */
