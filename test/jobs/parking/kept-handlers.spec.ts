@@ -7,8 +7,8 @@ describe('a job whose worker keeps its parked handler [slow]', function () {
   for (const [what, count, bytes, options, workers = 2] of [
     ['3,000 jobs', 3_000, 0, {}],
     ['large jobs', 1_500, 30_000, {}],
-    ['a full link of jobs', 1_500, 30_000, {}, 1],
-    ['a full link of urgent jobs', 1_500, 30_000, { priority: 'high' }, 1],
+    ['large jobs on its only worker', 1_500, 30_000, {}, 1],
+    ['jobs of high priority', 1_500, 30_000, { priority: 'high' }, 1],
     ['jobs under a new leader', 3_000, 0, {}]
   ] as const) {
     it(`overtakes ${what} that wait for its permit`, async () => {
@@ -34,6 +34,24 @@ describe('a job whose worker keeps its parked handler [slow]', function () {
       assert.equal(starts, 1)
     })
   }
+
+  it("overtakes messages that hold all the credit of the leader's link", async () => {
+    await using kit = await parkingMesh({ workers: 1 })
+    const { mesh } = kit
+    const limit = mutex()
+    await kit.hostAll((_, ctx) => limit(() => ctx.waitFor('go')))
+    await mesh.nodes[2]!.agent('sink', { receive: [() => limit(() => {}), { maxQueue: { messages: 2 } }] })
+    await kit.send()
+    await kit.parked()
+    const sender = await mesh.nodes[0]!.agent('sender')
+    const sent = Array.from({ length: 500 }, () =>
+      sender.send('sink', new Uint8Array(10_000), { delivery: 'at-most-once' })
+    )
+    await mesh.advance(1_000)
+    await kit.jobs.notify('worker', 'job', 'go')
+    await kit.result('job', 3_000)
+    await Promise.all(sent)
+  })
 
   it('finishes a backlog whose limiters are held across waits for a quota', async () => {
     await using kit = await parkingMesh()
