@@ -238,6 +238,8 @@ export class Attempt implements Observer {
   readonly #factsBefore = new Map<string, number>()
   /** `#asks` at each call. */
   readonly #asksBefore = new Map<string, number>()
+  /** The same by identity, because a call may get its outcome after its outer step has repeated it. */
+  readonly #asksAt = new WeakMap<Call, number>()
   readonly #paid = new Set<string>()
   readonly #numbering = new Numbering()
   readonly #signal: AbortSignal | undefined
@@ -270,6 +272,7 @@ export class Attempt implements Observer {
     this.#ledger.note(`${this.process} calls ${path} as ${name}`)
     this.#factsBefore.set(path, this.#facts.length)
     this.#asksBefore.set(path, this.#asks)
+    this.#asksAt.set(call, this.#asks)
   }
 
   delayOf(path: string, maxMs: number): number {
@@ -420,7 +423,7 @@ export class Attempt implements Observer {
       path,
       details
     )
-    const asks = this.#asksBefore.get(path) ?? this.#asks
+    const asks = this.#asksAt.get(call) ?? this.#asksBefore.get(path) ?? this.#asks
     const fact = { outcome, isError, attempt: this, asks, isStored: !isError }
     ledger.outcomes.set(path, fact)
     this.#facts.push(fact)
