@@ -132,3 +132,6 @@ export const Verdict = {
   /** Like `drop`, and the job goes on without this run. Earlier releases take it for `drop`. */
   moved: 5
 } as const
+
+/** The characters of a step's name that a job's record and a child's id show. */
+export const SHOWN_CHARS = 300

@@ -508,6 +508,31 @@ export const STEP_DETAILS = b.struct({
 
 export type StepDetails = Readonly<b.Infer<typeof STEP_DETAILS>>
 
+/** What a step without details stands for. */
+export const NO_DETAILS: StepDetails = {
+  kind: 'value',
+  seen: 0,
+  byteTypes: '',
+  digest: new Uint8Array(0),
+  parts: [],
+  isFinal: false,
+  failedAt: 0,
+  retried: [],
+  wanted: [],
+  ordinal: 0,
+  lateMs: 0,
+  failures: 0,
+  dueAt: 0,
+  notification: 0,
+  hasUndo: false,
+  usage: undefined
+}
+
+/** Whether the step is the success of an `undo`. The first of its `retried` is the step that it has undone. */
+export function isUndoStep({ kind, retried }: StepDetails): boolean {
+  return kind === 'value' && retried.length > 0
+}
+
 /** Only version 3 has `details`, and only a step that needs them. The `key` of a `race` is that of its outer step. */
 export type StoredStep = Readonly<b.Infer<typeof STEP>> & { readonly details?: StepDetails | undefined }
 

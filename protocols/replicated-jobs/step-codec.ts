@@ -2,32 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../envelope/bytes/bytes.ts'
 import { EMPTY } from '../paged-groups/fields.ts'
-import { STEP, STEP_DETAILS, type StepDetails, type StoredStep } from './messages.ts'
-
-/** What a step without details stands for. */
-export const NO_DETAILS: StepDetails = {
-  kind: 'value',
-  seen: 0,
-  byteTypes: '',
-  digest: EMPTY,
-  parts: [],
-  isFinal: false,
-  failedAt: 0,
-  retried: [],
-  wanted: [],
-  ordinal: 0,
-  lateMs: 0,
-  failures: 0,
-  dueAt: 0,
-  notification: 0,
-  hasUndo: false,
-  usage: undefined
-}
-
-/** Whether the step is the success of an `undo`. The first of its `retried` is the step that it has undone. */
-export function isUndoStep({ kind, retried }: StepDetails): boolean {
-  return kind === 'value' && retried.length > 0
-}
+import { STEP, STEP_DETAILS, type StoredStep } from './messages.ts'
 
 /** The value may be large, so the buffer has its size from the start. */
 export function encodeStep(step: StoredStep): Uint8Array {

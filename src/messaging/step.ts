@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError, propertyOf, type RetryOptions } from '../../protocols/errors.ts'
+import { SHOWN_CHARS } from '../../protocols/replicated-jobs/constants.ts'
 import type { Amounts } from '../../protocols/replicated-jobs/limits.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 import type { CallInterest } from './call-interest.ts'
@@ -49,8 +50,6 @@ export interface StepOptions<Value = never> {
   readonly undo?: ((value: Value, context: Required<StepContext>) => unknown) | undefined
 }
 
-/** The characters of a name that a job's record and a child's id show. */
-export const SHOWN_CHARS = 300
 /** A child's id ends with this many characters of its key. */
 export const CHILD_KEY_CHARS = 12
 
@@ -100,7 +99,6 @@ export class Step {
   /** How often its function has failed before the current call, also in earlier attempts. */
   failedCalls = 0
   uses: Amounts | undefined
-  isWait = false
   undo: ((value: unknown, context: StepContext) => unknown) | undefined
   /** For an undo: the positions of its step, and of that step's outer steps. */
   undoes: readonly number[] | undefined
@@ -144,6 +142,11 @@ export class Step {
   /** The step whose function is running this code. */
   static get current(): Step | undefined {
     return current.getStore()?.step
+  }
+
+  /** Runs code that belongs to no step. */
+  static outside<T>(work: () => T): T {
+    return current.exit(work)
   }
 
   /** Whether this code belongs to a call of a step's function that has timed out. */
@@ -264,6 +267,34 @@ export interface WaitCall {
 
 /** Resolves with the data for the handler, or with undefined if no wait may take the notification. Never rejects. */
 export type NotificationCheck = (name: string, data: unknown) => Promise<{ readonly value: unknown } | undefined>
+
+/** How a run deals with its kind of handler: one on this node, one behind the command route, or a plain HTTP worker. */
+export interface HandlerAdapter {
+  /** Its promises, error classes and timers are in this process. */
+  readonly isInProcess: boolean
+  /** It makes each call in requests of its own, which it may repeat, so nothing is known about its control flow. */
+  readonly callsByName: boolean
+  /** Its attempt may go on at another gateway, and so outlasts the stop of this node. */
+  readonly mayChangeNode: boolean
+  /** It may take this long for each of its calls without doing any work. */
+  readonly roundTripMs: number
+  /** Its own process is stopping. */
+  readonly isLeaving: boolean
+  /** Calls back once it has reacted to all that it has been told. */
+  whenCaughtUp(callback: () => void): void
+  /** The run has given up its slot. */
+  idle(): void
+}
+
+export const LOCAL_HANDLER: HandlerAdapter = {
+  isInProcess: true,
+  callsByName: false,
+  mayChangeNode: false,
+  roundTripMs: 0,
+  isLeaving: false,
+  whenCaughtUp: (callback) => callback(),
+  idle() {}
+}
 
 export interface StepRunner {
   wait(step: Step, wait: WaitCall): Promise<unknown>

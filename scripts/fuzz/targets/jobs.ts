@@ -19,6 +19,7 @@ import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../..
 import { type Amounts, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
   type Batch,
+  NO_DETAILS,
   type Section,
   type StepDetails,
   UPDATE_KINDS
@@ -26,7 +27,7 @@ import {
 import { splitOrigin } from '../../../protocols/replicated-jobs/origin.ts'
 import { decodeRuns, encodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
 import { readSchedule, writeSchedule } from '../../../protocols/replicated-jobs/schedule-codec.ts'
-import { decodeStep, encodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep, encodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { readOrFail } from '../../../src/consensus/paged/paged-state.ts'
 import { JobTable } from '../../../src/jobs/core/job-table.ts'
 import { readLimits, writeLimits } from '../../../src/jobs/replica/limits-snapshot.ts'

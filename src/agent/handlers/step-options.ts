@@ -56,7 +56,7 @@ export async function callWithin(
 
 /** The ms until the step's function is called again, after it has thrown `failures` times. Undefined if it is not. */
 export function stepDelay(
-  step: Step,
+  step: Pick<Step, 'retries'>,
   failures: number,
   error: unknown,
   now: number,

@@ -134,7 +134,6 @@ export class Steps {
     const interest = (step.interest = new CallInterest())
     const wait = { names, time, interest, check: this.#host.notificationCheck?.(this.#item.message) }
     const begin = (): Promise<unknown> => step.follow(this.#runner.wait(step, wait))
-    step.isWait = true
     const outcome = signal === undefined || signal === this.#signal ? begin() : this.#droppable(begin, interest, signal)
     return { outcome: handled(outcome) as Promise<T>, interest }
   }
@@ -230,7 +229,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   const failedBy = isReplay(item) ? Number.POSITIVE_INFINITY : undefined
   const contextOf = (step: Step): StepContext => ({
     signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
-    idempotencyKey: keyOf(step, origin),
+    idempotencyKey: keyOf(step.path, origin),
     used: (amounts: UsedAmounts) => void usedAmounts(amounts)
   })
   return {
@@ -263,7 +262,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
 }
 
 /** A UUID of version 8. `origin` identifies the job or message. */
-export function keyOf({ path }: Pick<Step, 'path'>, origin: string): string {
+export function keyOf(path: string, origin: string): string {
   const hex = hexDigestOf(origin + path)
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
 }

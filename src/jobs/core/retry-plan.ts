@@ -16,7 +16,7 @@ export interface SeenCall {
   readonly isNew: boolean
   /** The call has failed before, and a retry has run it again. */
   readonly isRepeat: boolean
-  /** Calls at one stage are the same point of parallel branches, so neither repeats the other. See `StepScope`. */
+  /** Calls at one stage are the same point of parallel branches, so neither repeats the other. See `ScopeHistory`. */
   readonly stage?: string | undefined
   /** It is a sleep, or a wait that has timed out. */
   readonly isTimer?: boolean

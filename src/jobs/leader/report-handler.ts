@@ -16,8 +16,9 @@ import type {
   RunOutcome,
   RunReport
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { isUndoStep } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
-import { decodeStep, isUndoStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'

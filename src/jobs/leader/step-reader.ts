@@ -15,7 +15,8 @@ import type {
   Value,
   WireStep
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { decodeStep, NO_DETAILS, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { NO_DETAILS } from '../../../protocols/replicated-jobs/messages.ts'
+import { decodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { Status } from '../core/rows.ts'
 import { Steps } from '../core/steps.ts'
 import { STEP_CALLS } from '../records.ts'

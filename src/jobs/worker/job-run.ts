@@ -15,7 +15,8 @@ import {
   type RunOutcome,
   type RunReport,
   type RunSuccess,
-  shownAttempt
+  shownAttempt,
+  type Value
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { CANCELLED } from '../../agent/handlers/active-handlers.ts'
 import { ATTEMPT_OVER, INTERRUPTED, RETURNED } from '../../agent/work-item.ts'
@@ -23,10 +24,14 @@ import type { Change } from '../../base/core/change.ts'
 import { handled } from '../../base/deadline.ts'
 import type { Coordinator } from '../../base/ports.ts'
 import { formatSize } from '../../base/units.ts'
-import type { Inbound, JobOutput, Lease, PortableRun, RemoteRun } from '../../messaging/point-to-point/inbound.ts'
+import type { Inbound, JobOutput, Lease, PortableRun } from '../../messaging/point-to-point/inbound.ts'
 import type { PausedSenders } from '../../messaging/point-to-point/paused-senders.ts'
-import { type RunSlot, Step, type StepRunner } from '../../messaging/step.ts'
+import { type HandlerAdapter, LOCAL_HANDLER, type RunSlot, Step, type StepRunner } from '../../messaging/step.ts'
 import { isWrongArgument } from '../../messaging/wrong-argument.ts'
+import { isCut } from '../core/run/ending.ts'
+import type { AttemptEnd } from '../core/run/events.ts'
+import type { RestoredError } from '../core/run/ports.ts'
+import { PARKED } from '../core/run/residency.ts'
 import { encodeValue } from '../values.ts'
 import {
   type CommitRecords,
@@ -36,9 +41,9 @@ import {
   UNFINISHED,
   unfinished
 } from './commit-records.ts'
-import { PARKED } from './idle-run.ts'
-import { type AttemptEnd, JobSteps, type StepsHost, type StepsRun } from './job-steps.ts'
 import type { ParkedRuns } from './parked-runs.ts'
+import { type Attempt, RunDriver, type Worker } from './run-driver.ts'
+import { decodeStepError, restoreStepError } from './step-error.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
@@ -49,7 +54,6 @@ const MAX_HELD_PARTS = 16_384
 const WATCHED_MS = 60_000
 
 const JOB_ENDED = new MeshError('ERR_ABORTED', 'The job was cancelled, or has expired.')
-const TOO_EARLY = new MeshError('ERR_POSTPONED', 'A wait has woken the job before its retry was due.')
 const SUCCESS: RunSuccess = { ok: true, result: NO_VALUE, error: undefined }
 const COMMITTED: RunOutcome = {
   ok: false,
@@ -68,22 +72,26 @@ export function withoutResult(cause: unknown): RunSuccess {
 /**
  * A handler asks for another attempt with a throw, `nak()` or `postpone()`. After `term()`, `jobs.retry()` may follow.
  */
-function endOf(reason: unknown, thrown: boolean): AttemptEnd {
-  const code = thrown || reason === CANCELLED ? undefined : (reason as MeshError | undefined)?.code
-  if (code === 'ERR_POSTPONED') return 'postponed'
-  if (code === 'ERR_TIMEOUT') return 'timeout'
-  return thrown || code === 'ERR_HANDLER' || code === 'ERR_TERMINATED' ? 'failed' : 'cut'
+function endOf(reason: unknown, thrown: boolean): AttemptEnd['how'] {
+  if (thrown) return 'thrown'
+  return reason === CANCELLED ? 'cancelled' : (ENDS.get((reason as MeshError | undefined)?.code) ?? 'interrupted')
 }
 
-export interface RunHost extends StepsHost<JobRun> {
+const ENDS = new Map<string | undefined, AttemptEnd['how']>([
+  ['ERR_HANDLER', 'rejected'],
+  ['ERR_TERMINATED', 'terminated'],
+  ['ERR_POSTPONED', 'postponed'],
+  ['ERR_TIMEOUT', 'timeout']
+])
+
+export interface RunHost extends Worker<JobRun> {
   /** See `LoadShedder.lapseSince`. */
   lapseSince(startedAt: number, timeout: number): number | undefined
   mayLeave(run: JobRun): boolean
   readonly isStopping: boolean
   /** The leader lets other nodes take over portable runs. */
   readonly keepsPortables: boolean
-  /** The run has something to report: now, or if it does not end within a moment. */
-  changed(run: JobRun, urgent: boolean): void
+  readonly messageBytes: number
   /** Resolves once the leader has committed that this worker has the job, or the run is `cancelled`. */
   claim(run: JobRun): Promise<void>
   /** The run is over without a report. */
@@ -102,9 +110,7 @@ export interface ReportedRun extends RunAddress {
   /** For a success: the stored steps that were not reached, as in a report's header. */
   readonly unreached?: readonly number[] | undefined
   readonly portable?: Portable | undefined
-  readonly steps?:
-    | Pick<JobSteps<JobRun>, 'store' | 'isWaiting' | 'awaited' | 'notified' | 'place' | 'onPlaceReply' | 'proceed'>
-    | undefined
+  readonly steps?: RunDriver<JobRun> | undefined
   readonly isUndo?: boolean
 }
 
@@ -112,7 +118,7 @@ export interface ReportedRun extends RunAddress {
  * Stands between the leader's message and the handler's queue. It outlives the link that it came on, and answers the
  * message only once the leader has committed its outcome.
  */
-export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun {
+export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   readonly key: string
   readonly agent: string
   readonly id: string
@@ -127,6 +133,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   readonly isTurn: boolean
   readonly commitsOnce: boolean
   readonly shownAttempt: number
+  /** Set if the run undoes its job: the number of steps that the leader has given up. */
   readonly skippedUndos: number | undefined
   readonly instance = undefined
   readonly position = undefined
@@ -159,15 +166,16 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   withdrawn = false
   /** Set while a `handle` handler has the job. */
   onCancel: (() => void) | undefined
+  /** Called when the run gives up its slot. */
   onWaiting: (() => void) | undefined
   /** Called when the job parks while its handler is kept, and when it continues. */
   onParked: ((isParked: boolean) => void) | undefined
   locks = 0
   slot: RunSlot | undefined
   /** Set by the first step or child. */
-  steps: JobSteps<JobRun> | undefined
+  steps: RunDriver<JobRun> | undefined
   portable: Portable | undefined
-  remote: RemoteRun | undefined
+  adapter: HandlerAdapter = LOCAL_HANDLER
   readonly #host: RunHost
   #isLeaving = false
   /** The attempt began on another gateway. */
@@ -227,10 +235,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.message.extra?.tenant
   }
 
+  /** When the job was retried after an undo, or 0. Its children that had failed or were cancelled by then run again. */
   get redoneAt(): number {
     return this.message.extra?.redoneAt ?? 0
   }
 
+  /** When the job's retry is due, if a wait has woken it before then, or 0. */
   get retryAt(): number {
     return (this.#current.message as WireMessage).extra?.retryAt ?? 0
   }
@@ -284,7 +294,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     this.firstPart = nextPart
     this.#repeatedParts = parts?.at(-1)?.repeated ?? 0
     this.reported = this.#isResumed = true
-    if (parts !== undefined) await (this.steps = new JobSteps<JobRun>(this, this.#host)).resume(parts, isReplayed)
+    if (parts === undefined) return
+    await (this.steps = new RunDriver<JobRun>(this, this.#host)).load()
+    this.steps.send({ kind: 'taken-over', parts, isReplayed })
   }
 
   /** A later copy of the message waits for this run, and does not start another. */
@@ -357,9 +369,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     return this.#host.parked.isPinned(this)
   }
 
+  /** Whether the handler would stay alive if its job parked now. */
   get mayKeep(): boolean {
     return (
-      this.portable === undefined &&
+      this.adapter.isInProcess &&
       !this.isLeaving &&
       !this.dropped &&
       this.locks + this.#commits === 0 &&
@@ -369,7 +382,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   /** Ends the attempt for the leader, and not for the handler. `bytes` is the run's estimated memory. */
   park(reason: MeshError, delay: number, bytes: number): void {
-    const { seen, awaited } = this.steps!.parked!
+    const { seen, awaited } = this.steps!.machine.residency.parked!
     this.#held = []
     this.#host.parked.add(this, bytes, awaited.quota === true)
     this.#end({ ok: false, error: toRemoteShape(reason), delay, isHome: this.isHome, parked: seen, isKept: true })
@@ -418,7 +431,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (isEnded) this.#quietSince = undefined
     this.#held = undefined
     this.#host.parked.delete(this)
-    this.steps!.abort(reason)
+    this.steps!.abort(reason, isEnded ? 'aborted' : 'left')
     this.refuse(PARKED, 0)
     this.slot?.interrupt(reason)
   }
@@ -463,20 +476,21 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     const start = (error?: unknown): Promise<void> | undefined => {
       // Without its steps, the handler would run forwards.
       if (this.isUndo && error !== undefined) this.refuse(error)
-      if (this.isUndo && this.phase !== 'ended') this.steps!.prepareUndo()
+      if (this.isUndo && this.phase !== 'ended') this.steps!.send({ kind: 'seek-undo' })
       if (this.phase !== 'ended') return undefined
       this.strand(ATTEMPT_OVER)
       return new Promise(() => {})
     }
     // The first call reports an error of the load.
-    return (this.steps ??= new JobSteps<JobRun>(this, this.#host)).load().then(start, start)
+    return (this.steps ??= new RunDriver<JobRun>(this, this.#host)).load().then(start, start)
   }
 
   stepRunner(signal: AbortSignal): StepRunner | undefined {
     if (this.isTurn && this.message.guarantee!.maxRetries === 0) return undefined
-    this.steps ??= new JobSteps<JobRun>(this, this.#host)
+    this.steps ??= new RunDriver<JobRun>(this, this.#host)
     this.steps.follow(signal)
-    if ((this.phase === 'ended' && !this.isParked) || this.#deferred !== undefined) this.steps.abort(ATTEMPT_OVER)
+    if ((this.phase === 'ended' && !this.isParked) || this.#deferred !== undefined)
+      this.steps.abort(ATTEMPT_OVER, 'finished')
     return this.steps
   }
 
@@ -490,6 +504,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     void handled(promise)
     reject(reason)
     this.slot?.abandon()
+  }
+
+  restoreError(value: Value): RestoredError {
+    if (this.adapter.isInProcess) return restoreStepError(value, this.slot?.errors ?? [])
+    return { error: decodeStepError(value), lostClass: undefined, isExamined: false }
   }
 
   makePortable(portable: Portable): PortableRun {
@@ -509,15 +528,16 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   /** A portable run moves with its steps in flight, so only the stop of its outside worker ends it. */
   get isLeaving(): boolean {
-    return (this.#isLeaving && this.portable === undefined) || this.remote?.isLeaving === true
+    return (this.#isLeaving && !this.adapter.mayChangeNode) || this.adapter.isLeaving
   }
 
   leave(): void {
     this.#isLeaving = true
     this.discard()
-    this.steps?.leave()
+    this.steps?.send({ kind: 'leaving' })
   }
 
+  /** False once an exactly-once job has begun to commit. */
   get mayRestart(): boolean {
     return !this.commitsOnce || (this.#commits === 0 && !this.#hasCommitted)
   }
@@ -552,9 +572,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
   #isReplayed({ step }: Part): boolean {
     if (this.isUndo) return this.isOnlyReplayed
     const isCatchingUp =
-      this.#continues && (!this.#isResumed || this.remote !== undefined) && this.steps?.hasAdvanced !== true
+      this.#continues && (!this.#isResumed || !this.adapter.callsByName) && this.steps?.machine.run.hasAdvanced !== true
     // A deployment may have added a step before the wait.
-    return isCatchingUp && (step === undefined || this.steps!.store.mayHaveParkedIn(step))
+    return isCatchingUp && (step === undefined || this.steps!.journal.mayHaveParkedIn(step))
   }
 
   repeatPart(part: Part): void {
@@ -662,9 +682,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
 
   done(): void {
     if (this.isParked) return void this.#hold(() => this.done())
-    const diverged = this.steps?.divergence(undefined)
-    if (diverged !== undefined) return void this.refuse(diverged)
-    if (this.steps?.deferEnd(() => this.done(), 'succeeded')) return
+    if (this.steps?.deferEnd(() => this.done(), { how: 'succeeded' })) return
     if (this.attempt > 1 && !this.#isResumed && !this.isUndo && this.phase === 'running') {
       const unreached = this.steps?.unreached()
       // In a report, an empty list stands for a handler that has made no call.
@@ -683,15 +701,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (reason === INTERRUPTED && this.phase === 'running' && this.portable)
       this.dropped ||= this.#host.isStopping && this.#host.keepsPortables
     const again = (): void => this.refuse(reason, delay, thrown, advice)
-    const end = endOf(reason, thrown)
-    if (this.isParked && end !== 'cut') return void this.#hold(again)
+    const end = { how: endOf(reason, thrown), error: reason, isTransient: advice?.transient }
+    if (this.isParked && !isCut(end)) return void this.#hold(again)
     if (this.phase === 'ended') return
     this.#held = undefined
-    const diverged = end === 'cut' ? undefined : this.steps?.divergence(reason)
-    if (diverged !== undefined) return void this.refuse(diverged)
-    const earlyMs = thrown && this.retryAt > 0 && !this.steps?.isFinal(reason) && this.steps?.earlyMs
-    if (earlyMs) return void this.refuse(TOO_EARLY, earlyMs)
-    if (this.steps?.deferEnd(again, end, reason, advice?.transient)) return
+    if (this.steps?.deferEnd(again, end)) return
     const error = this.withdrawn ? RETURNED : reason
     if (this.#commits > 0) this.#deferred ??= again
     else if (this.isTurn && !this.isUndo && thrown && isQuestion(error)) this.#ask(toAnswerShape(error))
@@ -699,10 +713,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     else if (this.started || this.reported || this.dropped) {
       // A leader cancels a run before it has committed that, so the report may reach one that knows nothing of it.
       const shape = toAnswerShape(error === CANCELLED ? INTERRUPTED : error)
-      const { step, child } = this.steps?.failedCall ?? {}
+      const { run, ending, residency } = this.steps?.machine ?? {}
+      const { step, child } = ending?.failedCall ?? {}
       // An HTTP worker only names the step, whose error has the status and the request id.
-      const source = this.portable && step !== undefined ? this.steps!.errorOf(step)?.error : undefined
-      const advised = end === 'cut' ? advice : (this.steps?.advise(advice, this.#isResumed) ?? advice)
+      const source = this.adapter.mayChangeNode && step !== undefined ? this.steps!.errorOf(step)?.error : undefined
+      const advised = isCut(end) ? advice : (this.steps?.advise(advice, this.#isResumed) ?? advice)
       this.#end({
         ok: false,
         // The error does not become `retryable`, because clients get it once the job has failed for good.
@@ -710,9 +725,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
         delay,
         trace: thrown || step !== undefined ? encodeTrace(thrown ? error : shape, step, source) : undefined,
         isHome: this.isHome,
-        isFinal: this.steps?.isFinal(reason) ?? isWrongArgument(reason),
-        wakesAfter: this.steps?.wakers?.seen,
-        parked: this.steps?.parked?.seen
+        isFinal: run?.isFinal(reason) ?? isWrongArgument(reason),
+        wakesAfter: ending?.wakers?.seen,
+        parked: residency?.parked?.seen
       })
     } else {
       this.phase = 'ended'
@@ -737,9 +752,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, StepsRun 
     if (this.phase === 'running') this.#noteBlock()
     this.phase = 'ended'
     this.outcome = outcome
-    if (!outcome.ok && outcome.parked !== undefined && this.portable === undefined)
+    if (!outcome.ok && outcome.parked !== undefined && this.adapter.isInProcess)
       this.#quietSince = this.#host.clock.monotonic()
-    if (!this.isParked) this.steps?.abort(ATTEMPT_OVER)
+    if (!this.isParked) this.steps?.abort(ATTEMPT_OVER, 'finished')
     this.#current.release()
     this.#writable?.resolve()
     if (!this.dropped) this.#host.changed(this, true)

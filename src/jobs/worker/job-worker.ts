@@ -31,6 +31,9 @@ import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { Inbound } from '../../messaging/point-to-point/inbound.ts'
 import { noAgentError } from '../../routing/errors.ts'
 import type { Store } from '../../storage/types.ts'
+import type { RunWarning } from '../core/run/events.ts'
+import { NO_ROOM } from '../core/run/journal.ts'
+import type { RunEnvironment } from '../core/run/ports.ts'
 import type { JobEvent } from '../events.ts'
 import { needsNewLeader, STEP_CALLS } from '../records.ts'
 import { timeOf } from '../values.ts'
@@ -41,9 +44,8 @@ import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run
 import { ParkedRuns } from './parked-runs.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
 import { resumedMessage } from './resumed-message.ts'
+import { runEnvironment } from './run-environment.ts'
 import { SettlingRuns } from './settling-runs.ts'
-import type { StepWarning } from './step-replay.ts'
-import { NO_ROOM } from './step-store.ts'
 
 export interface JobWorkerComponents {
   readonly clock: Clock
@@ -78,7 +80,7 @@ export class JobWorker implements RunHost {
   readonly random: Random
   readonly records: CommitRecords
   readonly parked: ParkedRuns<JobRun>
-  waitingBytes = 0
+  readonly environment: RunEnvironment
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
   readonly #settling = new SettlingRuns()
@@ -99,6 +101,7 @@ export class JobWorker implements RunHost {
     this.messageBytes = limits.messageBytes
     this.clock = clock
     this.random = components.random
+    this.environment = runEnvironment(clock, this.random, this.messageBytes)
     this.records = new CommitRecords(store)
     this.parked = new ParkedRuns({
       clock,
@@ -143,7 +146,10 @@ export class JobWorker implements RunHost {
       .values()
       .some(
         (run) =>
-          run instanceof JobRun && (run.phase === 'ended' || run.phase === 'claiming' || run.steps?.hasFinishingSteps)
+          run instanceof JobRun &&
+          (run.phase === 'ended' ||
+            run.phase === 'claiming' ||
+            run.steps?.machine.hasFinishingSteps(this.clock.monotonic()))
       )
   }
 
@@ -157,11 +163,14 @@ export class JobWorker implements RunHost {
   }
 
   notified({ agent, id, time, count }: CallOf<'notified'>): void {
-    this.#runs.get(runKey(agent, id, time))?.steps?.notified(count)
+    this.#runs.get(runKey(agent, id, time))?.steps?.send({ kind: 'notified', count })
   }
 
+  /** The leader has quota for the step with this key. An empty key means that it has a place for the run. */
   proceed({ agent, id, time, key }: CallOf<'proceed'>): void {
-    this.#runs.get(runKey(agent, id, time))?.steps?.proceed(key)
+    const run = this.#runs.get(runKey(agent, id, time))
+    if (key !== '') run?.steps?.send({ kind: 'invited', key })
+    else if (run?.steps !== undefined) this.#reporter.report(run)
   }
 
   discard({ agent, id, time, attempt, isEnded }: CallOf<'discard'>): void {
@@ -354,13 +363,13 @@ export class JobWorker implements RunHost {
     if (this.#runs.get(run.key) !== run || attempt !== run.attempt) return
     if (verdict === Verdict.recall) this.#recall(run)
     else if (run instanceof JobRun && (verdict === Verdict.keep || verdict === Verdict.full)) {
-      const store = run.steps?.store
-      if (verdict === Verdict.full) store?.refuse(NO_ROOM)
-      else if (steps !== undefined) store?.saved(steps.first + steps.unsaved.length)
+      if (verdict === Verdict.full) run.steps?.send({ kind: 'unsavable', error: NO_ROOM })
+      else if (steps !== undefined) run.steps?.send({ kind: 'saved', end: steps.first + steps.unsaved.length })
       run.releaseParts(firstPart + parts.length)
       if (portable !== undefined) run.confirmed()
       if (phase === 'claiming' && run.phase === 'claiming') this.#claims.granted(run)
-      else if (run.parts.length > 0 || store?.unsaved.length || run.phase === 'ended') this.#reporter.report(run)
+      else if (run.parts.length > 0 || run.steps?.journal.unsaved.length || run.phase === 'ended')
+        this.#reporter.report(run)
     } else if (run instanceof JobRun && run.phase !== 'ended') this.#drop(run, verdict !== Verdict.drop)
     else {
       this.forget(run)
@@ -377,7 +386,7 @@ export class JobWorker implements RunHost {
       run.outcome = withoutResult(error)
       this.resultDropped(run, run.outcome.error!)
     } else if (run instanceof JobRun && parts.length > 0) run.dropPart(firstPart + parts.length - 1, error)
-    else run.steps?.store.refuse(error)
+    else run.steps?.send({ kind: 'unsavable', error })
   }
 
   /** A dropped run is not reported, and is forgotten when it ends. One that has ended must wait for its verdict instead. */
@@ -484,7 +493,7 @@ export class JobWorker implements RunHost {
   }
 
   /** A warning about a handler's code is given once. One about a job's result is given for each job. */
-  warn({ agent, id, message: { type } }: JobRun, warning: StepWarning): void {
+  warn({ agent, id, message: { type } }: JobRun, warning: RunWarning): void {
     const key = `${warning.kind} ${'reason' in warning ? warning.reason : ''} ${agent} ${type}`
     if (this.#warned.has(key)) return
     if (warning.kind !== 'job-child-mismatch' && warning.kind !== 'job-replay-stalled') this.#warned.add(key)

@@ -21,7 +21,7 @@ export interface ParkedRun extends RunAddress {
   readonly message: { readonly type: string }
   /** False once its handler is discarded, or its job continues. */
   readonly isParked: boolean
-  readonly steps: { readonly store: { readonly end: number }; readonly hasSignalListener: boolean } | undefined
+  readonly steps: { readonly journal: { readonly end: number }; readonly hasSignalListener: boolean } | undefined
   whenAnswered(): Promise<unknown>
   discard(isEnded?: boolean): void
 }
@@ -64,7 +64,7 @@ export class ParkedRuns<Run extends ParkedRun> {
   }
 
   isPinned({ key, steps }: Run): boolean {
-    return this.#pins.get(key) === steps?.store.end
+    return this.#pins.get(key) === steps?.journal.end
   }
 
   get hasRoom(): boolean {
@@ -100,7 +100,7 @@ export class ParkedRuns<Run extends ParkedRun> {
     const { key, agent, id, time, attempt } = run
     const isWanted = (): boolean => !this.#isStopped && run.attempt === attempt
     if (run.isParked) this.#evictable.delete(key)
-    else this.#pins.touch(key, run.steps!.store.end)
+    else this.#pins.touch(key, run.steps!.journal.end)
     // The leader must have the report that parks the job.
     await run.whenAnswered()
     for (let ms = WAKE_MS; isWanted(); ms = Math.min(2 * ms, MAX_WAKE_MS)) {

@@ -296,9 +296,9 @@ export class Reporter<R extends ReportedRun> {
     }
     if (portables !== undefined) this.keepsPortables = reply.portables === true
     if (complete && this.#unknown === unknown) this.#unknown = undefined
-    for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.notified(count)
+    for (const [position, count] of reply.notified ?? []) reported[position]?.steps?.send({ kind: 'notified', count })
     for (const [position, isGranted] of reply.places ?? [])
-      if (!renewals.has(reported[position]!)) reported[position]?.steps?.onPlaceReply(isGranted)
+      if (!renewals.has(reported[position]!)) reported[position]?.steps?.send({ kind: 'place', isGranted })
     let i = 0
     for (const [run, report] of taken) {
       unknown?.delete(run)
@@ -327,15 +327,15 @@ function isFull({ runs, bytes, maxBytes, parts }: Report<unknown>): boolean {
 
 /** Such a run has no changes yet. As a renewal, its report does not hold up its first step for a round trip. */
 function awaitsSteps({ phase, steps, parts, portable }: ReportedRun): boolean {
-  return phase === 'running' && steps?.store.isLoading === true && parts.length === 0 && portable === undefined
+  return phase === 'running' && steps?.isLoading === true && parts.length === 0 && portable === undefined
 }
 
 /** The size of the run's unreported steps, parts and result. Counting ends beyond the size of a report. */
 function valueBytes({ outcome, parts, steps }: ReportedRun): number {
-  const unsaved = steps?.store.unsaved ?? NO_STEPS
+  const unsaved = steps?.journal.unsaved ?? NO_STEPS
   let bytes = outcome?.ok ? outcome.result.data.length : 0
   // A large report waits until it is known what the leader takes, so a job is never parked with too few names.
-  if (outcome?.ok === false && hasManyNames(steps?.awaited)) bytes += SMALL_BYTES + 1
+  if (outcome?.ok === false && hasManyNames(steps?.machine.awaited)) bytes += SMALL_BYTES + 1
   for (let i = 0; i < unsaved.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += unsaved[i]!.length
   for (let i = 0; i < parts.length && bytes <= LARGE_REPORT_BYTES; i++) bytes += parts[i]!.data.length
   return bytes
@@ -343,20 +343,21 @@ function valueBytes({ outcome, parts, steps }: ReportedRun): number {
 
 /** Describes the run, with as many of its values as begin below `maxBytes` of the report, and counts them there. */
 function entryOf(run: ReportedRun, report: Report<unknown>, maxBytes: number, takesAllNames: boolean): RunReport {
-  const store = run.steps?.store
-  const { unsaved = NO_STEPS, first = 0 } = store ?? {}
+  const journal = run.steps?.journal
+  const { unsaved = NO_STEPS, first = 0 } = journal ?? {}
   let { bytes, parts } = report
   let steps = 0
   for (; steps < unsaved.length && bytes < maxBytes && parts < MAX_ITEMS; steps++, parts++)
     bytes += unsaved[steps]!.length
-  if (store !== undefined) store.reported = Math.max(store.reported, first + steps)
+  if (journal !== undefined) journal.reported = Math.max(journal.reported, first + steps)
   let count = 0
   for (; count < run.parts.length && bytes < maxBytes && parts < MAX_ITEMS; count++, parts++)
     bytes += run.parts[count]!.data.length + (run.parts[count]!.step?.length ?? 0)
-  const labelsParts = count > 0 && store?.keepsDetails === true
+  const labelsParts = count > 0 && journal?.keepsDetails === true
   // The outcome follows the last step and part, and never shares a report with a large one.
   const isWhole = steps + count === unsaved.length + run.parts.length && bytes < maxBytes
-  const { isWaiting = false, awaited: all, place } = run.steps ?? {}
+  const { isWaiting = false, machine } = run.steps ?? {}
+  const [all, place] = [machine?.awaited, machine?.residency.place]
   const awaited =
     all && (takesAllNames ? firstNames(all, MAX_AWAITED_LIST.count, MAX_AWAITED_LIST.bytes) : firstNames(all))
   bytes += nameBytes(awaited)

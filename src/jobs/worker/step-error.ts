@@ -14,6 +14,7 @@ import { isTypedArray } from '../../../protocols/envelope/values/typed-arrays.ts
 import { MeshError, propertyOf, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Value } from '../../../protocols/replicated-jobs/messages.ts'
 import type { ErrorClass } from '../../messaging/step.ts'
+import type { RestoredError } from '../core/run/ports.ts'
 import { inheritedMembers } from './step-value.ts'
 
 const MAX_BYTES = 32_768
@@ -75,17 +76,21 @@ export function encodeStepError(error: unknown): Value {
 }
 
 /** How a replay restores the classes of errors. */
-export interface ClassRecovery {
+interface ClassRecovery {
   readonly classes: readonly ErrorClass[]
-  /** The class with this name is not among them, so the error gets a stand-in. */
-  lost(name: string): void
-  /** Some code, such as `instanceof`, has examined the class of such an error. */
-  examined(): void
+  lostClass: string | undefined
+  isExamined: boolean
+}
+
+/** Like `decodeStepError`, for a handler that has listed these classes. */
+export function restoreStepError(value: Value, classes: readonly ErrorClass[]): RestoredError {
+  const recovery: ClassRecovery = { classes, lostClass: undefined, isExamined: false }
+  return Object.assign(recovery, { error: restoreWith(recovery, readDataCopy(value.data, 0, value.code)) })
 }
 
 /** Returns a new copy of the thrown value. Throws `ERR_MALFORMED` if `value` is not valid data. */
-export function decodeStepError(value: Value, recovery?: ClassRecovery): unknown {
-  return restoreWith(recovery, readDataCopy(value.data, 0, value.code))
+export function decodeStepError(value: Value): unknown {
+  return restoreWith(undefined, readDataCopy(value.data, 0, value.code))
 }
 
 /**
@@ -274,7 +279,7 @@ function prototypeOf({ type, subclass = type, bases }: Marker, recovery: ClassRe
   const nearest = listed.findIndex((prototype) => prototype !== undefined)
   const base = listed[nearest] ?? builtIn
   const getPrototypeOf = (): object => {
-    recovery!.examined()
+    recovery!.isExamined = true
     return base
   }
   const standIn = (parent: object, value: string): object =>
@@ -283,7 +288,8 @@ function prototypeOf({ type, subclass = type, bases }: Marker, recovery: ClassRe
         .prototype,
       parent
     )
-  recovery?.lost(subclass)
+  if (recovery !== undefined) recovery.lostClass ??= subclass
+  // `instanceof` walks the chain of prototypes, and so passes this proxy.
   const watched = recovery === undefined ? base : new Proxy(Object.create(base), { getPrototypeOf })
   return line.slice(0, nearest < 0 ? undefined : nearest).reduceRight(standIn, watched)
 }

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../../base/ports.ts'
 
 /** How long a function is followed after its abort. It is enough for a model call. */
-export const FOLLOW_MS = 120_000
+const FOLLOW_MS = 120_000
 
 export class UnsettledWork {
   readonly #clock: Clock

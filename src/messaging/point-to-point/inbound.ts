@@ -6,7 +6,7 @@ import type { ProducerSequence } from '../../../protocols/point-to-point/codec.t
 import type { Portable } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Coordinator } from '../../base/ports.ts'
-import type { RunSlot, StepRunner } from '../step.ts'
+import type { HandlerAdapter, RunSlot, StepRunner } from '../step.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** The answer to a withdrawn message. The code is not final, so a total order waits for the next copy. */
@@ -45,20 +45,12 @@ export interface PortableRun {
   readonly ended: Promise<boolean>
 }
 
-/** A run whose handler is outside this node, and reacts to an outcome only after a round trip. */
-export interface RemoteRun {
-  /** The handler's own process is stopping. */
-  readonly isLeaving: boolean
-  /** Calls back once the handler has reacted to all that it has been told. */
-  whenCaughtUp(callback: () => void): void
-  /** The run has given up its slot. */
-  idle(): void
-}
-
 interface RunSteps {
   readonly willWait: boolean
-  /** `loaded` counts the steps of earlier attempts. After a move, only the outside worker knows that number. */
-  readonly store: { loaded: number }
+  /** `loaded` counts the entries of earlier attempts. */
+  readonly journal: { readonly loaded: number }
+  /** Corrects that number after a move, when only the outside worker knows it. */
+  beganAt(position: number): void
   /** The handler of an undo has ended. */
   replayEnded(error?: unknown): void
   /** A retry would meet this error again. */
@@ -109,7 +101,8 @@ export interface JobOutput {
   handlerActed(): void
   /** Set from the start for a run that was taken over. */
   readonly portable: Portable | undefined
-  remote: RemoteRun | undefined
+  /** A gateway sets it before the first call. */
+  adapter: HandlerAdapter
   makePortable(portable: Portable): PortableRun
   /** The worker is stopping. The job moves before its next step. */
   leave(): void

@@ -12,7 +12,8 @@ import {
 } from '../../../../protocols/http2/commands.ts'
 import type { Clock } from '../../../base/ports.ts'
 import { formatSize } from '../../../base/units.ts'
-import type { PortableRun, RemoteRun } from '../../../messaging/point-to-point/inbound.ts'
+import type { PortableRun } from '../../../messaging/point-to-point/inbound.ts'
+import type { HandlerAdapter } from '../../../messaging/step.ts'
 import { RemoteHandler, type RemoteHandlerComponents } from './remote-handler.ts'
 import { membersOf } from './worker-values.ts'
 
@@ -31,8 +32,12 @@ export interface CommandChannelComponents
  * The rules for steps expect a handler to make its next calls in the event loop iteration in which it gets an outcome.
  * For this run, an iteration therefore lasts until the worker has acknowledged all events and sent its reactions.
  */
-export class CommandChannel implements RemoteRun {
+export class CommandChannel implements HandlerAdapter {
   readonly handler: RemoteHandler
+  readonly isInProcess = false
+  readonly callsByName = false
+  readonly mayChangeNode: boolean
+  readonly roundTripMs = 50
   isLeaving = false
   readonly #components: CommandChannelComponents
   readonly #id = randomUUID()
@@ -62,13 +67,14 @@ export class CommandChannel implements RemoteRun {
 
   constructor(components: CommandChannelComponents) {
     this.#components = components
+    this.mayChangeNode = components.run !== undefined
     this.handler = new RemoteHandler({
       ...components,
       emit: (event) => this.#emit(event),
       applied: (command) => this.#forget(command),
       advanced: () => this.#leaveIfDue()
     })
-    if (components.job !== undefined) components.job.remote = this
+    if (components.job !== undefined) components.job.adapter = this
   }
 
   whenCaughtUp(callback: () => void): void {
@@ -125,7 +131,7 @@ export class CommandChannel implements RemoteRun {
     // Until this gateway has taken commands, the counts of the former one stand.
     const hasBegun = isOwn && this.#firstSteps !== undefined
     const parts = hasBegun ? this.#stored.parts : (cursor?.parts ?? 0)
-    const steps = hasBegun ? (this.#components.job?.steps?.store.loaded ?? 0) : (cursor?.steps ?? 0)
+    const steps = hasBegun ? (this.#components.job?.steps?.journal.loaded ?? 0) : (cursor?.steps ?? 0)
     const answer: Omit<CommandAnswer, 'events'> = {
       cursor: formatCursor({ channel: this.#id, events: this.#firstEvent + events.length, parts, steps }),
       received: isOwn ? this.#taken + this.#batch.length : 0,
@@ -145,7 +151,7 @@ export class CommandChannel implements RemoteRun {
         this.#firstSteps = commands.flatMap((command) => (command.op === 'step' ? command.call : []))
         this.#stored.parts = cursor?.parts ?? 0
         this.#repeatedParts = (run?.nextPart() ?? 0) - this.#stored.parts
-        if (cursor !== undefined && job?.steps !== undefined) job.steps.store.loaded = cursor.steps
+        if (cursor !== undefined) job?.steps?.beganAt(cursor.steps)
         this.#start()
       }
       const isRepeated = (command: Command): boolean => command.op === 'progress' && this.#repeatedParts-- > 0

@@ -7,9 +7,11 @@ import { ATTEMPT_OVER } from '../../../agent/work-item.ts'
 import { handled } from '../../../base/deadline.ts'
 import type { OpenWait } from '../../../messaging/call-interest.ts'
 import type { JobOutput } from '../../../messaging/point-to-point/inbound.ts'
-import { Step } from '../../../messaging/step.ts'
+import { type HandlerAdapter, LOCAL_HANDLER, Step } from '../../../messaging/step.ts'
 
 const MAX_OPEN_CALLS = 16_384
+
+const PLAIN_WORKER: HandlerAdapter = { ...LOCAL_HANDLER, isInProcess: false, callsByName: true, mayChangeNode: true }
 
 /** What a worker has stored. */
 export type StepOutcome = { readonly value: unknown } | { readonly error: unknown }
@@ -37,6 +39,7 @@ export class LeasedSteps {
   constructor(newSteps: () => Steps, job: JobOutput | undefined) {
     this.#job = job
     this.#newSteps = newSteps
+    if (job?.isUndo === false) job.adapter = PLAIN_WORKER
   }
 
   /**

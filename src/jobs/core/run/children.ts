@@ -1,43 +1,96 @@
 /** Matches the children of a replay with those of earlier attempts: by their data, and only then by their number. */
 
-import type { KnownStep, StepStore } from '../../worker/step-store.ts'
+import { seriesOf } from '../retry-plan.ts'
+import type { Call } from './calls.ts'
+import { type Entry, hexOf } from './journal.ts'
+import { PATIENCE_MS } from './order.ts'
+import type { Recorder } from './recorder.ts'
+import type { Run } from './run.ts'
 
-export type ChildMatch =
-  /** `stored` is the child with this data. */
-  | { readonly kind: 'data'; readonly stored: KnownStep }
-  /** Only the number matches. Another call may still come with the data of `stored`. */
-  | { readonly kind: 'number'; readonly stored: KnownStep }
-  /** The child is new. If it is `displaced`, another call has the key of its number. */
-  | { readonly kind: 'new' | 'displaced' }
-  /** The child with this data has gone to a call with other data. */
-  | { readonly kind: 'swapped' }
+/** Each note counts towards the size of the journal. Beyond this many, only a child's outcome records its data. */
+const MAX_NOTES = 4_096
 
-export class ChildMatcher {
-  readonly #journal: StepStore
-  /** The keys that calls have taken, and whether the data matched. */
-  readonly #taken = new Map<string, boolean>()
+/**
+ * Data may differ in each attempt, for example by a timestamp, so a call whose data is unknown takes the child with its
+ * number. If the order of the calls may have changed, it first gives another call time to come with that child's data.
+ */
+export class Children {
+  readonly #run: Run
+  readonly #recorder: Recorder
+  /** For each caller, the keys that its calls have taken, and by what. */
+  readonly #taken = new Map<object, Map<string, 'data' | 'number'>>()
+  /** A call has waited in vain, so the data of this job's children does differ. */
+  #isDataUnstable = false
 
-  constructor(journal: StepStore) {
-    this.#journal = journal
+  constructor(run: Run, recorder: Recorder) {
+    this.#run = run
+    this.#recorder = recorder
   }
 
-  /** `key` is that of the call's number. `isSibling` tells whether a stored child has the same caller. */
-  match(key: string, name: string, digest: Uint8Array, isSibling: (stored: KnownStep) => boolean): ChildMatch {
-    const own = this.#taken.has(key) ? undefined : this.#journal.childOf(key)
-    if (own !== undefined && Buffer.compare(own.details.digest, digest) === 0) return { kind: 'data', stored: own }
-    const twins = this.#journal.childrenWith(name, digest)
-    const twin = twins.find((stored) => !this.#taken.has(stored.key) && isSibling(stored))
-    if (twin !== undefined) return { kind: 'data', stored: twin }
-    if (twins.some((stored) => this.#taken.get(stored.key) === false)) return { kind: 'swapped' }
-    if (own !== undefined) return { kind: 'number', stored: own }
-    return { kind: this.#taken.has(key) ? 'displaced' : 'new' }
+  /** Whether another call has taken the child with this call's number. */
+  isDisplaced(call: Call): boolean {
+    return this.#takenBy(call).has(call.key)
   }
 
-  isTaken(key: string): boolean {
-    return this.#taken.has(key)
+  /**
+   * Replaces the key and name that the call has from its number with those of its child. Returns the ms to wait instead,
+   * or `swapped` if that child has gone to a call with other data.
+   */
+  match(call: Call, hasWaited: boolean): 'matched' | 'swapped' | number {
+    const { journal } = this.#run
+    const { spec, key } = call
+    const taken = this.#takenBy(call)
+    const own = taken.has(key) ? undefined : journal.childOf(key)
+    if (own !== undefined && Buffer.compare(own.details.digest, call.digest!) === 0)
+      return this.#take(call, key, 'data')
+    const twins = journal.childrenWith(spec.name, call.digest!)
+    const twin = twins.find((stored) => !taken.has(stored.key) && this.#isSibling(call, stored))
+    if (twin !== undefined) return this.#take(call, twin.key, 'data')
+    if (!journal.isUndo && twins.some((stored) => taken.get(stored.key) === 'number')) return 'swapped'
+    if (own === undefined) return this.#take(call, this.#freeKey(call), 'data')
+    const isPatient = this.#mayBeReordered(call)
+    if (!hasWaited && (isPatient || spec.sharesName)) return isPatient ? PATIENCE_MS : 0
+    this.#isDataUnstable ||= isPatient
+    return this.#take(call, key, 'number')
   }
 
-  take(key: string, { kind }: ChildMatch): void {
-    this.#taken.set(key, kind !== 'number')
+  /** Other I/O changes the order of parallel branches, and so does a retry that runs a failed call again. */
+  #mayBeReordered({ scope }: Call): boolean {
+    const { journal, facts } = this.#run
+    if (this.#isDataUnstable || facts.redoneAt > 0) return false
+    return scope.isTimed || (journal.retriedAt >= 0 && scope.open.size > 1)
+  }
+
+  /** Outer steps with one name may have several paths. */
+  #isSibling({ spec }: Call, { key, name }: Entry): boolean {
+    return spec.outer!.outer === undefined || spec.pathsAs(name).some((path) => this.#run.keyOf(path) === key)
+  }
+
+  /** A displaced child gets a key from its data, which no number can collide with. */
+  #freeKey(call: Call): string {
+    const { spec, digest } = call
+    let { key } = call
+    for (let n = 0; this.#takenBy(call).has(key); n++)
+      key = this.#run.keyOf(`${spec.outer!.path} ${seriesOf(spec.name)} ${hexOf(digest!)} ${n}`)
+    return key
+  }
+
+  #take(call: Call, key: string, by: 'data' | 'number'): 'matched' {
+    const { journal } = this.#run
+    const stored = journal.childOf(key)
+    const isDisplaced = key !== call.key
+    const isNew = stored === undefined && journal.outcomeOf(key) === undefined && !journal.isUndo
+    this.#takenBy(call).set(key, by)
+    call.key = key
+    call.spec.name = stored?.name ?? call.spec.name
+    if (isNew && (isDisplaced || journal.noteCount < MAX_NOTES))
+      this.#recorder.note(`child ${key}`, call, { digest: call.digest! }, isDisplaced || call.spec.overlaps)
+    return 'matched'
+  }
+
+  /** A handler is called again within its attempt after a commit's conflict, with a new root but the same scope. */
+  #takenBy({ outer, spec, scope }: Call): Map<string, 'data' | 'number'> {
+    const caller = outer === undefined ? spec.outer! : scope
+    return this.#taken.get(caller) ?? this.#taken.set(caller, new Map()).get(caller)!
   }
 }

@@ -4,18 +4,19 @@
  */
 
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { KnownStep, StepStore } from '../../worker/step-store.ts'
+import type { Entry, Journal } from './journal.ts'
+import type { RestoredError } from './ports.ts'
 
 export class Finality {
   /** The number of entries when the job last parked. */
   parkedAt = 0
-  readonly #journal: StepStore
-  /** The replayed errors whose class is not restored, each with the name of that class. */
-  readonly #lostClasses = new Map<KnownStep, string>()
-  /** Those whose class the handler has examined, until it has repeated the calls that first followed them. */
-  readonly #doubted = new Set<KnownStep>()
+  readonly #journal: Journal
+  /** The replayed errors whose class is not restored. */
+  readonly #lostClasses = new Map<Entry, RestoredError>()
+  /** Those among them whose first followers the handler may not have repeated yet. */
+  readonly #unconfirmed = new Set<Entry>()
 
-  constructor(journal: StepStore) {
+  constructor(journal: Journal) {
     this.#journal = journal
   }
 
@@ -23,7 +24,7 @@ export class Finality {
   finalBelow(outer = ''): number {
     const journal = this.#journal
     const missed = new Set(journal.missedWaits())
-    const positionOf = (timer: KnownStep): number =>
+    const positionOf = (timer: Entry): number =>
       journal.outcomeOf(timer.key)?.position ??
       Math.max(missed.has(timer) ? timer.position : 0, timer.position < this.parkedAt ? this.parkedAt : 0)
     return journal
@@ -32,47 +33,38 @@ export class Finality {
       .reduce((highest, timer) => Math.max(highest, positionOf(timer)), 0)
   }
 
-  classLost(error: KnownStep, name: string): void {
-    if (!this.#lostClasses.has(error)) this.#lostClasses.set(error, name)
+  replayed(error: Entry, restored: RestoredError): void {
+    if (restored.lostClass === undefined) return
+    this.#lostClasses.set(error, restored)
+    this.#unconfirmed.add(error)
   }
 
-  classExamined(error: KnownStep): void {
-    this.#doubted.add(error)
-  }
-
-  /** The error after which the handler may be on another path. No new call may run meanwhile. */
-  get doubt(): KnownStep | undefined {
-    for (const error of this.#doubted) {
-      if (this.#missedFollower(error) !== undefined) return error
-      this.#doubted.delete(error)
+  /** The error whose lost class may have put the handler on another path. No new call may run meanwhile. */
+  get doubt(): Entry | undefined {
+    for (const error of this.#unconfirmed) {
+      if (this.#journal.missedFollower(error) === undefined) this.#unconfirmed.delete(error)
+      else if (this.#lostClasses.get(error)!.isExamined) return error
     }
     return undefined
   }
 
-  /** Why the job must fail, if its handler or an outer step ends now and throws these stored errors. */
-  divergence(thrown: readonly KnownStep[], doubt?: KnownStep): MeshError | undefined {
+  /** Why the job must fail, if its handler or an outer step gets no further after these stored errors. */
+  divergence(thrown: readonly Entry[]): MeshError | undefined {
     const journal = this.#journal
-    for (const error of doubt === undefined ? thrown : [doubt, ...thrown]) {
+    for (const error of thrown) {
       if (error.position >= journal.loaded) continue
-      const lost = this.#lostClasses.get(error)
+      const lost = this.#lostClasses.get(error)?.lostClass
       const wait =
         lost === undefined ? undefined : journal.missedWaits().find(({ position }) => position > error.position)
-      const missed = this.#missedFollower(error) ?? wait
+      const missed = journal.missedFollower(error) ?? wait
       if (missed !== undefined && (lost !== undefined || error.position < this.finalBelow()))
         return diverged(error, missed, lost)
     }
     return undefined
   }
-
-  /** A call that an earlier attempt made right after this error, and that this attempt has not made. */
-  #missedFollower(error: KnownStep): KnownStep | undefined {
-    return error.isRetried
-      ? undefined
-      : this.#journal.followersOf(error).find(({ key }) => !this.#journal.isCalled(key))
-  }
 }
 
-function diverged(error: KnownStep, missed: KnownStep, lostClass: string | undefined): MeshError {
+function diverged(error: Entry, missed: Entry, lostClass: string | undefined): MeshError {
   const problem = `The job had handled the error of "${error.name}" and gone on to "${missed.name}", but its replay took another path.`
   const advice =
     lostClass === undefined

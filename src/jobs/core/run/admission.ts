@@ -1,0 +1,262 @@
+/** The start of a call: it gets its place in the tree and its key, and is then replayed or run. */
+
+import { MeshError, propertyOf } from '../../../../protocols/errors.ts'
+import { type Call, Scope } from './calls.ts'
+import { Children } from './children.ts'
+import type { Delivery } from './delivery.ts'
+import type { Ending } from './ending.ts'
+import type { Execution } from './execution.ts'
+import type { Entry } from './journal.ts'
+import { PATIENCE_MS } from './order.ts'
+import type { Recorder } from './recorder.ts'
+import { type Run, TIMER_LEAD_MS } from './run.ts'
+import type { Turns } from './turns.ts'
+import type { Undo } from './undo.ts'
+import type { WaitFlow } from './wait-flow.ts'
+
+/** The longest delays of a replayed error: the usual one, and that of an error which occurred during a handover. */
+const ERROR_DELAY_MS = 1_000
+const HEAD_START_MS = 10_000
+
+export interface AdmissionParts {
+  readonly turns: Turns
+  readonly recorder: Recorder
+  readonly delivery: Delivery
+  readonly waitFlow: WaitFlow
+  readonly execution: Execution
+  readonly undo: Undo
+  readonly ending: Ending
+}
+
+export class Admission {
+  /** Set if the journal could not be read. */
+  loadFailure: { readonly error: unknown } | undefined
+  readonly #run: Run
+  readonly #parts: AdmissionParts
+  readonly #children: Children
+
+  constructor(run: Run, parts: AdmissionParts) {
+    this.#run = run
+    this.#parts = parts
+    this.#children = new Children(run, parts.recorder)
+  }
+
+  /** After a failure, only a step that may have paid for something can make further calls. */
+  onCalled(call: Call): void {
+    const run = this.#run
+    const { delivery, ending } = this.#parts
+    const outer = (call.outer = run.calls.get(call.spec.outer))
+    // A replayed loop that catches every error would otherwise never end.
+    if (run.end?.kind === 'undone') run.emit({ kind: 'settle', call, result: undefined })
+    else if (run.end !== undefined) delivery.reject(call, run.end)
+    else if (run.finishing === 'failure' && !outer?.hasOwnWork(run.now)) {
+      outer?.makeVoid()
+      delivery.reject(call, run.finished)
+    } else {
+      this.#place(call)
+      run.calls.open(call, run.now, run.facts.adapter.roundTripMs)
+      if (outer?.standing === 'lost') ending.drop(call)
+      // The handler first makes the calls that it makes together with this one.
+      run.defer({ kind: 'admit', call }, 'microtask')
+    }
+  }
+
+  /** Notes what the caller had done and seen when it made the call. */
+  #place(call: Call): void {
+    const run = this.#run
+    const { spec, outer } = call
+    const scope = (call.scope = this.#scopeOf(call))
+    const { order } = scope
+    call.beganAt = run.now
+    call.seen = spec.timing === 'crossed' ? scope.seenBefore : scope.seen
+    call.groupSeen = scope.oldest?.groupSeen ?? call.seen
+    call.ordinal = order.calls
+    call.round = order.round
+    const beginsIteration = !spec.forgetsErrors && !order.called(spec.name)
+    if (beginsIteration) run.defer({ kind: 'iteration-ended', order })
+    call.dependsOnTiming = beginsIteration || spec.timing !== undefined
+    call.stage = scope.nextStage(call.dependsOnTiming || spec.forgetsErrors)
+    if (!call.dependsOnTiming) return
+    const isDelayed = run.facts.adapter.isInProcess
+      ? run.now > (outer?.startedAt ?? run.loadedAt) + 1
+      : spec.timing === 'timed'
+    scope.isTimed ||= call.ordinal > 0 || isDelayed
+    if (spec.overlaps && call.kind === 'step') run.warn({ kind: 'job-step-ambiguous', step: spec.name })
+    const rivalAt = spec.timing === 'crossed' ? scope.lastBeganAt : scope.raceCandidate?.beganAt
+    if (rivalAt !== undefined && !run.isOnlyReplayed(call) && !run.isFrozen(call))
+      call.racedMs = run.now - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
+  }
+
+  #scopeOf({ spec, outer }: Call): Scope {
+    const { calls, now } = this.#run
+    if (outer !== undefined) return (outer.inner ??= new Scope(outer.spec.name, now))
+    // An undo must not wait for the outcomes and races of a handler that stands still.
+    return spec.undoes === undefined ? calls.root : Object.assign(new Scope('', now), { key: spec.path })
+  }
+
+  admit(call: Call): void {
+    const run = this.#run
+    const { journal } = run
+    const { spec, kind } = call
+    if (call.awaits !== 'admission') return
+    const feature =
+      kind === 'wait'
+        ? 'A job that calls ctx.sleep() or ctx.waitFor()'
+        : spec.uses
+          ? 'A step with "uses"'
+          : spec.undo
+            ? 'A step with "undo"'
+            : undefined
+    const failure = this.loadFailure ?? (feature && !journal.keepsDetails && { error: run.env.unsupported(feature) })
+    if (failure) {
+      this.#parts.delivery.finish(call, failure)
+      return
+    }
+    const own = run.keyOf(spec.path)
+    // A path depends on the errors before it, and a retry may have removed one of them from a parallel branch.
+    call.key = journal.outcomeOf(own) === undefined ? (journal.earlierKey(spec.name, call.seen) ?? own) : own
+    this.#noteRace(call)
+    if (kind === 'child' && call.digest!.length > 0 && !run.facts.adapter.callsByName) this.matchChild(call)
+    else this.#lookUp(call)
+  }
+
+  #noteRace(call: Call): void {
+    const run = this.#run
+    const { journal } = run
+    const { scope, key, racedMs } = call
+    if (scope.key === undefined && (journal.hasRaces || racedMs !== undefined)) {
+      scope.key = run.keyOf(call.outer?.spec.path ?? '')
+      for (const race of journal.racesIn(scope.key)) scope.order.hold(race)
+    }
+    if (this.#storedOutcome(call) !== undefined || scope.order.hasRace(call.spec.name, call.ordinal)) return
+    const overdue = (journal.outcomeOf(key) ?? journal.timerOf(key)) ? undefined : scope.order.leftPath(run.now)
+    if (overdue !== undefined && call.dependsOnTiming) run.warn({ kind: 'job-replay-stalled', step: overdue.name })
+    if (racedMs !== undefined) this.#parts.recorder.race(call, racedMs)
+  }
+
+  matchChild(call: Call): void {
+    const run = this.#run
+    const match = this.#children.match(call, call.awaits === 'twin')
+    const reserved = call.turns.pop()
+    if (match === 'matched') this.#lookUp(call)
+    else if (match === 'swapped') this.#parts.delivery.refuse(call, swapped(call))
+    else {
+      // Whichever call gets this outcome, the later ones must not overtake it.
+      const outcome = run.journal.outcomeOf(call.key)
+      if (outcome !== undefined) call.turns.push(call.scope.order.add(call, 'reserved', outcome.position))
+      run.await(call, 'twin', match)
+    }
+    this.#parts.turns.ready(reserved)
+  }
+
+  /** Undefined if the call has to run. */
+  #storedOutcome(call: Call): Entry | undefined {
+    const run = this.#run
+    const latest = run.journal.outcomeOf(call.key)
+    if (latest === undefined || run.isOnlyReplayed(call)) return latest
+    if (latest.isRetried) return undefined
+    if (latest.details.kind !== 'error') return latest
+    // A commit's conflict runs the whole handler again within its attempt, so that error must not be replayed to it.
+    const isConflict = latest.isReached && propertyOf(run.env.decodeError(latest.value), 'code') === 'ERR_CONFLICT'
+    return isConflict || call.spec.undoes !== undefined || call.spec.forgetsErrors ? undefined : latest
+  }
+
+  #lookUp(call: Call): void {
+    const run = this.#run
+    const { journal, finality } = run
+    const { delivery, recorder } = this.#parts
+    const { spec, key } = call
+    const outcome = this.#storedOutcome(call)
+    const generation = journal.generationOf(key)
+    // A step that was undone must take effect again, so it and its nested calls get new keys.
+    if (generation > 0) spec.path += `@${generation}`
+    call.idempotencyKey = generation > 0 ? run.keyOf(spec.path) : key
+    journal.called(key)
+    run.post({ kind: 'calls-changed' })
+    if (outcome === undefined)
+      for (const part of recorder.earlierParts?.get(spec.name) ?? []) recorder.keepPart(call, part)
+    const doubt = outcome === undefined && !journal.isUndo ? finality.doubt : undefined
+    if (spec.inputs && !journal.isUndo && call.scope.isSwapped(spec.inputs, outcome))
+      delivery.refuse(call, swapped(call))
+    else if (run.isOnlyReplayed(call)) this.#replayForUndo(call, this.#parts.undo.outcomeOf(outcome))
+    else if (doubt !== undefined) {
+      // A call that answers the error itself belongs to no other branch, so the missing call cannot be merely late.
+      const isAnswer = !call.dependsOnTiming && call.seen === doubt.position + 1 && !journal.hasRaces
+      run.await(call, 'path', isAnswer ? 0 : PATIENCE_MS)
+    } else if (outcome === undefined) this.#begin(call)
+    // The error came before the calls that the handover held back, so those first get the time that they lost.
+    else if (outcome.details.lateMs > 0 && !run.facts.adapter.callsByName)
+      run.await(call, 'head-start', Math.min(outcome.details.lateMs, HEAD_START_MS))
+    else this.#replay(call, outcome, false)
+  }
+
+  /** Lets the calls go on that have waited for others to begin. */
+  onCallsChanged(): void {
+    const { calls, finality } = this.#run
+    if (calls.someAwait('twin'))
+      for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
+    if (calls.someAwait('path') && finality.doubt === undefined)
+      for (const call of calls.awaiting('path')) this.#begin(call)
+  }
+
+  onPathOverdue(call: Call): void {
+    const { finality } = this.#run
+    const diverged = finality.doubt && finality.divergence([finality.doubt])
+    if (diverged === undefined) this.#begin(call)
+    else this.#parts.delivery.refuse(call, diverged)
+  }
+
+  onHeadStartOver(call: Call): void {
+    this.#replay(call, this.#parts.recorder.errorAgain(call, this.#run.journal.outcomeOf(call.key)!), false)
+  }
+
+  #begin(call: Call): void {
+    if (call.kind === 'wait') this.#parts.waitFlow.open(call)
+    else this.#parts.execution.begin(call)
+  }
+
+  #replayForUndo(call: Call, outcome: Entry | undefined): void {
+    const { undo, execution } = this.#parts
+    const hasNested = undo.reach(call, outcome)
+    if (outcome !== undefined) this.#replay(call, outcome, hasNested)
+    else if (hasNested) execution.invoke(call)
+    else undo.hold(call)
+  }
+
+  /** The function of an outer step has led the replay to its nested steps. Its result does not count. */
+  onNestedReplayed(call: Call): void {
+    if (!call.isRunning) return
+    if (call.outcome === undefined) this.#parts.undo.hold(call)
+    else this.#parts.delivery.ready(call)
+  }
+
+  /** The outcome keeps its place in the order even while it is not ready, or later calls would get other numbers. */
+  #replay(call: Call, outcome: Entry, runsFunction: boolean): void {
+    const run = this.#run
+    const { delivery, execution } = this.#parts
+    const won = run.journal.noteCount === 0 ? [] : run.journal.notes(`won ${outcome.position}`)
+    const delay = this.#delayOf(call, outcome)
+    if (won.length > 0) run.emit({ kind: 'win-again', call, races: won.map(({ details }) => details.ordinal) })
+    call.source = 'stored'
+    delivery.queue(call, outcome)
+    if (runsFunction || outcome.details.kind === 'reference') execution.invoke(call)
+    else if (delay > 0) run.await(call, 'duration', delay)
+    else delivery.ready(call)
+  }
+
+  /**
+   * The handler may await other I/O before it attaches its `catch`, and an earlier rejection would end the process. So
+   * a lone error keeps some of its duration. Once the job is suspected of crashing workers, every error keeps all of it.
+   */
+  #delayOf({ scope, beganAt }: Call, { details, ms }: Entry): number {
+    const { facts, now } = this.#run
+    if (details.kind !== 'error' || !facts.adapter.isInProcess) return 0
+    const limit = facts.suspect ? TIMER_LEAD_MS : scope.open.size + scope.waits.size > 1 ? 0 : ERROR_DELAY_MS
+    return beganAt + Math.min(ms, limit) - now
+  }
+}
+
+function swapped({ spec }: Call): MeshError {
+  const problem = `Step "${spec.name}" comes in another order than in an earlier attempt, so calls with its name got each other's values.`
+  return new MeshError('ERR_CONFIG', `${problem} Add the item's id to the name.`)
+}

@@ -1,0 +1,301 @@
+/** The tree of a run's calls, and their states. */
+
+import type { MeshError } from '../../../../protocols/errors.ts'
+import type { StepDetails } from '../../../../protocols/replicated-jobs/messages.ts'
+import type { RetryPlan } from '../retry-plan.ts'
+import type { Entry } from './journal.ts'
+import { Order, type Turn } from './order.ts'
+import type { CallSpec, Meter, WaitSpec } from './ports.ts'
+import { ScopeHistory, type Stage } from './scope-history.ts'
+
+/** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
+const OWN_WORK_MS = 100
+
+export type CallState = 'admitting' | 'executing' | 'waiting' | 'saving' | 'queued' | 'delivered' | 'dropped'
+
+/** What a call can await, and its state meanwhile. */
+const STATES = {
+  /** The lookup of its stored outcome. */
+  admission: 'admitting',
+  /** The time that a handover took from the other calls, before its stored error. */
+  'head-start': 'admitting',
+  slot: 'admitting',
+  /** The voters' copy of the errors and races that may have led to it. */
+  decisions: 'admitting',
+  /** The leader's answer about its estimate. */
+  grant: 'admitting',
+  function: 'executing',
+  submission: 'executing',
+  /** Another call with the data of the child that has its number. */
+  twin: 'waiting',
+  /** Proof that the replay is still on the job's path. */
+  path: 'waiting',
+  /** The start of the undo, because a replay runs no step. */
+  undo: 'waiting',
+  quota: 'waiting',
+  /** The end of the job's retry delay, or of its own. */
+  'job-retry': 'waiting',
+  retry: 'waiting',
+  /** The end of the nested calls of its failed function. */
+  nested: 'waiting',
+  /** Its deadline or notification. */
+  event: 'waiting',
+  /** For a child that ended before this attempt: the waits, and then the children, that ended before it. */
+  'earlier-waits': 'waiting',
+  'earlier-children': 'waiting',
+  child: 'waiting',
+  /** The next worker. */
+  move: 'waiting',
+  /** The end of the run. */
+  end: 'waiting',
+  voters: 'saving',
+  /** The original duration of its stored error. */
+  duration: 'saving',
+  turn: 'queued',
+  /** The run's slot, without which its caller must not continue. */
+  exit: 'queued'
+} as const satisfies Record<string, CallState>
+
+export type Awaited = keyof typeof STATES
+
+export type Result = { readonly value: unknown } | { readonly error: unknown }
+
+/** Why a run or a call was ended. */
+export interface Abort {
+  /**
+   * `finished`: the handler has ended the attempt. `left`: the run has given the job up, which continues in another.
+   * `stopped`: the worker's stop has cut it short. `undone`: its undo is over. `aborted`: anything else.
+   */
+  readonly kind: 'finished' | 'left' | 'stopped' | 'undone' | 'aborted'
+  readonly error: MeshError
+}
+
+/** One call of `ctx.step()`, `ctx.child()` or a wait, from its start until its caller has the outcome. */
+export class Call {
+  readonly spec: CallSpec
+  readonly kind: 'step' | 'child' | 'wait'
+  readonly wait: WaitSpec | undefined
+  /** Identifies a child's agent, type and data, or a step's inputs. */
+  digest: Uint8Array | undefined
+
+  state: CallState = 'admitting'
+  awaits: Awaited | undefined
+  /** A `void` call's function has seen the end of the attempt. A call has `lost` if its handler succeeded without it. */
+  standing: 'counts' | 'void' | 'lost' = 'counts'
+  abort: Abort | undefined
+
+  scope!: Scope
+  /** The step whose function made the call, and the scope of the calls within this one. */
+  outer: Call | undefined
+  inner: Scope | undefined
+  /** The open calls within it, other than waits that it does not await. */
+  blockers: Set<Call> | undefined
+
+  /** The state of its scope when it began, and that time in monotonic ms. */
+  seen = 0
+  groupSeen = 0
+  ordinal = 0
+  round = 0
+  stage: Stage | undefined
+  beganAt = 0
+  /** A timer or other I/O may have triggered it, so a replay could make it in another order. */
+  dependsOnTiming = false
+  /** Set if it may have beaten an open call: how long a replay may need to get here. */
+  racedMs: number | undefined
+  key = ''
+  idempotencyKey = ''
+
+  /** When the current call of its function began. */
+  startedAt = 0
+  /** How long that has run without blockers, and when the current such period began. */
+  ownMs = 0
+  ownSince = 0
+  meter: Meter | undefined
+  /** Its progress so far and the size of that, or undefined once there is too much to store. */
+  parts: StepDetails['parts'][number][] | undefined = []
+  partBytes = 0
+  /** How often its function has failed, and when it is called again in ms since 1970, or 0. */
+  failures = 0
+  retryAt = 0
+  /**
+   * What the delay of its own retry needs. A short one keeps the slot, because a free slot would only start more jobs
+   * against a provider that is down. After progress it needs a new attempt, because only that makes clients discard it.
+   */
+  delay: { readonly keepsSlot: boolean; readonly needsAttempt: boolean } | undefined
+  /** For a child, once the voters have it: when it ended before this attempt, or 0. */
+  finishedAt: number | undefined
+
+  /** What its function or child has produced in this attempt. */
+  result: Result | undefined
+  outcome: Entry | undefined
+  /** Whether `outcome` was looked up or has just been added. */
+  source: 'stored' | 'new' = 'new'
+  /** The position that it needs the voters to have. */
+  needs = -1
+  readonly turns: Turn<Call>[] = []
+  /** For an outer step that has failed: see `RetryPlan`. */
+  conflict: RetryPlan['conflict']
+
+  constructor(spec: CallSpec, kind: Call['kind'], wait?: WaitSpec) {
+    this.spec = spec
+    this.kind = kind
+    this.wait = wait
+    this.digest = spec.inputs
+  }
+
+  get isOpen(): boolean {
+    return this.awaits !== undefined
+  }
+
+  get isRunning(): boolean {
+    return this.awaits === 'function'
+  }
+
+  get isBlocked(): boolean {
+    return this.blockers !== undefined && this.blockers.size > 0
+  }
+
+  /** A lost child still has to reach the voters. */
+  get isActive(): boolean {
+    if (!this.isOpen || this.state === 'waiting' || this.awaits === 'turn' || this.isBlocked) return false
+    return this.standing !== 'lost' || (this.kind === 'child' && this.outcome === undefined)
+  }
+
+  /** Whether it, or an outer step, would repeat paid work in another attempt. */
+  hasOwnWork(now: number): boolean {
+    if (this.standing === 'void' || this.outcome !== undefined || this.state === 'waiting') return false
+    const ms = this.ownMs + (this.isRunning && !this.isBlocked ? now - this.ownSince : 0)
+    return ms >= OWN_WORK_MS || this.outer?.hasOwnWork(now) === true
+  }
+
+  /** Whether an outer step has `uses`. */
+  get isWithinEstimate(): boolean {
+    return this.outer !== undefined && (this.outer.spec.uses !== undefined || this.outer.isWithinEstimate)
+  }
+
+  isWithin(other: Call): boolean {
+    return this.outer === other || this.outer?.isWithin(other) === true
+  }
+
+  /** Makes it and its outer steps void. */
+  makeVoid(): void {
+    if (this.standing === 'counts') this.standing = 'void'
+    this.outer?.makeVoid()
+  }
+
+  /** Forgets the failed call of its function. Its nested calls have closed. */
+  restart(): void {
+    this.inner = this.meter = this.conflict = this.result = undefined
+    const discarded = new Set(this.parts)
+    for (let at = this.outer; at !== undefined && discarded.size > 0; at = at.outer)
+      at.parts = at.parts?.filter((part) => !discarded.has(part))
+    this.parts = []
+    this.partBytes = this.ownMs = 0
+  }
+}
+
+/** The calls of one caller: the handler itself, or one call of an outer step's function. */
+export class Scope extends ScopeHistory {
+  readonly order: Order<Call> = new Order()
+  /** The name of the outer step. */
+  readonly name: string
+  /** Oldest first. Waits are apart, because the loser of a race may stay open for good. */
+  readonly open: Set<Call> = new Set()
+  readonly waits: Set<Call> = new Set()
+  /** When its caller began or made its first call, and when the call with its latest outcome began. */
+  beganAt: number
+  lastBeganAt = 0
+  /** A call has followed other I/O, so timing may have decided the numbers from then on. */
+  isTimed = false
+
+  constructor(name: string, now: number) {
+    super()
+    this.name = name
+    this.beganAt = now
+  }
+
+  get oldest(): Call | undefined {
+    return this.open.size === 0 ? undefined : this.open.values().next().value
+  }
+
+  /** The call that a timer may have beaten in a race: the oldest open call, or else the oldest open wait. */
+  get raceCandidate(): Call | undefined {
+    return this.oldest ?? (this.waits.size === 0 ? undefined : this.waits.values().next().value)
+  }
+}
+
+/** Without an *active* call, a run loses nothing by ending, moving or giving up its slot. */
+export class CallTree {
+  readonly root: Scope
+  readonly active: Set<Call> = new Set()
+  readonly #open = new Map<CallSpec | undefined, Call>()
+  readonly #awaiting = new Map<Awaited | undefined, Set<Call>>()
+
+  constructor(now: number) {
+    this.root = new Scope('', now)
+  }
+
+  get size(): number {
+    return this.#open.size
+  }
+
+  /** The open calls, oldest first. */
+  all(): MapIterator<Call> {
+    return this.#open.values()
+  }
+
+  get(spec: CallSpec | undefined): Call | undefined {
+    return this.#open.get(spec)
+  }
+
+  someAwait(awaited: Awaited): boolean {
+    return (this.#awaiting.get(awaited)?.size ?? 0) > 0
+  }
+
+  /** The calls that await this now. One that goes on meanwhile is left out. */
+  *awaiting(awaited: Awaited): Iterable<Call> {
+    for (const call of [...(this.#awaiting.get(awaited) ?? [])]) if (call.awaits === awaited) yield call
+  }
+
+  /** `roundTripMs` is the time that the caller may have taken for the call without doing any work. */
+  open(call: Call, now: number, roundTripMs: number): void {
+    this.#open.set(call.spec, call)
+    if (!call.spec.forgetsErrors) (call.kind === 'wait' ? call.scope.waits : call.scope.open).add(call)
+    this.blockOuter(call, true, now, roundTripMs)
+    this.set(call, 'admission')
+  }
+
+  set(call: Call, awaited: Awaited): void {
+    this.#awaiting.get(call.awaits)?.delete(call)
+    if (this.#awaiting.get(awaited)?.add(call) === undefined) this.#awaiting.set(awaited, new Set([call]))
+    call.awaits = awaited
+    call.state = STATES[awaited]
+    this.update(call)
+  }
+
+  close(call: Call, state: 'delivered' | 'dropped', now: number): void {
+    this.#awaiting.get(call.awaits)?.delete(call)
+    this.#open.delete(call.spec)
+    ;(call.kind === 'wait' ? call.scope.waits : call.scope.open).delete(call)
+    call.awaits = undefined
+    call.state = state
+    this.blockOuter(call, false, now, 0)
+    this.update(call)
+  }
+
+  /** Sets whether the call is among the `blockers` of its outer step. */
+  blockOuter(call: Call, blocks: boolean, now: number, roundTripMs: number): void {
+    const { outer } = call
+    if (outer === undefined) return
+    const blockers = (outer.blockers ??= new Set())
+    if (blocks && blockers.size === 0) outer.ownMs += Math.max(0, now - outer.ownSince - roundTripMs)
+    if (blocks) blockers.add(call)
+    else if (blockers.delete(call) && blockers.size === 0) outer.ownSince = now
+    this.update(outer)
+  }
+
+  update(call: Call): void {
+    if (call.isActive) this.active.add(call)
+    else this.active.delete(call)
+  }
+}

@@ -1,0 +1,179 @@
+/** The end of a call: its outcome is saved, queued and delivered, or the call is aborted. */
+
+import { type MeshError, RemoteError } from '../../../../protocols/errors.ts'
+import type { Abort, Call, Result } from './calls.ts'
+import type { Entry } from './journal.ts'
+import type { Recorder } from './recorder.ts'
+import type { Residency } from './residency.ts'
+import type { Run } from './run.ts'
+import type { Turns } from './turns.ts'
+
+export class Delivery {
+  /** The errors that were delivered to promises which the handler had not used. */
+  readonly unusedErrors: Map<Call, unknown> = new Map()
+  readonly #run: Run
+  readonly #residency: Residency
+  readonly #turns: Turns
+  readonly #recorder: Recorder
+
+  constructor(run: Run, residency: Residency, turns: Turns, recorder: Recorder) {
+    this.#run = run
+    this.#residency = residency
+    this.#turns = turns
+    this.#recorder = recorder
+  }
+
+  /** Gives the outcome its place in the order. Later outcomes wait until `ready` follows. */
+  queue(call: Call, outcome: Entry, isLatest = false): void {
+    call.outcome = outcome
+    if (!call.spec.forgetsErrors) call.turns.push(call.scope.order.add(call, 'outcome', outcome.position, isLatest))
+  }
+
+  /** Queues a new outcome, which is ready once the voters have it. */
+  save(call: Call, outcome: Entry): void {
+    this.queue(call, outcome, outcome.details.kind !== 'error')
+    call.needs = outcome.position
+    this.#run.await(call, 'voters')
+  }
+
+  ready(call: Call): void {
+    this.#run.await(call, 'turn')
+    if (call.spec.forgetsErrors) this.onTurn(call)
+    else for (const turn of call.turns) this.#turns.ready(turn)
+  }
+
+  onTurn(call: Call): void {
+    const run = this.#run
+    if (run.isFrozen(call)) run.awaitMove(call)
+    else if (call.standing === 'lost') run.await(call, 'end')
+    else this.#deliver(call, call.outcome!)
+  }
+
+  #deliver(call: Call, outcome: Entry): void {
+    const run = this.#run
+    const { journal } = run
+    const { scope, spec, kind } = call
+    const isError = outcome.details.kind === 'error'
+    if (call.source === 'stored') this.#repeat(call, outcome)
+    run.hasAdvanced ||= outcome.position >= journal.loaded
+    if (isError) for (const waiter of run.waits.wanted()) waiter.outlivesError = true
+    if (spec.interest && (kind === 'wait' || journal.hasRaces || spec.interest.isRacedWithWait))
+      run.emit({ kind: 'decide-races', call, isError })
+    const result = this.#resultOf(call, outcome)
+    const error = 'error' in result ? result.error : undefined
+    // A repeated request for the call would otherwise seem to follow itself.
+    if (!run.facts.adapter.callsByName || !scope.hasSettled(outcome)) {
+      // A replay repeats the handler's delays, so it restarts the time limit where the first attempt did.
+      if (kind === 'child' || !isError) run.emit({ kind: 'advanced', isChild: kind === 'child' })
+      const nested = isError ? call.inner?.blame(error)[0]?.source : undefined
+      const child = kind === 'child' && error instanceof RemoteError ? error.child : undefined
+      scope.lastBeganAt = call.beganAt
+      scope.settle(outcome, call, journal.isNew(outcome), error, nested ?? { step: spec.name, child })
+    }
+    if (isError && spec.interest?.isUnused && run.finishing === undefined) this.unusedErrors.set(call, error)
+    this.finish(call, result)
+  }
+
+  /** A client discards the output of earlier attempts, so a stored outcome repeats its progress. */
+  #repeat({ kind, digest, spec, outer }: Call, outcome: Entry): void {
+    const { details, isReached } = outcome
+    outcome.isReached = true
+    if (kind === 'child' && details.digest.length > 0 && Buffer.compare(digest!, details.digest) !== 0)
+      this.#run.warn({ kind: 'job-child-mismatch', step: spec.name })
+    for (const { step, value } of details.parts) {
+      const part = { ...value, step }
+      this.#recorder.keepPart(outer, part)
+      if (!isReached && !this.#recorder.earlierParts?.has(step)) this.#run.emit({ kind: 'repeat-part', part })
+    }
+  }
+
+  /** Every attempt gets the stored copy of a value. Only the first gets an error itself. */
+  #resultOf({ source, result }: Call, outcome: Entry): Result {
+    const { env, facts, finality, finalErrors } = this.#run
+    const { value, details } = outcome
+    if (details.kind === 'reference' || (details.kind === 'error' && source === 'new')) return result!
+    try {
+      if (details.kind !== 'error') return { value: env.decodeValue(value, details.byteTypes || undefined) }
+      const restored = facts.restoreError(value)
+      finality.replayed(outcome, restored)
+      if (details.isFinal) finalErrors.add(restored.error)
+      return { error: restored.error }
+    } catch (error) {
+      return { error }
+    }
+  }
+
+  /**
+   * A replay may hold this outcome back for a slow parallel branch, and a timer must not win these races meanwhile. A
+   * repeated error is not worth an entry, because it may come with every retry of an outage.
+   */
+  onWon(call: Call, races: readonly number[]): void {
+    const { journal } = this.#run
+    const { position, details, isRepeat } = call.outcome!
+    const isNoted = journal.notes(`won ${position}`).length > 0
+    if (!journal.hasRaces || journal.isUndo || isNoted || (details.kind === 'error' && isRepeat)) return
+    for (const ordinal of races) this.#recorder.note(`won ${position}`, call, { ordinal })
+  }
+
+  /** Fails the job once its running steps have finished. Nothing is stored, so a retry goes on with this call. */
+  refuse(call: Call, error: MeshError): void {
+    const run = this.#run
+    // The error of an undo fails only that step.
+    if (run.journal.isUndo) {
+      this.finish(call, { error })
+      return
+    }
+    run.await(call, 'end')
+    call.outer?.makeVoid()
+    if (run.finishing !== undefined) return
+    run.finalErrors.add((run.refusal = error))
+    run.emit({ kind: 'refuse', error })
+  }
+
+  /** A step that is executing ends only when its function does. */
+  abort(call: Call, abort: Abort): void {
+    const run = this.#run
+    if (!call.isOpen) return
+    if (call.abort === undefined) run.emit({ kind: 'abort-signal', call, error: (call.abort = abort).error })
+    if (!call.isRunning || run.isOnlyReplayed(call)) this.finish(call, { error: call.abort.error })
+  }
+
+  /** Closes the call once its caller may continue. A handler that has succeeded must not go on with a lost call. */
+  finish(call: Call, result: Result): void {
+    const run = this.#run
+    call.result = result
+    for (const turn of call.turns) this.#turns.ready(turn)
+    if (run.state !== 'ended' && (call.standing === 'lost' || (call.abort && this.#strands(call, call.abort))))
+      run.await(call, 'end')
+    else if (this.#residency.claim()) this.#close(call, result)
+    else run.await(call, 'exit')
+  }
+
+  #close(call: Call, result: Result): void {
+    const run = this.#run
+    run.leaveState(call)
+    run.calls.close(call, call.abort === undefined ? 'delivered' : 'dropped', run.now)
+    if (call.kind === 'child') run.post({ kind: 'waits-changed' })
+    run.post({ kind: 'calls-changed' })
+    if (call.abort === undefined) run.emit({ kind: 'settle', call, result })
+    else this.reject(call, call.abort)
+  }
+
+  /** Answers a call that gets no outcome. */
+  reject(call: Call, abort: Abort): void {
+    const { error } = abort
+    const strands = this.#strands(call, abort)
+    this.#run.emit({ kind: 'settle', call, result: strands ? undefined : { error } })
+    if (strands) this.#run.emit({ kind: 'strand', error })
+  }
+
+  /**
+   * Whether the call never settles. That also holds for a wait that the handler has left open, whose rejection would
+   * often be unhandled. A gateway is not its worker's handler, and has requests to answer.
+   */
+  #strands(call: Call, abort: Abort): boolean {
+    const run = this.#run
+    const isLeftOpen = run.movingSince !== undefined || (call.kind === 'wait' && call.abort !== undefined)
+    return !run.facts.adapter.mayChangeNode && (run.isSilent(abort) || (abort.kind === 'finished' && isLeftOpen))
+  }
+}

@@ -1,0 +1,270 @@
+/** Runs a step or child that has no stored outcome, with the step's own retries, and records what comes of it. */
+
+import { MeshError, propertyOf, toRemoteShape } from '../../../../protocols/errors.ts'
+import { NEVER } from '../../../../protocols/replicated-jobs/constants.ts'
+import { MAX_RETRY_AFTER, TRANSIENT_RETRY_MAX } from '../../../base/core/retry.ts'
+import type { Call, Result } from './calls.ts'
+import type { Delivery } from './delivery.ts'
+import type { Grant } from './events.ts'
+import type { LateValues } from './late-values.ts'
+import { Order } from './order.ts'
+import type { Recorder } from './recorder.ts'
+import type { Residency } from './residency.ts'
+import type { Run } from './run.ts'
+import type { Turns } from './turns.ts'
+
+/** How often a step that waits for a quota on its worker asks again, in case the leader's invitation was lost. */
+const POLL_MS = 3_000
+
+const OUTER_FAILED = new MeshError('ERR_ABORTED', 'The step around this wait has failed, and runs again.')
+
+export class Execution {
+  readonly #run: Run
+  readonly #residency: Residency
+  readonly #turns: Turns
+  readonly #recorder: Recorder
+  readonly #delivery: Delivery
+  readonly #late: LateValues
+  /** The calls whose invitation has overtaken the leader's answer. */
+  readonly #invited = new Set<Call>()
+  /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
+  #finishedChildren: Order<Call> | undefined
+
+  constructor(run: Run, residency: Residency, turns: Turns, recorder: Recorder, delivery: Delivery, late: LateValues) {
+    this.#run = run
+    this.#residency = residency
+    this.#turns = turns
+    this.#recorder = recorder
+    this.#delivery = delivery
+    this.#late = late
+  }
+
+  // ---- before it runs ----------------------------------------------------------------------------------------------
+
+  /** Neither an interruption nor the end of a wait shortens the delay of a retry, or gives a step more of them. */
+  begin(call: Call): void {
+    const run = this.#run
+    const failed = run.journal.outcomeOf(call.key)
+    if (call.spec.retries > 0 && failed?.details.dueAt) {
+      call.failures = failed.details.failures
+      call.retryAt = failed.details.dueAt
+      this.#awaitRetry(call, false)
+    } else if (failed !== undefined && run.retryDelay > 0 && !run.journal.hasOpenWaitIn(call.spec.name)) {
+      run.await(call, 'job-retry', run.retryDelay)
+      // The leader wakes the job at the end of its delay anyway.
+      run.addWaiter(call, NEVER)
+    } else this.start(call)
+  }
+
+  start(call: Call): void {
+    const run = this.#run
+    call.needs = this.#recorder.decidedAt
+    if (!this.#residency.claim()) run.await(call, 'slot')
+    else if (run.mustMove && run.mayMove(call)) run.awaitMove(call)
+    else if (run.journal.isSaved(call.needs) || run.journal.refusal !== undefined) this.onDecided(call)
+    else {
+      run.await(call, 'decisions')
+      run.report(true)
+    }
+  }
+
+  onDecided(call: Call): void {
+    const run = this.#run
+    if (run.journal.refusal !== undefined) this.#delivery.finish(call, { error: run.journal.refusal })
+    else if (call.spec.uses || run.mustAsk) {
+      run.await(call, 'grant')
+      run.emit({ kind: 'acquire', call })
+    } else this.invoke(call)
+  }
+
+  onGrant(call: Call, grant: Grant): void {
+    const run = this.#run
+    const isInvited = this.#invited.delete(call)
+    if (call.awaits !== 'grant') return
+    if (grant.status === 'failed') this.#delivery.finish(call, { error: grant.error })
+    else if (grant.status === 'refused')
+      this.#delivery.refuse(call, new MeshError(grant.code, `Step "${call.spec.name}" cannot run. ${grant.why}`))
+    else if (grant.status === 'granted') {
+      call.meter = grant.meter
+      // The job may have been parked for this very step.
+      run.hasAdvanced ||= grant.meter !== undefined
+      this.invoke(call)
+    } else if (isInvited) this.start(call)
+    else {
+      run.await(call, 'quota', grant.pollMs ?? POLL_MS)
+      run.addWaiter(call, NEVER, grant.stays)
+    }
+  }
+
+  onInvited(key: string): void {
+    for (const call of this.#run.calls.awaiting('grant')) if (call.key === key) this.#invited.add(call)
+    for (const call of this.#run.calls.awaiting('quota')) if (call.key === key) this.start(call)
+  }
+
+  /** Calls the function, or submits the child. One that had failed before a retry or an undo runs again. */
+  invoke(call: Call): void {
+    const run = this.#run
+    call.startedAt = call.ownSince = run.now
+    call.retryAt = 0
+    call.result = undefined
+    run.await(call, call.kind === 'child' ? 'submission' : 'function')
+    if (call.kind === 'child') {
+      const failedAt = run.journal.outcomeOf(call.idempotencyKey)?.details.failedAt ?? 0
+      run.emit({ kind: 'submit', call, failedBy: Math.max(failedAt, run.facts.redoneAt) || undefined })
+    } else run.emit({ kind: 'execute', call })
+  }
+
+  // ---- a child -----------------------------------------------------------------------------------------------------
+
+  onSubmitted(call: Call, finishedAt: number, hasOtherData: boolean): void {
+    const run = this.#run
+    if (hasOtherData) run.warn({ kind: 'job-child-mismatch', step: call.spec.name })
+    if (call.awaits !== 'submission') return
+    call.finishedAt = finishedAt
+    run.post({ kind: 'waits-changed' })
+    run.await(call, finishedAt === 0 ? 'child' : 'earlier-waits')
+    if (!run.waits.isOpen) this.onChildDue(call)
+  }
+
+  onChildDue(call: Call): void {
+    if (call.awaits !== 'earlier-waits') return
+    this.#run.await(call, 'earlier-children')
+    call.turns.push((this.#finishedChildren ??= new Order()).add(call, 'child', call.finishedAt!))
+    if (call.result !== undefined) this.#turns.ready(call.turns.at(-1))
+  }
+
+  // ---- its result --------------------------------------------------------------------------------------------------
+
+  onProduced(call: Call, result: Result): void {
+    if (call.state === 'executing' || call.awaits === 'child') this.record(call, result)
+    else if (call.abort === undefined) {
+      call.result = result
+      if (call.awaits === 'earlier-children') this.#turns.ready(call.turns.at(-1))
+    }
+  }
+
+  record(call: Call, result: Result): void {
+    const run = this.#run
+    call.result = result
+    if (call.abort !== undefined) {
+      if ('value' in result) this.#late.aborted(call, result.value)
+      this.#delivery.finish(call, result)
+    } else if (call.outcome !== undefined) {
+      // The stored outcome is a reference to the child's record.
+      if ('value' in result) this.#delivery.ready(call)
+      else this.#delivery.finish(call, result)
+    } else if (call.standing === 'void')
+      this.#delivery.finish(call, 'error' in result ? result : { error: run.env.attemptOver })
+    else {
+      const diverged = this.#divergenceWithin(call, result)
+      if (diverged !== undefined) this.#delivery.refuse(call, diverged)
+      else if ('value' in result) this.#returned(call, result.value)
+      else this.#threw(call, result.error)
+    }
+  }
+
+  #divergenceWithin({ inner, spec }: Call, result: Result): MeshError | undefined {
+    const { finality, journal } = this.#run
+    if (inner === undefined || journal.isUndo) return undefined
+    if ('error' in result) return finality.divergence(inner.blame(result.error).map(({ entry }) => entry))
+    const { doubt } = finality
+    return doubt?.name.startsWith(`${spec.name}/`) ? finality.divergence([doubt]) : undefined
+  }
+
+  #returned(call: Call, value: unknown): void {
+    try {
+      const outcome = this.#recorder.value(call, Math.round(this.#run.now - call.startedAt), value)
+      if (outcome === undefined) this.#delivery.finish(call, { value })
+      else {
+        this.#delivery.save(call, outcome)
+        this.#late.saving(call, value)
+      }
+    } catch (error) {
+      this.#threw(call, error)
+    }
+  }
+
+  #threw(call: Call, error: unknown): void {
+    const run = this.#run
+    // The outer step has already listed the errors to retry, and nothing can follow this one any more.
+    const isMoot =
+      run.finishing === 'failure' && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined
+    call.result = { error }
+    if (isMoot || error === run.env.attemptOver || (error && error === run.journal.refusal))
+      this.#delivery.finish(call, { error })
+    // The call has used a part of this node that the stop has closed already.
+    else if (propertyOf(error, 'code') === 'ERR_STOPPED' && run.mustMove) run.awaitMove(call)
+    else this.#failed(call, error)
+  }
+
+  #failed(call: Call, error: unknown): void {
+    const run = this.#run
+    if (run.finishing === 'success' && call.outer === undefined)
+      run.reportLoss([call], `failed after its handler had returned. Await each step. ${toRemoteShape(error).message}`)
+    if (call.spec.retries > 0) call.failures++
+    const time = Math.ceil(run.env.wallTime())
+    const delay =
+      call.spec.retries === 0 || run.isFinal(error)
+        ? undefined
+        : run.env.retryDelay(call.spec, call.failures, error, time)
+    if (delay !== undefined) {
+      call.retryAt = time + delay
+      run.emit({ kind: 'restart', call })
+      this.retryAfterNested(call)
+      return
+    }
+    const outcome = this.#recorder.error(call, Math.round(run.now - call.startedAt), error)
+    if (outcome === undefined) this.#delivery.finish(call, { error })
+    else if (run.facts.adapter.mayChangeNode) {
+      // The handler may go on at another gateway, so it is told only what the voters have.
+      this.#delivery.save(call, outcome)
+      run.report(true)
+    } else {
+      this.#delivery.queue(call, outcome)
+      this.#delivery.ready(call)
+    }
+  }
+
+  // ---- its own retries ---------------------------------------------------------------------------------------------
+
+  /** The nested calls of a failed function finish first, so that its next call finds their outcomes. */
+  retryAfterNested(call: Call): void {
+    const run = this.#run
+    const nested = [...run.calls.all().filter((other) => other.isWithin(call))]
+    if (nested.length > 0) {
+      run.await(call, 'nested')
+      // A wait may last for days. The next call finds its deadline.
+      for (const other of nested)
+        if (other.awaits === 'event') this.#delivery.abort(other, { kind: 'aborted', error: OUTER_FAILED })
+      return
+    }
+    const failed = this.#recorder.error(call, Math.round(run.now - call.startedAt), propertyOf(call.result, 'error'))
+    const needsAttempt = failed !== undefined && call.partBytes > 0 && run.mayMove(call)
+    call.restart()
+    this.#awaitRetry(call, needsAttempt)
+  }
+
+  #awaitRetry(call: Call, needsAttempt: boolean): void {
+    const run = this.#run
+    // Nested calls may have outlasted the delay, but only an idle run gets a new attempt.
+    const ms = Math.max(Number(needsAttempt), Math.min(call.retryAt - run.env.wallTime(), MAX_RETRY_AFTER))
+    if (ms === 0) {
+      this.onRetryDue(call)
+      return
+    }
+    const isShort = ms <= TRANSIENT_RETRY_MAX
+    run.await(call, 'retry', ms)
+    // Giving up the slot suspends the handler's own time limit, which the delay must not use up.
+    call.delay = { keepsSlot: isShort && run.facts.slot?.maxDuration === undefined, needsAttempt }
+    if (!isShort && run.journal.outcomeOf(call.key)?.details.dueAt === call.retryAt)
+      run.addWaiter(call, Math.ceil(run.leaderTime + ms))
+  }
+
+  onRetryDue(call: Call): void {
+    const run = this.#run
+    const failed = run.journal.outcomeOf(call.key)
+    // The job may have been parked within this very retry.
+    run.hasAdvanced ||= failed?.details.dueAt !== call.retryAt || !run.journal.hasNestedAfter(failed)
+    this.start(call)
+  }
+}

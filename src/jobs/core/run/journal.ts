@@ -1,0 +1,331 @@
+/** A run's index of its job's stored entries, and the new ones on their way to the voters. */
+
+import { MeshError } from '../../../../protocols/errors.ts'
+import {
+  MAX_STEP_BYTES,
+  maxStepBytes,
+  RECORD_OVERHEAD,
+  SHOWN_CHARS
+} from '../../../../protocols/replicated-jobs/constants.ts'
+import {
+  isUndoStep,
+  NO_DETAILS,
+  type StepDetails,
+  type StepsReply,
+  type StoredStep
+} from '../../../../protocols/replicated-jobs/messages.ts'
+import { seriesOf } from '../retry-plan.ts'
+
+export const NO_ROOM: MeshError = new MeshError(
+  'ERR_QUEUE_FULL',
+  "The voters have no room for more steps, and the job's agent has used its share. Raise limits.jobBacklogBytes, and check their disk space."
+)
+
+export interface Entry extends StoredStep {
+  readonly details: StepDetails
+  readonly position: number
+  /** The outcome that its call had before. */
+  readonly previous: Entry | undefined
+  /** Its call had failed before. */
+  readonly isRepeat: boolean
+  /** It no longer counts. An error or race stops counting when its call is to run again, and a value when it is undone. */
+  isRetried: boolean
+  /** The position of the entry that has set `isRetried`. */
+  retriedBy?: number
+  /** This attempt has stored it, or has given it to its caller. */
+  isReached: boolean
+}
+
+/**
+ * The key of a *note*, which is a fact about one call: a child's data, a race that the outcome at a position has won,
+ * or the undo of a late value. Notes are stored as races of a scope that does not exist, so 0.4.0 ignores them.
+ */
+export type NoteKey = `child ${string}` | `won ${number}` | `undone ${string}`
+
+/** Invariant: `unsaved` has the entries from the position `first` on, in the order in which they were added. */
+export class Journal {
+  first = 0
+  readonly unsaved: Uint8Array[] = []
+  /** The positions below this one may have been reported. */
+  reported = 0
+  /** The charged size of all entries. */
+  bytes = 0
+  /** False while a voter runs 0.3.0. Only values are stored then. */
+  keepsDetails = false
+  /** The run undoes its job. */
+  readonly isUndo: boolean
+  /** For an undo: the replay follows the outcomes and races as they were when this position was stored. */
+  horizon = Number.POSITIVE_INFINITY
+  /** Set once no further entry can be stored in this run. */
+  refusal: MeshError | undefined
+  /** The number of entries that earlier attempts have stored. */
+  loaded = 0
+  /** The position of the last `retry`. */
+  retriedAt = -1
+  readonly #encode: (entry: StoredStep) => Uint8Array
+  /** By position. */
+  readonly #entries: (Entry | undefined)[] = []
+  /** By key: the latest outcome of each call, the races within each scope, the start of each wait, and the notes. */
+  readonly #outcomes = new Map<string, Entry>()
+  readonly #races = new Map<string, Entry[]>()
+  readonly #timers = new Map<string, Entry>()
+  readonly #notes = new Map<string, Entry[]>()
+  /** How often each step was undone. */
+  readonly #undone = new Map<string, number>()
+  /** The first entry of each child, by key and by name and data. */
+  readonly #children = new Map<string, Entry>()
+  readonly #twins = new Map<string, Entry[]>()
+  /** The calls that earlier attempts made after an error, by their `seen`, and by that and their name. */
+  readonly #followers = new Map<number, Entry[]>()
+  readonly #earlierKeys = new Map<string, string>()
+  /** The keys of this attempt's calls. */
+  readonly #called = new Set<string>()
+
+  constructor(isUndo: boolean, encode: (entry: StoredStep) => Uint8Array) {
+    this.isUndo = isUndo
+    this.#encode = encode
+  }
+
+  /** The position of the next entry. */
+  get end(): number {
+    return this.first + this.unsaved.length
+  }
+
+  // ---- writing -----------------------------------------------------------------------------------------------------
+
+  /** An undefined entry was lost on every voter, so its call runs again. */
+  load(entries: readonly (StoredStep | undefined)[]): void {
+    for (const [position, entry] of entries.entries()) if (entry !== undefined) this.#index(entry, position, false)
+    this.reported = this.loaded = this.first = entries.length
+  }
+
+  applyLimits({ bytes, version = 2, isFull }: StepsReply): void {
+    this.bytes = bytes
+    this.keepsDetails = version > 2
+    if (isFull) this.refusal ??= NO_ROOM
+  }
+
+  /** Throws `refusal`, or `ERR_MESSAGE_TOO_LARGE`. A `retry` is always taken, as the last entry of its attempt. */
+  add(entry: StoredStep): Entry {
+    const isExempt = entry.details?.kind === 'retry'
+    if (this.refusal !== undefined && !isExempt) throw this.refusal
+    const bytes = this.#encode(this.keepsDetails ? entry : { ...entry, details: undefined })
+    if (this.bytes + bytes.length + RECORD_OVERHEAD > maxStepBytes(this.isUndo) && !isExempt) {
+      const summary = `Step "${entry.name}" takes the job's steps beyond their limit of ${MAX_STEP_BYTES / 2 ** 20} MiB.`
+      const remedy = 'Store large values elsewhere and return a reference, or move steps into children.'
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${summary} ${remedy}`)
+    }
+    this.bytes += bytes.length + RECORD_OVERHEAD
+    return this.#index(entry, this.first + this.unsaved.push(bytes) - 1, true)
+  }
+
+  #index({ key, name, isChild, ms, value, details = NO_DETAILS }: StoredStep, position: number, isNew: boolean): Entry {
+    const previous = this.#outcomes.get(key)
+    // The copy of a late error is the same failure, and so are the errors of one step's own retries.
+    const isCopy = previous !== undefined && (previous.isRetried ? previous.details.dueAt : previous.details.lateMs) > 0
+    const isRepeat = isCopy ? previous.isRepeat : previous !== undefined
+    const isRetried = details.dueAt > 0
+    const isReached = isNew || isUndoStep(details)
+    const entry = { key, name, isChild, ms, value, details, position, previous, isRepeat, isRetried, isReached }
+    this.#entries[position] = entry
+    for (const at of details.retried) {
+      const retried = this.#entries[at]
+      if (retried !== undefined) [retried.isRetried, retried.retriedBy] = [true, retried.retriedBy ?? position]
+    }
+    const undone = isUndoStep(details) ? this.#entries[details.retried[0]!]?.key : undefined
+    if (undone !== undefined) this.#undone.set(undone, (this.#undone.get(undone) ?? 0) + 1)
+    if (details.kind === 'retry') this.retriedAt = position
+    else if (details.kind === 'timer') this.#timers.set(key, entry)
+    else if (details.kind === 'race') append(key.includes(' ') ? this.#notes : this.#races, key, entry)
+    else {
+      this.#outcomes.set(key, entry)
+      // A name that is cut short has lost its number.
+      if (!isNew && details.seen > 0 && name.length < SHOWN_CHARS) this.#earlierKeys.set(`${details.seen} ${name}`, key)
+    }
+    if (!isNew && details.seen > 0 && details.kind !== 'race') append(this.#followers, details.seen, entry)
+    if (isChild && details.digest.length > 0) this.#indexChild({ ...entry, key: key.replace('child ', '') })
+    return entry
+  }
+
+  #indexChild(child: Entry): void {
+    if (this.#children.has(child.key)) return
+    this.#children.set(child.key, child)
+    append(this.#twins, twinId(child.name, child.details.digest), child)
+  }
+
+  /** Removes and returns the latest entries while they match and have not been reported. The attempt must be over. */
+  discard(matches: (entry: Entry) => boolean): Entry[] {
+    const { end } = this
+    while (this.end > Math.max(this.first, this.reported) && matches(this.#entries[this.end - 1]!)) this.unsaved.pop()
+    return this.#entries.slice(this.end, end) as Entry[]
+  }
+
+  /** The voters have the entries before the position `end`. */
+  saved(end: number): void {
+    if (end <= this.first) return
+    this.unsaved.splice(0, end - this.first)
+    this.first = end
+  }
+
+  /** The leader does not take the unsaved entries. Later ones could not be numbered. */
+  refuse(reason: MeshError): void {
+    this.unsaved.length = 0
+    this.refusal ??= reason
+  }
+
+  called(key: string): void {
+    if (this.loaded > 0) this.#called.add(key)
+  }
+
+  // ---- reading -----------------------------------------------------------------------------------------------------
+
+  isSaved(position: number): boolean {
+    return position < this.first
+  }
+
+  /** Whether the entry was stored after the last `retry`. */
+  isNew({ position }: Entry): boolean {
+    return position > this.retriedAt
+  }
+
+  outcomeOf(key: string): Entry | undefined {
+    return this.#outcomes.get(key)
+  }
+
+  outcomes(): MapIterator<Entry> {
+    return this.#outcomes.values()
+  }
+
+  outcomesInOrder(): Entry[] {
+    return [...this.outcomes()].sort((a, b) => a.position - b.position)
+  }
+
+  timerOf(key: string): Entry | undefined {
+    return this.#timers.get(key)
+  }
+
+  timers(): MapIterator<Entry> {
+    return this.#timers.values()
+  }
+
+  notes(key: NoteKey): readonly Entry[] {
+    return this.#notes.get(key) ?? []
+  }
+
+  get noteCount(): number {
+    return this.#notes.size
+  }
+
+  childOf(key: string): Entry | undefined {
+    return this.#children.get(key)
+  }
+
+  /** The children with this data, and this name apart from its number. */
+  childrenWith(name: string, digest: Uint8Array): readonly Entry[] {
+    return this.#twins.get(twinId(name, digest)) ?? []
+  }
+
+  get hasRaces(): boolean {
+    return this.#races.size > 0
+  }
+
+  races(): Entry[] {
+    return [...this.#races.values()].flat()
+  }
+
+  racesIn(key: string): Entry[] {
+    const { horizon } = this
+    const counts = ({ isRetried, position, retriedBy = 0 }: Entry): boolean =>
+      !isRetried || (position < horizon && retriedBy > horizon)
+    return this.#races.get(key)?.filter(counts) ?? []
+  }
+
+  /** The key of the call that had this name and `seen` in an earlier attempt, if an error came before it. */
+  earlierKey(name: string, seen: number): string | undefined {
+    const key = this.#earlierKeys.size === 0 ? undefined : this.#earlierKeys.get(`${seen} ${name}`)
+    return key === undefined || this.#outcomes.get(key)!.isReached ? undefined : key
+  }
+
+  /** How often the step has run and been undone before its current run. An undo still sees the run that it undoes. */
+  generationOf(key: string): number {
+    if (this.#undone.size + this.#notes.size === 0) return 0
+    const undone = this.#undone.get(key) ?? 0
+    const latest = undone > 0 && this.isUndo ? this.#outcomes.get(key) : undefined
+    const late = this.notes(`undone ${key}`).filter(({ position }) => position < this.horizon)
+    return (latest?.details.hasUndo && latest.isRetried ? undone - 1 : undone) + late.length
+  }
+
+  /** Whether a call within this failed step was stored after it, so its retry has begun. */
+  hasNestedAfter({ name, position }: Entry): boolean {
+    return this.#entries.slice(position + 1).some((later) => later?.name.startsWith(`${name}/`))
+  }
+
+  hasOpenWaitIn(name: string): boolean {
+    return this.timers().some((timer) => timer.name.startsWith(`${name}/`) && !this.#outcomes.has(timer.key))
+  }
+
+  /**
+   * Whether the job may have parked within this unfinished step. A wait for a quota stores nothing, so without an open
+   * sleep or `waitFor()` that can be any step.
+   */
+  mayHaveParkedIn(name: string): boolean {
+    if (this.#timers.keys().every((key) => this.#outcomes.has(key))) return true
+    const prefix = `${name}/`.slice(0, SHOWN_CHARS)
+    return this.#entries.some((nested) => nested?.name.startsWith(prefix))
+  }
+
+  // ---- what this attempt has not reached ---------------------------------------------------------------------------
+
+  /** A call that an earlier attempt made right after this error, and that this attempt has not made. */
+  missedFollower({ position, isRetried }: Entry): Entry | undefined {
+    // A raced call may belong to a parallel branch, which a retry has changed since.
+    const mayBeGone = (call: Entry): boolean => !this.isNew(call) && this.races().some(({ name }) => name === call.name)
+    if (isRetried) return undefined
+    return this.#followers.get(position + 1)?.find((call) => !this.#called.has(call.key) && !mayBeGone(call))
+  }
+
+  /** The timers of the stored waits that this attempt has not begun, or whose stored end it has not had. */
+  missedWaits(): Entry[] {
+    const isMissed = ({ key, position }: Entry): boolean =>
+      position < this.loaded && !(this.#outcomes.get(key)?.isReached ?? this.#called.has(key))
+    return this.#outside([...this.timers().filter(isMissed)], this.loaded)
+  }
+
+  /** The stored values whose calls were not made. A reached step below `limit` stands for its nested calls. */
+  missedValues(limit: number = Number.POSITIVE_INFINITY): Entry[] {
+    return this.#outside([...this.outcomes().filter((entry) => !entry.isReached && isValue(entry))], limit)
+  }
+
+  #outside(entries: Entry[], limit: number): Entry[] {
+    if (entries.length === 0) return entries
+    const outer = new Set(
+      this.outcomes().flatMap(({ name, isReached, position }) => (isReached && position < limit ? [name] : []))
+    )
+    const isNested = (name: string): boolean =>
+      outer.has(name) || name.matchAll(/\//g).some(({ index }) => outer.has(name.slice(0, index)))
+    return entries.filter(({ name }) => !isNested(name))
+  }
+
+  /** How far the attempt has got. If it `isResumed`, the calls that it has made at another gateway are unknown. */
+  reachedValues(isResumed: boolean): number {
+    if (this.isUndo) return this.outcomes().reduce((count, { details }) => count + Number(details.kind !== 'error'), 0)
+    const values = this.outcomes().reduce((count, entry) => count + Number(isValue(entry)), 0)
+    return isResumed ? values : values - this.missedValues(this.loaded).length
+  }
+}
+
+function isValue({ details, isRetried }: Entry): boolean {
+  return details.kind !== 'error' && !isRetried
+}
+
+function append<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
+  if (lists.get(key)?.push(value) === undefined) lists.set(key, [value])
+}
+
+function twinId(name: string, digest: Uint8Array): string {
+  return `${hexOf(digest)} ${seriesOf(name)}`
+}
+
+export function hexOf(digest: Uint8Array): string {
+  return Buffer.from(digest).toString('hex')
+}

@@ -1,0 +1,126 @@
+/** Keeps the order of a caller's outcomes the same in every attempt. */
+
+import { SHOWN_CHARS } from '../../../../protocols/replicated-jobs/constants.ts'
+import { DeadlineHeap, type Due } from '../../../base/core/collections/deadline-heap.ts'
+import type { Entry } from './journal.ts'
+
+/** How much slower than before a replay may be in reaching a stored call. Changed code may never reach it. */
+export const PATIENCE_MS = 60_000
+/** A hold that lasts this much longer than before may have let one of the handler's timers expire. */
+const OVERDUE_MS = 1_000
+
+/** A place in an order. `at` is the position of its outcome. */
+export interface Turn<Call> extends Due {
+  readonly order: Order<Call>
+  readonly call: Call
+  /** What happens in it: the caller gets an `outcome`, a `wait` or `child` gets its outcome stored, or nothing. */
+  readonly purpose: 'outcome' | 'wait' | 'child' | 'reserved'
+  /** No call of this iteration can have an earlier position, so the turn need not wait for them. */
+  readonly isLatest: boolean
+  isReady: boolean
+}
+
+/** Holds back the turns from the position `at` on, until the call of a stored race begins. */
+interface Hold extends Due {
+  readonly race: Entry
+}
+
+/**
+ * A priority queue of turns. The handler, or an outer step, gets one outcome in each event loop iteration, in the order
+ * in which they were stored. Parallel branches of a later attempt then make their next calls in the order of the first,
+ * and get the same numbers.
+ *
+ * A call that follows a timer or other I/O is stored as a *race*. A replay holds back the outcomes that came after it.
+ */
+export class Order<Call> {
+  phase: 'idle' | 'releasing' | 'awaiting-slot' = 'idle'
+  /** The calls that have begun. */
+  calls = 0
+  /** Changes with each turn, and at the end of each iteration that has a call. */
+  round = 0
+  /** Set while a hold keeps back the next turn, in monotonic ms. */
+  held: { readonly since: number; readonly until: number } | undefined
+  readonly #turns = new DeadlineHeap<Turn<Call>>()
+  readonly #holds = new DeadlineHeap<Hold>()
+  /** By `idOf`: the calls whose races are stored, and those that this attempt has made. */
+  readonly #raced = new Set<string>()
+  readonly #called = new Set<string>()
+  /** The caller is `doubtful` once it has made a new call, and has `changed` once a hold has expired. */
+  #path: 'same' | 'doubtful' | 'changed' = 'same'
+  #isCalling = false
+
+  /**
+   * Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this
+   * iteration. `iterationEnded` must then follow.
+   */
+  called(name: string): boolean {
+    this.#called.add(idOf(name, this.calls++))
+    if (this.#isCalling || this.phase === 'releasing') return true
+    this.#isCalling = true
+    return false
+  }
+
+  iterationEnded(): void {
+    this.#isCalling = false
+    this.round++
+  }
+
+  /** The caller has done something that no earlier attempt has stored. Returns the race of a hold that is overdue. */
+  leftPath(now: number): Entry | undefined {
+    const race = this.#holds.first?.race
+    if (this.#path === 'same') this.#path = 'doubtful'
+    return this.held && race && now > this.held.since + race.ms + OVERDUE_MS ? race : undefined
+  }
+
+  hold(race: Entry): void {
+    this.#holds.add({ at: race.details.seen, slot: -1, race })
+    this.#raced.add(idOf(race.name, race.details.ordinal))
+  }
+
+  hasRace(name: string, ordinal: number): boolean {
+    return this.#raced.has(idOf(name, ordinal))
+  }
+
+  add(call: Call, purpose: Turn<Call>['purpose'], at: number, isLatest = false): Turn<Call> {
+    const turn = { at, slot: -1, order: this, call, purpose, isLatest, isReady: false }
+    this.#turns.add(turn)
+    return turn
+  }
+
+  remove(turn: Turn<Call>): void {
+    this.#turns.remove(turn)
+  }
+
+  /** The turn that may be taken now. The races of the holds that it gives up are added to `expired`. */
+  next(now: number, expired: Entry[]): Turn<Call> | undefined {
+    const next = this.#turns.first
+    return next?.isReady && !this.#isHeld(next, now, expired) ? next : undefined
+  }
+
+  /** A call that has the number of the awaited one may be its replacement, and so shortens the hold. */
+  #isHeld({ at }: Turn<Call>, now: number, expired: Entry[]): boolean {
+    if (this.#holds.size === 0) return false
+    let since = this.held?.since ?? now
+    this.held = undefined
+    for (let hold = this.#holds.first; hold !== undefined && hold.at <= at; hold = this.#holds.first) {
+      const { name, ms, details } = hold.race
+      const path = details.ordinal < this.calls ? this.#path : 'same'
+      const until = since + (path === 'same' ? ms : 0) + PATIENCE_MS
+      if (path === 'changed' || this.#called.has(idOf(name, details.ordinal))) since = now
+      else if (until <= now) {
+        this.#path = 'changed'
+        expired.push(hold.race)
+      } else {
+        this.held = { since, until }
+        return true
+      }
+      this.#holds.remove(hold)
+    }
+    return false
+  }
+}
+
+/** A name that is cut short has lost its number. */
+function idOf(name: string, ordinal: number): string {
+  return name.length < SHOWN_CHARS ? name : `${name} ${ordinal}`
+}

@@ -1,0 +1,117 @@
+/** What the machine of a run reads from outside. It changes none of it, except a call's name and path. */
+
+import type { MeshError } from '../../../../protocols/errors.ts'
+import type {
+  StepDetails,
+  StoredNotification,
+  StoredStep,
+  Value
+} from '../../../../protocols/replicated-jobs/messages.ts'
+
+/** The name and options of a call. `Step` in `messaging/step.ts` describes them. */
+export interface CallSpec {
+  name: string
+  path: string
+  readonly outer: CallSpec | undefined
+  readonly overlaps: boolean
+  readonly sharesName: boolean
+  readonly forgetsErrors: boolean
+  readonly timing: 'timed' | 'crossed' | undefined
+  readonly inputs: Uint8Array | undefined
+  readonly retries: number
+  readonly uses: unknown
+  readonly undo: unknown
+  readonly undoes: readonly number[] | undefined
+  readonly isUndoing: boolean
+  readonly expiry: unknown
+  readonly interest: Interest | undefined
+  pathsAs(name: string): string[]
+}
+
+/** How the handler uses a call's promise. `CallInterest` in `messaging/call-interest.ts` infers it. */
+export interface Interest {
+  readonly isWanted: boolean
+  readonly isBlocking: boolean
+  readonly isUnused: boolean
+  readonly isRacedWithWait: boolean
+  readonly outlivesError: boolean
+}
+
+export interface WaitSpec {
+  /** The names of its notifications. A sleep has none. */
+  readonly names: readonly string[]
+  /** A contract must accept a notification first. */
+  readonly isChecked: boolean
+  /** Its deadline, if it begins at this time. */
+  dueAt(now: number): number
+}
+
+/** What one call of a step's function has used. */
+export interface Meter {
+  returned(): StepDetails['usage']
+  threw(error: unknown, wallTime: number): StepDetails['usage']
+}
+
+/** `JobRun` describes these. They may change between two events. */
+export interface RunFacts {
+  readonly agent: string
+  readonly id: string
+  readonly time: number
+  readonly bytes: number
+  /** See `HandlerAdapter` in `messaging/step.ts`. */
+  readonly adapter: {
+    readonly isInProcess: boolean
+    readonly callsByName: boolean
+    readonly mayChangeNode: boolean
+    readonly roundTripMs: number
+  }
+  readonly slot: { readonly maxDuration: number | undefined } | undefined
+  readonly suspect: boolean
+  readonly hasMoved: boolean
+  readonly hasWaited: boolean
+  readonly isLeaving: boolean
+  readonly isPinned: boolean
+  readonly mayRestart: boolean
+  readonly mayKeep: boolean
+  readonly skippedUndos: number | undefined
+  readonly redoneAt: number
+  readonly retryAt: number
+  restoreError(value: Value): RestoredError
+}
+
+/** A stored error as a handler gets it. */
+export interface RestoredError {
+  readonly error: unknown
+  /** The name of a class that it has lost, and whether code such as `instanceof` has examined its class since. */
+  readonly lostClass: string | undefined
+  readonly isExamined: boolean
+}
+
+/** The worker's settings, and the codecs and policies that live outside `core/`. */
+export interface RunEnvironment {
+  readonly messageBytes: number
+  /** The estimated memory of the worker's runs that have given up their slots. */
+  waitingBytes: number
+  readonly defaultMaxDuration: number
+  readonly drainTimeout: number
+  /** What a call rejects with once its handler has ended the attempt. */
+  readonly attemptOver: MeshError
+  readonly noValue: Value
+  /** In ms since 1970. */
+  wallTime(): number
+  keyOf(path: string, origin: string): string
+  encodeEntry(entry: StoredStep): Uint8Array
+  /** Throws. */
+  encodeValue(value: unknown, name: string): { value: Value; byteTypes: string | undefined }
+  decodeValue(value: Value, byteTypes: string | undefined): unknown
+  decodeNotification(notification: StoredNotification): unknown
+  encodeError(error: unknown): Value
+  decodeError(value: Value): unknown
+  isWrongArgument(error: unknown): boolean
+  /** When the child with this error failed. */
+  failedAt(error: unknown): number | undefined
+  /** The ms until a step's own retry, or undefined if it has none left. */
+  retryDelay(spec: CallSpec, failures: number, error: unknown, wallTime: number): number | undefined
+  /** The error of a call that needs a later release on the voters. */
+  unsupported(what: string): MeshError
+}

@@ -1,0 +1,207 @@
+/** Builds the entries that an attempt adds to its job's journal. */
+
+import { MeshError } from '../../../../protocols/errors.ts'
+import { MAX_STEP_BYTES } from '../../../../protocols/replicated-jobs/constants.ts'
+import {
+  NO_DETAILS,
+  type Part,
+  type StepDetails,
+  type StoredStep,
+  type Value
+} from '../../../../protocols/replicated-jobs/messages.ts'
+import type { Call, Scope } from './calls.ts'
+import type { Entry, NoteKey } from './journal.ts'
+import type { Run } from './run.ts'
+import type { RetryCause } from './scope-history.ts'
+
+/** Up to this size of all entries, they also keep copies: the results of children, and the progress of steps. */
+const KEPT_COPY_BYTES = MAX_STEP_BYTES / 2
+/** The estimated size of a part in its entry, without its value and name. */
+const PART_BYTES = 8
+
+/** Errors and races are *decisions*. Invariant: no call has an effect before the voters have those that preceded it. */
+export class Recorder {
+  /** The position of the latest decision. */
+  decidedAt = -1
+  /** By step, the parts that this attempt has produced on another gateway. */
+  earlierParts: Map<string | undefined, Part[]> | undefined
+  readonly #run: Run
+
+  constructor(run: Run) {
+    this.#run = run
+  }
+
+  /** Keeps a part of progress for the outcomes of its step and of that step's outer steps. */
+  keepPart(call: Call | undefined, { step = '', code, data }: Part): void {
+    const part = { step, value: { code, data } }
+    for (let at = call; at !== undefined; at = at.outer) {
+      at.partBytes += data.length + step.length + PART_BYTES
+      if (at.partBytes > this.#run.env.messageBytes) at.parts = undefined
+      at.parts?.push(part)
+    }
+  }
+
+  race({ spec, scope, seen, ordinal }: Call, ms: number): void {
+    this.#decide(this.#fact(scope.key!, spec.name, Math.ceil(ms), { kind: 'race', seen, ordinal }))
+  }
+
+  note(key: NoteKey, { spec, kind }: Call, details: Partial<StepDetails>, isDecision = true): void {
+    const entry = this.#tryAdd({
+      ...this.#fact(key, spec.name, 0, { kind: 'race', ...details }),
+      isChild: kind === 'child'
+    })
+    if (entry !== undefined && isDecision) this.decidedAt = entry.position
+  }
+
+  /** Begins a wait at this time of the leader. Throws. */
+  timer({ key, spec, scope, seen, wait }: Call, time: number): Entry {
+    const details = { kind: 'timer', seen: scope.hasError ? seen : 0, dueAt: wait!.dueAt(time) } as const
+    return this.#add(this.#fact(key, spec.name, Math.floor(time), details))
+  }
+
+  /** Undefined if a child's result stays only in the child's record, and has no place in the order. Throws. */
+  value(call: Call, ms: number, result: unknown, notification = 0): Entry | undefined {
+    const { journal, env, finalErrors } = this.#run
+    const { key, spec, scope, digest } = call
+    const isChild = call.kind === 'child'
+    try {
+      const { value, byteTypes = '' } = env.encodeValue(result, spec.name)
+      const isReference = isChild && journal.bytes + value.data.length > KEPT_COPY_BYTES
+      if (isReference && !journal.keepsDetails) return undefined
+      const kind = isReference ? 'reference' : 'value'
+      const parts = this.#partsOf(call, value)
+      const seen = scope.hasError ? call.seen : 0
+      const hasUndo = spec.undo !== undefined
+      const retried = spec.undoes ?? NO_DETAILS.retried
+      const usage = call.meter?.returned()
+      const isPlain =
+        !digest && !hasUndo && !usage && byteTypes === '' && seen + parts.length + retried.length + notification === 0
+      const details: StepDetails | undefined = isPlain
+        ? undefined
+        : {
+            ...NO_DETAILS,
+            ...(digest && { digest }),
+            kind,
+            seen,
+            byteTypes,
+            parts,
+            retried,
+            notification,
+            hasUndo,
+            usage
+          }
+      return this.#add({ key, name: spec.name, isChild, ms, value: isReference ? env.noValue : value, details })
+    } catch (error) {
+      if (error !== journal.refusal) finalErrors.add(error)
+      throw error
+    }
+  }
+
+  /** An outer step that fails asks for a retry of its nested calls, as a handler does. Undefined if it is not stored. */
+  error(call: Call, ms: number, error: unknown): Entry | undefined {
+    const run = this.#run
+    const { key, spec, inner, seen, failures, retryAt, digest = NO_DETAILS.digest } = call
+    if (!run.journal.keepsDetails) return undefined
+    const isChild = call.kind === 'child'
+    const value = run.env.encodeError(error)
+    const { retried = [], wanted = [], conflict } = (inner && this.#planRetry(inner, { error })) ?? {}
+    const failure = {
+      isFinal: run.isFinal(error),
+      failedAt: (isChild && run.env.failedAt(error)) || 0,
+      retried,
+      wanted
+    }
+    const timing = { lateMs: run.lateMsOf(call), failures, dueAt: retryAt }
+    const parts = this.#partsOf(call, value)
+    const usage = call.meter?.threw(error, run.env.wallTime())
+    const details = { ...NO_DETAILS, kind: 'error', seen, parts, digest, usage, ...timing, ...failure } as const
+    const entry = this.#decide({ key, name: spec.name, isChild, ms, value, details })
+    call.conflict = conflict
+    // Other steps wait for its refund, or have to wait for its provider.
+    if (usage !== undefined) run.report(true)
+    return entry
+  }
+
+  /** Stores a late error again, behind the outcomes that this attempt has had meanwhile. */
+  errorAgain(call: Call, entry: Entry): Entry {
+    const details = { ...entry.details, lateMs: this.#run.lateMsOf(call), usage: undefined }
+    return Object.assign(this.#decide({ ...entry, details }) ?? entry, { isReached: false })
+  }
+
+  /**
+   * Stores a request for another attempt. `scopes` has the handler's, and then those of the outer steps that have made
+   * the request. Returns the errors whose calls run again.
+   */
+  retry(scopes: readonly Scope[], cause: RetryCause): unknown[] {
+    const run = this.#run
+    const { journal } = run
+    const { error, step, isPostponed = false, isTransient = false, hasTimedOut } = cause
+    const plans = scopes.map((scope, i) => this.#planRetry(scope, i === 0 ? cause : { error, step, isPostponed }))
+    const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
+    const all = new Set(plans.flatMap(({ retried }) => retried))
+    const { hidden } = plans[0]!
+    if (conflict !== undefined) run.warn({ kind: 'job-step-retried', ...conflict })
+    if (hidden !== undefined && !isPostponed && !hasTimedOut) run.warn({ kind: 'job-step-ambiguous', step: hidden })
+    const isRerun = ({ position, details }: Entry): boolean => all.has(position) && details.kind === 'error'
+    const errors = Array.from(journal.outcomes().filter(isRerun), ({ value }) => run.env.decodeError(value))
+    // A handler that polls, or waits for an outage, fails in the same way for days and would fill the journal.
+    const discarded = journal.discard(
+      (last) => (isPostponed || isTransient) && isPlainRepeat(last) && (last.isRetried || all.has(last.position))
+    )
+    // The error of an outer step lists the nested calls to retry.
+    const requests = [...plans, ...discarded.map(({ details }) => details)]
+    const stored = (list: 'retried' | 'wanted'): number[] =>
+      requests.flatMap((lists) => lists[list]).filter((position) => position < journal.end)
+    const retried = stored('retried')
+    const hasNewDecisions = plans.some(({ hasDecisions }) => hasDecisions) && journal.end > journal.retriedAt + 1
+    if (retried.length > 0 || hasNewDecisions)
+      journal.add(this.#fact('-', '', 0, { kind: 'retry', retried, wanted: stored('wanted') }))
+    return errors
+  }
+
+  #planRetry(scope: Scope, cause: RetryCause): ReturnType<Scope['planRetry']> {
+    const { journal, finality } = this.#run
+    return scope.planRetry(journal, scope.open, finality.finalBelow(scope.name), cause)
+  }
+
+  #partsOf({ spec, parts, partBytes }: Call, { data }: Value): StepDetails['parts'] {
+    const { journal, env } = this.#run
+    const bytes = partBytes + data.length
+    if (partBytes === 0 || !journal.keepsDetails) return NO_DETAILS.parts
+    if (parts !== undefined && bytes <= env.messageBytes && journal.bytes + bytes <= KEPT_COPY_BYTES) return parts
+    const message = `The progress of step "${spec.name}" is too large for a later attempt to repeat it.`
+    this.#run.emit({ kind: 'dropped', error: new MeshError('ERR_LIMIT', message) })
+    return NO_DETAILS.parts
+  }
+
+  /** An entry without a value. */
+  #fact(key: string, name: string, ms: number, details: Partial<StepDetails>): StoredStep {
+    return { key, name, isChild: false, ms, value: this.#run.env.noValue, details: { ...NO_DETAILS, ...details } }
+  }
+
+  #add(step: StoredStep, isUrgent = true): Entry {
+    const entry = this.#run.journal.add(step)
+    this.#run.report(isUrgent)
+    return entry
+  }
+
+  /** Undefined below version 3, or at a size limit, which the job's next step then reports. */
+  #tryAdd(step: StoredStep): Entry | undefined {
+    try {
+      return this.#run.journal.keepsDetails ? this.#add(step, false) : undefined
+    } catch {
+      return undefined
+    }
+  }
+
+  #decide(step: StoredStep): Entry | undefined {
+    const entry = this.#tryAdd(step)
+    this.decidedAt = entry?.position ?? this.decidedAt
+    return entry
+  }
+}
+
+/** Whether the error of a step adds nothing to its previous one. */
+function isPlainRepeat({ isRepeat, isChild, details: { failures, usage } }: Entry): boolean {
+  return isRepeat && !isChild && failures === 0 && !usage?.holdMs && !usage?.used.length
+}

@@ -1,0 +1,68 @@
+/** Releases the turns of a run's orders, one for each order in an event loop iteration. */
+
+import type { Call } from './calls.ts'
+import type { Entry } from './journal.ts'
+import type { Order, Turn } from './order.ts'
+import type { Residency } from './residency.ts'
+import type { Run } from './run.ts'
+
+export class Turns {
+  readonly #run: Run
+  readonly #residency: Residency
+  readonly #busy = new Set<Order<Call>>()
+
+  constructor(run: Run, residency: Residency) {
+    this.#run = run
+    this.#residency = residency
+  }
+
+  /** Whether a caller may be about to get an outcome, or to react to one. */
+  get isBusy(): boolean {
+    return this.#busy.size > 0
+  }
+
+  ready(turn: Turn<Call> | undefined): void {
+    if (turn === undefined || turn.isReady) return
+    turn.isReady = true
+    this.start(turn.order, turn.isLatest)
+  }
+
+  start(order: Order<Call>, isNow: boolean): void {
+    if (order.phase !== 'idle' || this.#run.state === 'ended') return
+    order.phase = 'releasing'
+    this.#busy.add(order)
+    if (isNow) this.#run.post({ kind: 'release', order })
+    else this.#run.defer({ kind: 'release', order })
+  }
+
+  /** The caller's calls may have ended a hold. */
+  onIterationEnded(order: Order<Call>): void {
+    order.iterationEnded()
+    if (order.held !== undefined) this.start(order, true)
+  }
+
+  onSlot(): void {
+    for (const order of this.#busy) if (order.phase === 'awaiting-slot') this.release(order)
+  }
+
+  release(order: Order<Call>): void {
+    const run = this.#run
+    const expired: Entry[] = []
+    const turn = order.next(run.now, expired)
+    order.round++
+    for (const { name } of expired) run.warn({ kind: 'job-replay-stalled', step: name })
+    run.cancelTimer(order)
+    if (turn === undefined) {
+      const left = (order.held?.until ?? 0) - run.now
+      if (left > 0) run.setTimer(order, left, { kind: 'hold-expired', order })
+      order.phase = 'idle'
+      this.#busy.delete(order)
+      run.needsReview = true
+    } else if (this.#residency.claim()) {
+      order.phase = 'releasing'
+      order.remove(turn)
+      run.defer({ kind: 'release', order })
+      run.post({ kind: 'turn', turn })
+    } else order.phase = 'awaiting-slot'
+  }
+}

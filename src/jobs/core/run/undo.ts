@@ -1,0 +1,163 @@
+/** Undoes the steps of a job that has failed or was cancelled. */
+
+import { describeThrown, MeshError } from '../../../../protocols/errors.ts'
+import { SHOWN_CHARS } from '../../../../protocols/replicated-jobs/constants.ts'
+import type { Call, Result } from './calls.ts'
+import type { Delivery } from './delivery.ts'
+import type { Entry } from './journal.ts'
+import { PATIENCE_MS } from './order.ts'
+import { type Run, TIMER_LEAD_MS } from './run.ts'
+
+/** How long a replay may stand still if it has found the next step to undo. Another replay then seeks the rest. */
+const STALL_MS = 2_000
+
+export const UNDONE: MeshError = new MeshError(
+  'ERR_ABORTED',
+  'The job has failed or was cancelled, and is being undone.'
+)
+const RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
+
+/**
+ * An `undo` is a closure, so the handler is replayed until it has passed them all. The functions then run one at a time,
+ * latest step first. The first error ends the attempt, and the leader decides whether to repeat or skip that step.
+ *
+ * A retry may have taken another path than the attempt that stored a step. The replay therefore follows the outcomes
+ * as they were when the latest step to undo was stored, and a step of an earlier path gets a replay of its own.
+ *
+ * Invariant: the replay runs no step. Once the undo has begun, a call without an outcome rejects as at a cancellation,
+ * so that the handler releases its permits and ends.
+ */
+export class Undo {
+  /** Set once the handler has ended. One of its parallel branches may still go on. */
+  handlerEnd: { readonly error: unknown } | undefined
+  readonly #run: Run
+  readonly #delivery: Delivery
+  /** The steps to undo, the next one last, and their calls once the handler has made them. */
+  #pending: Entry[] = []
+  readonly #missing = new Set<Entry | undefined>()
+  readonly #found = new Map<Entry, Call>()
+  /** The stored outcomes of the outer steps that the replay has entered. */
+  readonly #outers = new Map<Call, Entry | undefined>()
+  /** The calls without an outcome that were passed over since the last one with an outcome. */
+  #passed = 0
+  #isStalled = false
+
+  constructor(run: Run, delivery: Delivery) {
+    this.#run = run
+    this.#delivery = delivery
+  }
+
+  /** Call after the load. The leader may have given up the latest steps. */
+  seek(): void {
+    const run = this.#run
+    const stored = run.journal.outcomesInOrder().filter(({ details, isRetried }) => details.hasUndo && !isRetried)
+    this.#pending = stored.slice(0, Math.max(0, stored.length - run.facts.skippedUndos!))
+    for (const entry of this.#pending) this.#missing.add(entry)
+    run.work = 'seeking-undo'
+    run.journal.horizon = this.#pending.at(-1)?.position ?? 0
+    if (this.#missing.size === 0) this.#begin()
+  }
+
+  /** The outcome that the replay gives to the call with this latest outcome. */
+  outcomeOf(latest: Entry | undefined): Entry | undefined {
+    const { horizon } = this.#run.journal
+    let entry = latest
+    while (entry !== undefined && (entry.position > horizon || entry.details.dueAt > 0)) entry = entry.previous
+    // The error of a step that was to run again by itself never reached the handler.
+    return entry ?? (latest?.details.dueAt === 0 ? latest : undefined)
+  }
+
+  /** The handler has made a call. Returns whether its function must run, because it has nested steps to undo. */
+  reach(call: Call, outcome: Entry | undefined): boolean {
+    const run = this.#run
+    this.#endStall()
+    if (run.work === 'undoing') return false
+    if (outcome !== undefined) this.#passed = 0
+    if (call.spec.undo !== undefined && this.#missing.delete(outcome)) this.#found.set(outcome!, call)
+    if (this.#missing.size === 0) this.#begin()
+    const prefix = `${call.spec.name}/`.slice(0, SHOWN_CHARS)
+    const isOuter = this.#missing.values().some((entry) => entry!.name.startsWith(prefix))
+    if (isOuter) this.#outers.set(call, run.journal.outcomeOf(outcome?.key ?? ''))
+    if (this.handlerEnd !== undefined) this.onIdle()
+    return isOuter && call.kind === 'step'
+  }
+
+  /** Keeps a call without an outcome until the undo begins. A loop that catches its error must not block the process. */
+  hold(call: Call): void {
+    this.#run.await(call, 'undo', this.#run.work === 'undoing' ? 1 : undefined)
+  }
+
+  /** The replay stands still. It may be awaiting plain code, whose earlier duration a stored race shows. */
+  onIdle(): void {
+    const run = this.#run
+    if (run.work !== 'seeking-undo' || this.#isStalled) return
+    const reached = new Set(run.journal.outcomes().flatMap(({ name, isReached }) => (isReached ? [name] : [])))
+    const ms = run.journal.races().reduce((most, { name, ms }) => (reached.has(name) ? most : Math.max(most, ms)), 0)
+    const patience = this.#missing.has(this.#pending.at(-1)) ? PATIENCE_MS + Math.min(2 * ms, TIMER_LEAD_MS) : 0
+    this.#isStalled = true
+    run.setTimer(this, STALL_MS + patience, { kind: 'undo-stalled' })
+  }
+
+  /**
+   * A deployment may have added a step or sleep before the stored ones. The job has got at least as many calls further
+   * as it has later outcomes, so passing over that many cannot take the handler to code that it never reached.
+   */
+  onStalled(): void {
+    const run = this.#run
+    const next = this.#pending.at(-1)!
+    const added = [...run.calls.awaiting('undo')].findLast(({ kind, wait }) => kind !== 'child' && !wait?.names.length)
+    const isLater = ({ isReached, position }: Entry): boolean => !isReached && position >= added!.seen
+    this.#endStall()
+    if (this.#missing.has(next)) run.warn({ kind: 'job-replay-stalled', step: next.name })
+    if (
+      this.#found.has(next) ||
+      added === undefined ||
+      this.#passed++ >= [...run.journal.outcomes().filter(isLater)].length
+    )
+      this.#begin()
+    else {
+      this.#delivery.finish(added, { value: undefined })
+      if (this.handlerEnd !== undefined) this.onIdle()
+    }
+  }
+
+  onUndone(result: Result): void {
+    const { name } = this.#pending.pop()!
+    if ('error' in result)
+      this.#run.post({ kind: 'undo-ended', failure: { step: `${name} (undo)`, error: result.error } })
+    else if (this.#missing.has(this.#pending.at(-1)))
+      this.#run.post({ kind: 'interrupt', abort: { kind: 'aborted', error: RESTARTED }, delay: 0 })
+    else this.#undoNext()
+  }
+
+  #endStall(): void {
+    this.#isStalled = false
+    this.#run.cancelTimer(this)
+  }
+
+  #begin(): void {
+    const run = this.#run
+    run.work = 'undoing'
+    for (const call of run.calls.awaiting('undo')) run.defer({ kind: 'continue', call, awaited: 'undo' }, 'microtask')
+    this.#undoNext()
+  }
+
+  #undoNext(): void {
+    const entry = this.#pending.at(-1)
+    const call = entry && this.#found.get(entry)
+    if (entry === undefined) this.#run.post({ kind: 'undo-ended' })
+    else if (call === undefined) this.onUndone({ error: unreachable(entry, this.handlerEnd?.error) })
+    else {
+      const entries: (Entry | undefined)[] = [entry]
+      for (let at = call.outer; at !== undefined; at = at.outer) entries.push(this.#outers.get(at))
+      this.#run.emit({ kind: 'undo', call, entry, positions: entries.flatMap((one) => one?.position ?? []) })
+    }
+  }
+}
+
+/** The handler's error is the cause, so that a transient one is waited out. */
+function unreachable({ name }: Entry, cause: unknown): Error {
+  const summary = `Step "${name}" cannot be undone, because the handler did not reach it with an "undo".`
+  const advice = "Keep a step's name while jobs that have stored it are unfinished."
+  return new Error(`${summary} ${cause === undefined ? advice : `It threw: ${describeThrown(cause)}`}`, { cause })
+}

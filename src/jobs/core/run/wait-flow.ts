@@ -1,0 +1,161 @@
+/** Ends a run's waits, one at a time. */
+
+import { NEVER } from '../../../../protocols/replicated-jobs/constants.ts'
+import type { InboxReply, StoredNotification } from '../../../../protocols/replicated-jobs/messages.ts'
+import type { Call } from './calls.ts'
+import type { Delivery } from './delivery.ts'
+import type { Checked } from './events.ts'
+import type { Recorder } from './recorder.ts'
+import type { Run } from './run.ts'
+import type { Turns } from './turns.ts'
+import { namesOf, type WaitEvent } from './waits.ts'
+
+/** Later waits would end late by the duration of a slow read, such as one during an election, so it is repeated once. */
+const MAX_UNCERTAINTY_MS = 250
+
+/**
+ * While the waits are busy, exactly one thing is pending that leads back to `advance`: the end of an iteration, a read
+ * of the inbox, a check, a turn or a claim.
+ *
+ * Invariant: a deadline ends a wait only once every earlier notification is known.
+ */
+export class WaitFlow {
+  readonly #run: Run
+  readonly #turns: Turns
+  readonly #recorder: Recorder
+  readonly #delivery: Delivery
+  readonly #checked = new Map<StoredNotification | undefined, Checked>()
+  #isRereading = false
+
+  constructor(run: Run, turns: Turns, recorder: Recorder, delivery: Delivery) {
+    this.#run = run
+    this.#turns = turns
+    this.#recorder = recorder
+    this.#delivery = delivery
+  }
+
+  /** Begins a wait that has no stored outcome. An earlier attempt may have fixed its deadline. */
+  open(call: Call): void {
+    const run = this.#run
+    try {
+      const timer =
+        run.journal.timerOf(call.key) ?? this.#recorder.timer(call, run.latestLeaderTime - (run.now - call.beganAt))
+      call.needs = timer.position
+      run.await(call, 'event')
+      run.addWaiter(call, timer.details.dueAt)
+      run.emit({ kind: 'open-wait', call })
+    } catch (error) {
+      this.#delivery.finish(call, { error })
+    }
+  }
+
+  /** Acts at the end of the iteration, when the handler has begun to await its waits. */
+  review(): void {
+    const run = this.#run
+    if (run.waits.isBusy || !(run.waits.isOpen || run.calls.someAwait('earlier-waits'))) return
+    run.waits.isBusy = true
+    run.cancelTimer(run.waits)
+    run.defer({ kind: 'check-waits' })
+  }
+
+  onInterest(call: Call): void {
+    const waiter = this.#run.waits.get(call)
+    if (waiter !== undefined) waiter.round = this.#run.waits.round
+    this.review()
+  }
+
+  onNotified(count: number): void {
+    if (count <= this.#run.waits.count) return
+    this.#run.waits.count = count
+    this.review()
+  }
+
+  /** The caller of `turnOf` has had all earlier outcomes, so one that is stored now is certain to be its next. */
+  advance(turnOf?: Call): void {
+    const run = this.#run
+    const { waits } = run
+    const wanted = waits.wanted().filter(({ call }) => call.kind === 'wait')
+    const event = waits.nextEvent(wanted.filter(({ call }) => !run.isFrozen(call)))
+    const frozen = waits.nextEvent(wanted.filter(({ call }) => run.isFrozen(call)))
+    const due = this.#hasHappened(event) ? event : undefined
+    const isInDoubt = due !== undefined && due.notification === undefined && due.at > waits.readAt
+    if ((waits.readUpTo < waits.count || isInDoubt) && wanted.some((waiter) => namesOf(waiter).length > 0))
+      run.emit({ kind: 'read-inbox', after: waits.readUpTo })
+    else if (due?.notification && due.waiter.call.wait!.isChecked && !this.#checked.has(due.notification))
+      run.emit({ kind: 'check', call: due.waiter.call, notification: due.notification })
+    else {
+      const firstAt = Math.min(due?.at ?? NEVER, this.#hasHappened(frozen) ? frozen!.at : NEVER)
+      for (const call of run.calls.awaiting('earlier-waits'))
+        if (call.finishedAt! <= firstAt) run.post({ kind: 'child-due', call })
+      if (due === undefined) this.#becomeIdle(event?.at)
+      else if (!this.#mayEndAt(due.at)) this.#becomeIdle()
+      else if (due.waiter.call === turnOf) run.emit({ kind: 'claim', event: due })
+      else this.#turns.ready(due.waiter.call.scope.order.add(due.waiter.call, 'wait', Number.MAX_SAFE_INTEGER))
+    }
+  }
+
+  onInbox(reply: InboxReply, askedAt: number): void {
+    const run = this.#run
+    run.waits.read(reply, askedAt, run.now)
+    this.#isRereading = !this.#isRereading && run.waits.uncertaintyMs > MAX_UNCERTAINTY_MS
+    if (this.#isRereading) run.emit({ kind: 'read-inbox', after: run.waits.readUpTo })
+    else this.advance()
+  }
+
+  onInboxFailed(error: unknown): void {
+    this.#isRereading = false
+    for (const waiter of this.#run.waits.wanted())
+      if (namesOf(waiter).length > 0) this.#delivery.finish(waiter.call, { error })
+    this.advance()
+  }
+
+  /** A rejected notification stays in the job's inbox, because a later deployment may accept it. */
+  onChecked(notification: StoredNotification, checked: Checked): void {
+    if (checked === 'rejected') this.#run.waits.unread.delete(notification)
+    else this.#checked.set(notification, checked)
+    this.advance()
+  }
+
+  /** Unless the event `isTaken`, its wait has turned out to be the loser of a race. */
+  onClaimed({ waiter, notification }: WaitEvent, isTaken: boolean): void {
+    if (isTaken && waiter.call.awaits === 'event') this.#take(waiter.call, notification)
+    this.#run.defer({ kind: 'check-waits' })
+  }
+
+  /** The entry of the outcome takes the notification out of the job's inbox. */
+  #take(call: Call, taken: StoredNotification | undefined): void {
+    const run = this.#run
+    const checked = this.#checked.get(taken)
+    const ms = Math.max(0, Math.round(run.leaderTime - run.journal.timerOf(call.key)!.ms))
+    run.waits.unread.delete(taken!)
+    this.#checked.delete(taken)
+    try {
+      const data = typeof checked === 'object' ? checked.value : taken && run.env.decodeNotification(taken)
+      this.#delivery.save(call, this.#recorder.value(call, ms, taken && { name: taken.name, data }, taken?.number)!)
+    } catch (error) {
+      this.#delivery.finish(call, { error })
+    }
+  }
+
+  #hasHappened(event: WaitEvent | undefined): boolean {
+    return event !== undefined && (event.notification !== undefined || event.at <= this.#run.leaderTime)
+  }
+
+  /** False while the attempt is ending, or while a child may turn out to have ended by this time. */
+  #mayEndAt(time: number): boolean {
+    const mayBeFirst = ({ kind, outcome, finishedAt }: Call): boolean =>
+      kind === 'child' && outcome === undefined && finishedAt !== 0 && (finishedAt ?? time) <= time
+    return this.#run.finishing === undefined && !this.#run.calls.all().some(mayBeFirst)
+  }
+
+  #becomeIdle(until = NEVER): void {
+    const run = this.#run
+    run.waits.isBusy = false
+    if (until < NEVER) run.setTimer(run.waits, Math.ceil(until - run.leaderTime), { kind: 'waits-changed' })
+    // A step whose nested waits are not awaited is doing work of its own.
+    for (const call of run.calls.awaiting('event'))
+      run.calls.blockOuter(call, call.spec.interest!.isWanted, run.now, run.facts.adapter.roundTripMs)
+    run.report(false)
+    run.needsReview = true
+  }
+}

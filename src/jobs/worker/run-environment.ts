@@ -1,0 +1,42 @@
+/** Supplies a run's machine with the codecs and policies that live outside `core/`. */
+
+import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
+import { encodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { DEFAULT_MAX_DURATION_MS, DRAIN_TIMEOUT_MS } from '../../agent/handlers/handler-queue.ts'
+import { stepDelay } from '../../agent/handlers/step-options.ts'
+import { keyOf } from '../../agent/handlers/steps.ts'
+import { ATTEMPT_OVER } from '../../agent/work-item.ts'
+import type { Random } from '../../base/core/machine.ts'
+import type { Clock } from '../../base/ports.ts'
+import { failedAtOf } from '../../messaging/step.ts'
+import { isWrongArgument } from '../../messaging/wrong-argument.ts'
+import type { RunEnvironment } from '../core/run/ports.ts'
+import { olderVoter } from '../records.ts'
+import { decodeStepError, encodeStepError } from './step-error.ts'
+import { decodeStepValue, encodeStepValue } from './step-value.ts'
+
+/** The runs of one worker share it. */
+export function runEnvironment(clock: Clock, random: Random, messageBytes: number): RunEnvironment {
+  return {
+    messageBytes,
+    waitingBytes: 0,
+    defaultMaxDuration: DEFAULT_MAX_DURATION_MS,
+    drainTimeout: DRAIN_TIMEOUT_MS,
+    attemptOver: ATTEMPT_OVER,
+    noValue: NO_VALUE,
+    wallTime: () => clock.now(),
+    keyOf,
+    encodeEntry: encodeStep,
+    encodeValue: (value, name) => encodeStepValue(value, `value of step "${name}"`, messageBytes),
+    decodeValue: decodeStepValue,
+    decodeNotification: ({ data, code }) => readDataCopy(data, 0, code),
+    encodeError: encodeStepError,
+    decodeError: decodeStepError,
+    isWrongArgument,
+    failedAt: failedAtOf,
+    retryDelay: (spec, failures, error, now) => stepDelay(spec, failures, error, now, random),
+    unsupported: (what) => new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.4.0'))
+  }
+}
