@@ -132,6 +132,11 @@ export interface Context {
    */
   waitFor<Data = Payload, const Name extends string = string>(
     names: Name | readonly Name[],
+    options: { readonly signal: AbortSignal | undefined; readonly timeout?: undefined }
+  ): Promise<JobNotification<Name, NoInfer<Data>>>
+  /** With a `timeout`, it may resolve with undefined. */
+  waitFor<Data = Payload, const Name extends string = string>(
+    names: Name | readonly Name[],
     options: WaitForOptions
   ): Promise<JobNotification<Name, NoInfer<Data>> | undefined>
   /** Without a `timeout`, only a notification ends the wait. */

@@ -105,10 +105,10 @@ export abstract class Group implements ConsensusGroup {
     }
     const job = currentRun()?.job
     const forget = (): void => {
-      if (all.delete(held) && job !== undefined) job.locks--
+      if (all.delete(held) && job !== undefined) job.stakes--
     }
     all.add(held)
-    if (job !== undefined) job.locks++
+    if (job !== undefined) job.stakes++
     // A handler whose job has moved never reaches its own release, and the next attempt needs the lock.
     job?.stranded.catch(async (reason: MeshError) => {
       if (!all.has(held)) return

@@ -21,6 +21,10 @@ export type JobEvent =
   | { kind: 'job-step-retried'; agent: string; id: string; step: string; later: string }
   /** Raised on the worker when an attempt passes other data to a child than the attempt that submitted it. */
   | { kind: 'job-child-mismatch'; agent: string; id: string; step: string }
+  /** Raised on the worker, once for each handler, when retries get no further and keep an error from before a wait. */
+  | { kind: 'job-step-final'; agent: string; id: string; step: string }
+  /** Raised on the worker, once for each handler, when it has examined a replayed error whose class it does not list. */
+  | { kind: 'job-error-class-lost'; agent: string; id: string; step: string; className: string }
   /** Raised on the worker when a replay goes on without the stored call `step`, which it has waited for. */
   | { kind: 'job-replay-stalled'; agent: string; id: string; step: string }
   /** Raised on the worker, once for each handler and reason, when parking may not suit the handler's code. */

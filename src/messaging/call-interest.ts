@@ -24,16 +24,28 @@ const NATIVE: Promise<unknown> = Object.getPrototypeOf(RESOLVED)
 class Race {
   /** False may also mean that a contender which is no call has won. */
   isOver = false
+  /** A call has won it. */
+  isAwarded = false
   /** How many of its contenders are waits. */
   waits = 0
   /** Known only for `ctx.race()`. */
   contenders: number | undefined
-  readonly endsWithErrors: boolean
+  /** For `ctx.race()`: the uses of its own promise, which may lose an outer race. */
+  interest: CallInterest | undefined
+  readonly kind: 'race' | 'any' | 'wrapper'
   readonly #resolve: Callback
 
-  constructor(resolve: Callback, endsWithErrors: boolean) {
+  constructor(resolve: Callback, kind: Race['kind']) {
     this.#resolve = resolve
-    this.endsWithErrors = endsWithErrors
+    this.kind = kind
+  }
+
+  get endsWithErrors(): boolean {
+    return this.kind === 'race'
+  }
+
+  get isWanted(): boolean {
+    return !this.isOver && (!this.interest?.isOnlyRaced || this.interest.isWanted)
   }
 
   /** The rival of a single wait in a native race is other code, such as a timer that would be lost with its worker. */
@@ -43,6 +55,7 @@ class Race {
 
   /** Makes `winner` the race's outcome. Returns false if it has one already. */
   award(winner: Promise<unknown>): boolean {
+    if (!this.isWanted) return false
     let isOpen = false
     const thenable = {
       // biome-ignore lint/suspicious/noThenProperty: reading it is the test
@@ -51,19 +64,19 @@ class Race {
         return NATIVE.then.bind(winner)
       }
     }
-    if (!this.isOver) this.#resolve(thenable as never)
+    this.#resolve(thenable as never)
     this.isOver = true
-    return isOpen
+    return (this.isAwarded = isOpen)
   }
 }
 
 /** What is known about the uses of one call's promise. */
 export class CallInterest {
   onChange: (() => void) | undefined
-  /** Called when a wait turns out to have no stored outcome. */
-  onOpen: (() => void) | undefined
-  /** The handler has neither awaited the call nor attached a callback. */
-  isUnused = false
+  /** For a step or child: the uses of its promise outside races. */
+  uses = 0
+  /** Something that is no call, such as a timer, has won one of its races. */
+  isBeaten = false
   /** The wait was wanted when an error occurred, so a retry will want it again. */
   outlivesError = false
   /** The wait has its outcome, or its signal has dropped it. */
@@ -79,16 +92,24 @@ export class CallInterest {
 
   get isWanted(): boolean {
     if (this.state === 'dropped') return false
-    return this.#awaits + this.#listeners > 0 || this.#entries.some(({ race }) => !race.isOver)
+    return this.#awaits + this.#listeners > 0 || this.#entries.some(({ race }) => race.isWanted)
+  }
+
+  get isRaced(): boolean {
+    return this.#entries.length > 0
+  }
+
+  get isOnlyRaced(): boolean {
+    return this.uses <= 0 && this.isRaced
+  }
+
+  get isUnused(): boolean {
+    return this.uses <= 0 && !this.isRaced
   }
 
   /** Whether the handler seems unable to go on without a wait's event. This is a guess. */
   get isBlocking(): boolean {
-    return this.#awaits > 0 || this.#entries.some(({ race }) => !race.isOver && race.hasOnlyWaits)
-  }
-
-  get isRacedWithWait(): boolean {
-    return this.#entries.some(({ race }) => race.waits > 0)
+    return this.#awaits > 0 || this.#entries.some(({ race }) => race.isWanted && race.hasOnlyWaits)
   }
 
   /** Marks the wait as awaited until the returned function is called. */
@@ -116,8 +137,11 @@ export class CallInterest {
   /** The call is about to get its outcome, and wins its open races now. Returns false if nothing would receive it. */
   claim(isError = false): boolean {
     if (this.state === 'dropped') return false
-    for (const [number, { race, contender }] of this.#entries.entries())
-      if ((race.endsWithErrors || !isError) && race.award(contender)) this.won = [...this.won, number]
+    for (const [number, { race, contender }] of this.#entries.entries()) {
+      if (isError && !race.endsWithErrors) continue
+      if (race.award(contender)) this.won = [...this.won, number]
+      else this.isBeaten ||= !race.isAwarded
+    }
     if (this.#awaits + this.#listeners + this.won.length > 0) this.state = 'claimed'
     return this.state === 'claimed'
   }
@@ -140,21 +164,28 @@ type CallPromise = Promise<unknown> & { [INTEREST]: CallInterest }
 const CALL_PROMISE: object = Object.create(NATIVE, {
   constructor: {
     get(this: Partial<CallPromise>) {
-      if (this[INTEREST] !== undefined) this[INTEREST].isUnused = false
+      const interest = this[INTEREST]
+      if (interest !== undefined && interest.uses++ === 0) interest.onChange?.()
       return NATIVE.constructor
     }
   },
   // biome-ignore lint/suspicious/noThenProperty: this is a promise
   then: observedThen((promise: CallPromise, use, onFulfilled, onRejected) => {
-    if (use instanceof Race) promise[INTEREST].enter(use, promise)
+    if (use instanceof Race) enterRace(promise, use)
     return NATIVE.then.call(promise, onFulfilled as never, onRejected as never)
   })
 })
 
+/** A race reads `constructor` in `then`, and before that in `Promise.resolve()` unless it is a wrapper's. */
+function enterRace(promise: CallPromise, race: Race): void {
+  promise[INTEREST].uses -= race.kind === 'wrapper' ? 1 : 2
+  promise[INTEREST].enter(race, promise)
+}
+
 /** Begins a step or child, and returns the promise for its handler. It causes no unhandled rejection. */
 export function promiseOfCall<T>(begin: (interest: CallInterest) => Promise<T>): Promise<T> {
   const interest = new CallInterest()
-  interest.isUnused = true
+
   const promise = Object.setPrototypeOf(handled(begin(interest)), CALL_PROMISE)
   return Object.defineProperty(promise, INTEREST, { value: interest })
 }
@@ -223,7 +254,11 @@ class WaitPromise<T> extends (NATIVE.constructor as PromiseConstructor)<T> {
   }
 
   /** Returns the promise to follow, and the function to call if the race is known to be over. */
-  enter(race: Race): { readonly inner: Promise<T>; leave(hasFailed: boolean): void } {
+  enter(race: Race): {
+    readonly inner: Promise<T>
+    readonly interest: CallInterest
+    readonly release: (() => void) | undefined
+  } {
     const { interest } = this.#wait
     // A callback may throw.
     const decides = !this.#isSlow && (race.endsWithErrors || !this.#hasCallback)
@@ -231,11 +266,7 @@ class WaitPromise<T> extends (NATIVE.constructor as PromiseConstructor)<T> {
     this.#use()
     race.waits++
     if (decides) interest.enter(race, this.#inner)
-    const leave = (hasFailed: boolean): void => {
-      interest.outlivesError ||= hasFailed
-      ;(release ?? interest.onChange)?.()
-    }
-    return { inner: this.#inner, leave }
+    return { inner: this.#inner, interest, release }
   }
 
   override finally(onFinally?: (() => void) | null): Promise<T> {
@@ -263,19 +294,29 @@ class WaitPromise<T> extends (NATIVE.constructor as PromiseConstructor)<T> {
 /** Implements `ctx.race()`, which knows its contenders and its end, and so infers nothing. */
 export function raceCalls(contenders: readonly unknown[]): Promise<unknown> {
   const { promise, resolve, reject } = (NATIVE.constructor as PromiseConstructor).withResolvers()
-  const race = Object.assign(new Race(resolve, true), { contenders: contenders.length })
-  const waits = contenders.flatMap((contender) => {
+  const race = Object.assign(new Race(resolve, 'race'), { contenders: contenders.length })
+  const members = contenders.flatMap((contender) => {
     const wait = contender instanceof WaitPromise ? contender.enter(race) : undefined
-    ;(contender as Partial<CallPromise> | null | undefined)?.[INTEREST]?.enter(race, contender as CallPromise)
+    const call = (contender as Partial<CallPromise> | null | undefined)?.[INTEREST]
+    if (call !== undefined) enterRace(contender as CallPromise, race)
     Promise.resolve(wait?.inner ?? contender).then((value) => resolve(value), reject)
-    return wait ?? []
+    return wait ?? (call ? { interest: call, release: undefined } : [])
   })
   const end = (hasFailed: boolean) => (): void => {
     race.isOver = true
-    for (const { leave } of waits) leave(hasFailed)
+    for (const { interest, release } of members) {
+      interest.outlivesError ||= hasFailed
+      ;(release ?? interest.onChange)?.()
+    }
   }
   promise.then(end(false), end(true))
-  return promise
+  return promiseOfCall((own) => {
+    race.interest = own
+    own.onChange = () => {
+      if (!race.isOver) for (const { interest } of members) interest.onChange?.()
+    }
+    return promise
+  })
 }
 
 // ---- the uses of a promise -----------------------------------------------------------------------------------------
@@ -312,7 +353,9 @@ function observedThen<P>(
 function useBy([caller, outer]: readonly string[], resolve: Callback): Use {
   const isWrapper = caller === '' && !['all', 'allSettled', 'finally'].includes(outer!)
   if (!isWrapper && !isNativeRace(caller)) return 'adoption'
-  return races.get(resolve) ?? races.set(resolve, new Race(resolve, caller === 'race')).get(resolve)!
+  return (
+    races.get(resolve) ?? races.set(resolve, new Race(resolve, (caller || 'wrapper') as Race['kind'])).get(resolve)!
+  )
 }
 
 function isNativeRace(builtIn: string | undefined): boolean {
@@ -356,5 +399,5 @@ export function seesRaces(): boolean {
   const interest = new CallInterest()
   tested = { race: Promise.race, works: false }
   void Promise.race([new WaitPromise(RESOLVED, { outcome: RESOLVED, interest })])
-  return (tested.works = interest.isRacedWithWait)
+  return (tested.works = interest.isRaced)
 }

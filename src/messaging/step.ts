@@ -261,7 +261,7 @@ export interface WaitCall {
   /** The names of the notifications. A sleep has none. */
   readonly names: readonly string[]
   readonly time: number | Date | undefined
-  readonly interest: CallInterest
+  readonly signal: AbortSignal | undefined
   readonly check?: NotificationCheck | undefined
 }
 

@@ -22,7 +22,7 @@ export interface Handling {
   /** The run that this context is part of, unless it is the run itself. */
   readonly outer?: Handling | undefined
   /** Set for the run of a replicated job. See `JobOutput`. */
-  readonly job?: { readonly stranded: Promise<never>; locks: number } | undefined
+  readonly job?: { readonly stranded: Promise<never>; stakes: number } | undefined
 }
 
 /** The process's OpenTelemetry context, in which a handler may open its own spans. */

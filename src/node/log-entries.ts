@@ -147,6 +147,16 @@ export function messageOf(event: NodeEvent): string {
         "than an earlier attempt, and gets the result for the earlier data. Put the item's id into the name, and " +
         'compute changing data in a step.'
       )
+    case 'job-step-final':
+      return (
+        `job-step-final: job ${event.id} of agent "${event.agent}" asks for another attempt, in which "${event.step}" ` +
+        'stays failed because a wait has followed it. If that call should run again, throw its error.'
+      )
+    case 'job-error-class-lost':
+      return (
+        `job-error-class-lost: job ${event.id} of agent "${event.agent}" has replayed the error of "${event.step}", ` +
+        `for which instanceof ${event.className} is now false. List that class in the handler option "errors".`
+      )
     case 'job-replay-stalled':
       return (
         `job-replay-stalled: the replay of job ${event.id} of agent "${event.agent}" has waited for its stored call ` +

@@ -135,6 +135,7 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
   }
 
   ack(): void {
+    this.inbound.job?.handlerActed()
     if (this.settled || this.inbound.job?.awaitsReturn === true) return
     this.settled = true
     this.inbound.done()
@@ -152,7 +153,7 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
 
   nak(delay?: number): void {
     checkArguments(() => checkDelay(delay))
-    if (!this.job?.isOnlyReplayed) this.fail(redelivery(), delay, false)
+    if (mayEnd(this.job)) this.fail(redelivery(), delay, false)
   }
 
   postpone(ms: number): void {
@@ -161,7 +162,7 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
       const message = 'An at-most-once message cannot be postponed. Send it with delivery: "at-least-once".'
       throw new MeshError('ERR_UNSUPPORTED', message)
     }
-    if (!this.job?.isOnlyReplayed) this.#reject(error, ms, false)
+    if (mayEnd(this.job)) this.#reject(error, ms, false)
   }
 
   /** Reports a failure of the handler. After a stop has aborted its signal, the stop is to blame. */
@@ -180,7 +181,7 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
   }
 
   term(reason?: string): void {
-    if (!this.job?.isOnlyReplayed) this.refuse(terminated(reason))
+    if (mayEnd(this.job)) this.refuse(terminated(reason))
   }
 
   working(): void {
@@ -205,6 +206,7 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
   }
 
   get state(): AgentState {
+    if (this.job !== undefined) this.job.stakes++
     return this.#currentTransaction
   }
 
@@ -219,6 +221,7 @@ export class ReceiveContext extends HandlerCalls implements Context, IntrusiveSe
 
   /** Settles the message with a commit, unless it is a replicated job. A conflict leaves it unsettled. */
   async complete(transaction: Transaction, changes: readonly StateChange[], options?: CommitOptions): Promise<void> {
+    this.inbound.job?.handlerActed()
     if (this.settled || this.#hasCommitted) throw settledAlready()
     if (this.inbound.job !== undefined) return this.#commitJob(this.inbound.job, transaction, changes, options?.result)
     // From here on, neither the handler nor its timeout may settle the message.
@@ -331,6 +334,7 @@ export class CallContext extends HandlerCalls implements Context {
   }
 
   ack(): void {
+    this.call.job?.handlerActed()
     this.#control.ack()
   }
   nak(delay?: number): void {
@@ -349,7 +353,7 @@ export class CallContext extends HandlerCalls implements Context {
 
   #refuse(error: MeshError, delay: number | undefined): void {
     const control = this.#control
-    if (!this.call.job?.isOnlyReplayed) control.refuse(error, delay)
+    if (mayEnd(this.call.job)) control.refuse(error, delay)
   }
 
   get #control(): JobControl {
@@ -366,6 +370,7 @@ export class CallContext extends HandlerCalls implements Context {
   }
 
   get state(): AgentState {
+    if (this.call.job !== undefined) this.call.job.stakes++
     return this.#currentTransaction
   }
 
@@ -416,6 +421,12 @@ export class CallContext extends HandlerCalls implements Context {
     this.#transaction ??= new Transaction(this.#host.state, this.#host.state.backendFor(this), false)
     return this.#transaction
   }
+}
+
+/** Call when the handler asks to end its attempt. That wakes a parked job, and does not count in the replay of an undo. */
+function mayEnd(job: JobOutput | undefined): boolean {
+  job?.handlerActed()
+  return !job?.isOnlyReplayed
 }
 
 /** A replicated job comes from the leader, and names its submitter. */

@@ -19,6 +19,10 @@ export interface OperationContext<Operation> extends Omit<Context, 'progress' | 
   progress(value: InputOf<Operation, 'progress'>): void
   waitFor<Data = Payload, const Name extends NotificationName<Operation> = NotificationName<Operation>>(
     names: Name | readonly Name[],
+    options: { readonly signal: AbortSignal | undefined; readonly timeout?: undefined }
+  ): Promise<NotificationOf<NotificationsOf<Operation>, Name, NoInfer<Data>>>
+  waitFor<Data = Payload, const Name extends NotificationName<Operation> = NotificationName<Operation>>(
+    names: Name | readonly Name[],
     options: WaitForOptions
   ): Promise<NotificationOf<NotificationsOf<Operation>, Name, NoInfer<Data>> | undefined>
   waitFor<Data = Payload, const Name extends NotificationName<Operation> = NotificationName<Operation>>(

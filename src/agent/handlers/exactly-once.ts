@@ -57,7 +57,7 @@ async function repeat(
 ): Promise<void> {
   const { job } = context.inbound
   for (let runs = 1; ; runs++) {
-    if (job !== undefined && (shared !== undefined || runs > 1)) job.locks++
+    if (job !== undefined && (shared !== undefined || runs > 1)) job.stakes++
     // A replicated job without a commit has had no effect, so it may run again.
     const deliveryRecord = context.inbound.job === undefined ? shared && new Transaction(host.state, shared) : undefined
     const transaction = new Transaction(host.state, locks.guard(shared ?? host.state.backendFor(context)))
@@ -161,11 +161,18 @@ class Run extends HandlerCalls implements Context {
     return this.#context.deadline
   }
   get state(): AgentState {
+    if (this.#context.job !== undefined) this.#context.job.stakes++
     return this.#transaction
   }
 
+  /** Returns whether the run may still settle its message. A handler that was discarded wakes its job instead. */
+  #acts(): boolean {
+    this.#context.job?.handlerActed()
+    return !this.#finished
+  }
+
   ack(): void {
-    if (this.#finished || this.#context.settled) return
+    if (!this.#acts() || this.#context.settled) return
     this.#conflicted = false
     if (this.#deliveryRecord === undefined) this.#context.ack()
     // On failure, `complete` has already rejected the message.
@@ -173,15 +180,15 @@ class Run extends HandlerCalls implements Context {
   }
 
   nak(delay?: number): void {
-    if (!this.#finished) this.#context.nak(delay)
+    if (this.#acts()) this.#context.nak(delay)
   }
 
   postpone(ms: number): void {
-    if (!this.#finished) this.#context.postpone(ms)
+    if (this.#acts()) this.#context.postpone(ms)
   }
 
   term(reason?: string): void {
-    if (!this.#finished) this.#context.term(reason)
+    if (this.#acts()) this.#context.term(reason)
   }
 
   working(): void {

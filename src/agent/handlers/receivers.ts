@@ -438,7 +438,6 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     const { renew } = context
     result.then(
       (value) => {
-        job?.handlerActed()
         job?.returned(value)
         context.ack()
         finish()

@@ -67,14 +67,12 @@ export class Steps {
   readonly #host: StepHost
   readonly #runner: StepRunner
   readonly #root = new Step()
-  readonly #signal: AbortSignal
   /** Measures the timeouts of steps. A handler outside this node measures its own. */
   timeouts: Pick<Clock, 'after'>
 
   constructor(item: WorkItem, { signal }: Pick<Context, 'signal'>, host: StepHost) {
     this.#item = item
     this.#host = host
-    this.#signal = signal
     this.timeouts = host.clock
     this.#runner = item.job?.stepRunner(signal) ?? unstored(item, signal, host.clock)
   }
@@ -132,28 +130,9 @@ export class Steps {
 
   #wait<T>(step: Step, names: readonly string[], time: WaitCall['time'], { signal }: SleepOptions): OpenWait<T> {
     const interest = (step.interest = new CallInterest())
-    const wait = { names, time, interest, check: this.#host.notificationCheck?.(this.#item.message) }
-    const begin = (): Promise<unknown> => step.follow(this.#runner.wait(step, wait))
-    const outcome = signal === undefined || signal === this.#signal ? begin() : this.#droppable(begin, interest, signal)
+    const check = this.#host.notificationCheck?.(this.#item.message)
+    const outcome = step.follow(this.#runner.wait(step, { names, time, signal, check }))
     return { outcome: handled(outcome) as Promise<T>, interest }
-  }
-
-  /** A dropped wait is like the loser of a race. An outcome that the job has stored beats the signal. */
-  async #droppable(begin: () => Promise<unknown>, interest: CallInterest, signal: AbortSignal): Promise<unknown> {
-    const dropped = Promise.withResolvers<never>()
-    const drop = (): void => {
-      // A signal that follows `ctx.signal` must not show the handler that its job has moved.
-      if (interest.state !== 'open' || (this.#signal.aborted && signal.reason === this.#signal.reason)) return
-      interest.state = 'dropped'
-      interest.onChange?.()
-      dropped.reject(signal.reason)
-    }
-    interest.onOpen = () => (signal.aborted ? drop() : signal.addEventListener('abort', drop))
-    try {
-      return await Promise.race([dropped.promise, begin()])
-    } finally {
-      signal.removeEventListener('abort', drop)
-    }
   }
 
   async child<T = Payload>(
@@ -247,13 +226,10 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
         }
       }
     },
-    wait: async (step, { names, time, interest }) => {
+    wait: async (step, { names, time, signal: given }) => {
       if (names.length > 0) throw new MeshError('ERR_UNSUPPORTED', NO_NOTIFICATIONS)
       const end = clock.monotonic() + deadlineOf(time!, clock.now()) - clock.now()
-      const dropped = new AbortController()
-      const ended = AbortSignal.any([contextOf(step).signal, dropped.signal])
-      interest.onChange = () => interest.state === 'dropped' && dropped.abort()
-      interest.onOpen?.()
+      const ended = given === undefined ? contextOf(step).signal : AbortSignal.any([contextOf(step).signal, given])
       do await pause(clock, Math.max(0, Math.min(end - clock.monotonic(), MAX_TIMER_MS)), ended)
       while (end - clock.monotonic() >= 1)
     },

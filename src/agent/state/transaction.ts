@@ -1,6 +1,7 @@
 import type { Payload } from '../../../protocols/envelope/message/message.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { JobOutput } from '../../messaging/point-to-point/inbound.ts'
+import { checkArguments } from '../../messaging/wrong-argument.ts'
 import type { AgentState, StateChange } from '../types.ts'
 import type { AgentStateStore } from './state.ts'
 import type { Committed, StateBackend } from './state-backend.ts'
@@ -37,7 +38,7 @@ export class Transaction implements AgentState {
 
   async get(key: string): Promise<Payload | undefined> {
     const stateBackend = this.#stateBackend
-    const storeKey = this.#space.storeKey(key)
+    const storeKey = checkArguments(() => this.#space.storeKey(key))
     if (stateBackend.ordered) {
       this.#note(storeKey, stateBackend.version(storeKey))
       return this.#early ? this.#space.peek(key) : this.#space.get(key)

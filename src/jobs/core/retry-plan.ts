@@ -47,6 +47,8 @@ export interface RetryPlan {
   readonly conflict: { readonly step: string; readonly later: string } | undefined
   /** Set if the retry will change nothing: an error that stays only because a later call seems to have repeated it. */
   readonly hidden: string | undefined
+  /** Likewise, an error that stays only because a wait has followed it. */
+  readonly final?: string
 }
 
 /**
@@ -99,10 +101,13 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
     ({ kind, seen, position }) =>
       kind === 'race' && ((isStuck && !hasTimedOut && position >= finalBelow) || seen > first)
   )
+  const isFinal = (call: SeenCall): boolean => call.kind === 'error' && call.position < firstOpen && !isRepeated(call)
+  const final = isStuck && errors.length === 0 ? calls.findLast(isFinal) : undefined
   const later = successes.find(({ kind, seen }) => kind === 'value' && seen > first)
   return {
     retried: [...retried, ...races].map(({ position }) => position),
     wanted: retried.filter(({ seen }) => seen <= first).map(({ position }) => position),
+    ...(final && { final: final.name }),
     conflict: later && { step: retried.find(({ position }) => position === first)!.name, later: later.name },
     hidden:
       isStuck && errors.length === 0

@@ -43,7 +43,7 @@ import {
 } from './commit-records.ts'
 import type { ParkedRuns } from './parked-runs.ts'
 import { type Attempt, RunDriver, type Worker } from './run-driver.ts'
-import { decodeStepError, restoreStepError } from './step-error.ts'
+import { decodeStepError, encodeStepError, restoreStepError } from './step-error.ts'
 
 /** A generator waits while this many of its parts, or bytes of them, are not committed. */
 const MAX_OPEN_PARTS = 256
@@ -148,7 +148,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   firstPart = 0
   unreached: readonly number[] | undefined
   /** In monotonic ms. */
-  #startedAt: number | undefined
+  startedAt: number | undefined
   #blockedMs: number | undefined
   /** The leader knows of the run from a report, so it must hear of its end in the same way. */
   reported = false
@@ -170,7 +170,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   onWaiting: (() => void) | undefined
   /** Called when the job parks while its handler is kept, and when it continues. */
   onParked: ((isParked: boolean) => void) | undefined
-  locks = 0
+  stakes = 0
   slot: RunSlot | undefined
   /** Set by the first step or child. */
   steps: RunDriver<JobRun> | undefined
@@ -266,7 +266,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   }
 
   get started(): boolean {
-    return this.#startedAt !== undefined
+    return this.startedAt !== undefined
   }
 
   get mayLeave(): boolean {
@@ -280,7 +280,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   }
 
   #noteBlock(): void {
-    this.#blockedMs ??= this.#host.lapseSince(this.#startedAt!, this.timeout!)
+    this.#blockedMs ??= this.#host.lapseSince(this.startedAt!, this.timeout!)
   }
 
   get cancelled(): boolean {
@@ -375,7 +375,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
       this.adapter.isInProcess &&
       !this.isLeaving &&
       !this.dropped &&
-      this.locks + this.#commits === 0 &&
+      this.stakes + this.#commits === 0 &&
       this.#host.parked.hasRoom
     )
   }
@@ -459,7 +459,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
 
   start(): Promise<unknown> | undefined {
     if (this.needsClaim) return this.#host.claim(this).then(() => (this.cancelled ? undefined : this.start()))
-    this.#startedAt = this.#host.clock.monotonic()
+    this.startedAt = this.#host.clock.monotonic()
     this.phase = 'running'
     this.#host.changed(this, false)
     return this.#current.lease?.start()
@@ -504,6 +504,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
     void handled(promise)
     reject(reason)
     this.slot?.abandon()
+  }
+
+  encodeError(error: unknown): Value {
+    return encodeStepError(error, this.slot?.errors)
   }
 
   restoreError(value: Value): RestoredError {

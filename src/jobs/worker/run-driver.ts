@@ -91,6 +91,9 @@ class LiveCall extends Call {
   work: ((context: StepContext) => unknown) | undefined
   child: ChildCall | undefined
   check: WaitCall['check']
+  /** A wait's option `signal`. */
+  signal: AbortSignal | undefined
+  onSignal: (() => void) | undefined
   onExpiry: (() => void) | undefined
 
   get context(): StepContext {
@@ -104,6 +107,7 @@ class LiveCall extends Call {
 }
 
 const NOW = Promise.resolve()
+const ignore = (): void => {}
 
 export class RunDriver<A extends Attempt> implements StepRunner {
   /** Others only read it. */
@@ -119,6 +123,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   readonly #lateUndos: Promise<void>[] = []
   #loaded: Promise<void> | undefined
   #sequence = 0
+  #leftBySteps: WeakSet<object> | undefined
   #signal: AbortSignal | undefined
   /** Ends the attempt once its calls have finished. */
   #finish: (() => void) | undefined
@@ -152,12 +157,15 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     return this.#call(Object.assign(new LiveCall(step, 'child'), { child, digest: digestOfChild(child) }))
   }
 
-  wait(step: Step, { names, time, check }: WaitCall): Promise<unknown> {
+  wait(step: Step, { names, time, check, signal }: WaitCall): Promise<unknown> {
     const dueAt = (now: number): number => (time === undefined ? NEVER : deadlineOf(time, now))
     if (this.#attempt.adapter.isInProcess && !seesRaces())
       this.#worker.warn(this.#attempt, { kind: 'job-parking-unsafe', reason: 'foreign-promises' })
     return this.#call(
-      Object.assign(new LiveCall(step, 'wait', { names, dueAt, isChecked: check !== undefined }), { check })
+      Object.assign(new LiveCall(step, 'wait', { names, dueAt, isChecked: check !== undefined }), {
+        check,
+        signal: signal === this.#signal ? undefined : signal
+      })
     )
   }
 
@@ -275,9 +283,9 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     return this.machine.residency.isWaiting(this.#worker.clock.monotonic())
   }
 
-  /** Whether anything but this driver listens to the handler's signal. */
+  /** Whether the handler listens to its signal. One listener is this driver's, and some clients never remove theirs. */
   get hasSignalListener(): boolean {
-    return getEventListeners(this.#signal!, 'abort').length > 1
+    return this.#listeners().filter((listener) => !this.#leftBySteps?.has(listener)).length > 1
   }
 
   /** The positions of the stored values that the handler has not reached. Undefined if they were not loaded. */
@@ -347,12 +355,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'restart':
         return call.spec.restart()
       case 'open-wait':
-        call.spec.interest!.onChange = () => this.#acted({ kind: 'interest-changed', call })
-        return call.spec.interest!.onOpen?.()
+        return this.#watch(call)
       case 'abort-signal':
         return call.controller.abort(effect.error)
       case 'settle':
         call.spec.expiry?.removeEventListener('abort', call.onExpiry!)
+        // The signal of a discarded handler's wait may still show that the handler would go on.
+        if (effect.result !== undefined || this.machine.residency.parked === undefined)
+          call.signal?.removeEventListener('abort', call.onSignal ?? ignore)
         return (
           effect.result &&
           ('value' in effect.result
@@ -441,11 +451,31 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     }
   }
 
+  /** Reports the handler's interest in a wait that has no stored outcome. */
+  #watch(call: LiveCall): void {
+    const { signal } = call
+    const interest = call.spec.interest!
+    interest.onChange = () => this.#acted({ kind: 'interest-changed', call })
+    call.onSignal = () => {
+      // A signal that follows `ctx.signal` must not show the handler that its job has moved.
+      if (interest.state !== 'open' || (this.#signal?.aborted && signal!.reason === this.#signal.reason)) return
+      interest.state = 'dropped'
+      this.#acted({ kind: 'wait-dropped', call, error: signal!.reason })
+    }
+    if (signal?.aborted) call.onSignal()
+    else signal?.addEventListener('abort', call.onSignal)
+  }
+
+  #listeners(): object[] {
+    return this.#signal === undefined ? [] : getEventListeners(this.#signal, 'abort')
+  }
+
   /** The function begins in a microtask of its own, so that it cannot come between the effects of one event. */
   async #execute(call: LiveCall): Promise<void> {
     let result: Result
     this.unsettled.add(call)
     await NOW
+    const listeners = this.#listeners()
     try {
       call.controller.signal.throwIfAborted()
       call.spec.failedCalls = call.failures
@@ -453,6 +483,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     } catch (error) {
       result = { error }
     }
+    for (const listener of this.#listeners())
+      if (!listeners.includes(listener)) (this.#leftBySteps ??= new WeakSet()).add(listener)
     this.unsettled.delete(call)
     this.#acted({ kind: 'produced', call, result })
   }

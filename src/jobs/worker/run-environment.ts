@@ -14,7 +14,7 @@ import { failedAtOf } from '../../messaging/step.ts'
 import { isWrongArgument } from '../../messaging/wrong-argument.ts'
 import type { RunEnvironment } from '../core/run/ports.ts'
 import { olderVoter } from '../records.ts'
-import { decodeStepError, encodeStepError } from './step-error.ts'
+import { decodeStepError } from './step-error.ts'
 import { decodeStepValue, encodeStepValue } from './step-value.ts'
 
 /** The runs of one worker share it. */
@@ -32,7 +32,7 @@ export function runEnvironment(clock: Clock, random: Random, messageBytes: numbe
     encodeValue: (value, name) => encodeStepValue(value, `value of step "${name}"`, messageBytes),
     decodeValue: decodeStepValue,
     decodeNotification: ({ data, code }) => readDataCopy(data, 0, code),
-    encodeError: encodeStepError,
+
     decodeError: decodeStepError,
     isWrongArgument,
     failedAt: failedAtOf,

@@ -32,6 +32,8 @@ interface Marker {
   readonly subclass?: string
   /** The names of the classes between `subclass` and `type`. Clients give their errors the same names. */
   readonly bases?: readonly string[]
+  /** The index of its class among the listed ones that have all those names, or -1. Absent if none has them. */
+  readonly namesake?: number
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
   /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
@@ -65,9 +67,9 @@ const OMITTED: unique symbol = Symbol('omitted')
 type Fields = Record<string, unknown>
 
 /** Stores any thrown value within `MAX_BYTES`. Never throws. */
-export function encodeStepError(error: unknown): Value {
+export function encodeStepError(error: unknown, classes: readonly ErrorClass[] = []): Value {
   for (let chars = Number.POSITIVE_INFINITY; ; chars = Math.min(chars / 2, 2 * MAX_BYTES)) {
-    const pruner = new Pruner()
+    const pruner = new Pruner(classes)
     const plain = pruner.copy(error, chars)
     if (pruner.isFull) continue
     const data = pack(plain === OMITTED ? toRemoteShape(error).message.slice(0, 1_000).toWellFormed() : plain)
@@ -101,6 +103,11 @@ class Pruner {
   /** A lower bound of the encoded size, which ends the work on a large value early. */
   #bytes = 0
   readonly #outer: object[] = []
+  readonly #classes: readonly ErrorClass[]
+
+  constructor(classes: readonly ErrorClass[]) {
+    this.#classes = classes
+  }
 
   get isFull(): boolean {
     return this.#bytes > MAX_BYTES
@@ -172,6 +179,8 @@ class Pruner {
     const enumerable = new Set(own.map((key) => key.toWellFormed()))
     const hidden = Object.keys(fields).filter((key) => !enumerable.has(key))
     const subclass = this.#cut(String(propertyOf(error.constructor, 'name') ?? type), chars / 2)
+    const prototype = Object.getPrototypeOf(error)
+    const namesakes = namedLike(lineOf(prototype), this.#classes)
     const brands = Object.getOwnPropertySymbols(error)
       .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
       .flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
@@ -182,7 +191,8 @@ class Pruner {
         subclass,
         hidden,
         brands: this.#copyItems(brands, chars),
-        ...(subclass !== type && { bases: this.#copyItems(lineOf(Object.getPrototypeOf(error)).slice(1), chars) })
+        ...(namesakes.length > 0 && { namesake: namesakes.indexOf(prototype) }),
+        ...(subclass !== type && { bases: this.#copyItems(lineOf(prototype).slice(1), chars) })
       }
     }
   }
@@ -262,18 +272,21 @@ function lineOf(prototype: object | null): string[] {
   return names
 }
 
+/** The prototypes of the classes whose first `levels` names are these. */
+function namedLike(line: readonly string[], classes: readonly ErrorClass[] = [], levels = MAX_LEVELS): object[] {
+  const prototypes = new Set(classes.map(({ prototype }) => prototype))
+  return [...prototypes].filter((prototype) => String(lineOf(prototype).slice(0, levels)) === String(line))
+}
+
 /** An error whose own class is not listed gets a stand-in for it, below its nearest listed or built-in class. */
-function prototypeOf({ type, subclass = type, bases }: Marker, recovery: ClassRecovery | undefined): object {
+function prototypeOf({ type, subclass = type, bases, namesake }: Marker, recovery: ClassRecovery | undefined): object {
   const builtIn: object = (CLASSES.get(type) ?? Error).prototype
   if (subclass === type) return builtIn
   const line = [subclass, ...(bases ?? [])].slice(0, MAX_LEVELS)
   const listed = line.map((_, from) => {
-    const matches = new Set(
-      recovery?.classes.filter(
-        ({ prototype }) => String(lineOf(prototype).slice(0, bases ? MAX_LEVELS : 1)) === String(line.slice(from))
-      )
-    )
-    return matches.size === 1 ? [...matches][0]!.prototype : undefined
+    const matches = namedLike(line.slice(from), recovery?.classes, bases ? MAX_LEVELS : 1)
+    if (from === 0 && typeof namesake === 'number') return matches[namesake]
+    return matches.length === 1 ? matches[0] : undefined
   })
   if (listed[0] !== undefined) return listed[0]
   const nearest = listed.findIndex((prototype) => prototype !== undefined)

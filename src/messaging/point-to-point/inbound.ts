@@ -91,8 +91,8 @@ export interface JobOutput {
   readonly steps: RunSteps | undefined
   /** Rejects once the job has moved while its handler waits for a step or a child, which then never settles. */
   readonly stranded: Promise<never>
-  /** The locks that the handler holds. Others wait for them, so such a handler is not kept when its job parks. */
-  locks: number
+  /** The handler's locks and its uses of the state. Neither may outlast a wait, so such a handler is not kept. */
+  stakes: number
   /** The job waits at the voters, while this node keeps its handler. */
   readonly isParked: boolean
   /** Wakes a parked job, and resolves if it continues in this handler. */

@@ -46,11 +46,12 @@ describe('instanceof on a replayed error whose class is not listed', () => {
     })
   }
 
-  inEach(REPLAYED, 'never silently publishes another draft if both branches make the same calls', async (kit) => {
+  inEach(REPLAYED, 'is reported if both branches make the same calls', async (kit) => {
     await kit.start(editor(kit, (error) => (isLimit(error) ? 'template' : 'nothing')))
     await kit.pass(3_000)
     await kit.notify('go')
-    assert.match(await kit.result().catch(({ code }) => code), /^(publish template|ERR_REPLAY_DIVERGED)$/)
+    await kit.result()
+    assert.partialDeepStrictEqual(kit.eventsOf('job-error-class-lost'), [{ id: 'job', className: 'RateLimitError' }])
   })
 
   inEach(ALL, 'does not disturb a handler that tests for Error and a field', async (kit) => {
@@ -65,14 +66,23 @@ describe('instanceof on a replayed error whose class is not listed', () => {
     assert.equal(await kit.result(), 'publish small')
   })
 
-  it('does not disturb a deployment that adds a step to the catch block', async () => {
-    await using kit = await guessMesh()
-    await kit.start(editor(kit, (error, step) => error instanceof Error && step('small')))
-    await kit.parked()
-    await kit.deploy(editor(kit, (error, step) => error instanceof Error && step('audit').then(() => step('small'))))
-    await kit.notify('go')
-    assert.equal(await kit.result(), 'publish small')
-  })
+  const tests = {
+    'a field': [(error) => error.status === 429, {}],
+    'the class, which the new code lists': [isLimit, { errors: [OpenAI.RateLimitError] }]
+  } as const
+  for (const [name, [isBusy, options]] of Object.entries(tests)) {
+    it(`does not disturb a deployment that adds a step behind a test of ${name}`, async () => {
+      await using kit = await guessMesh()
+      await kit.start(editor(kit, (error, step) => isBusy(error) && step('small')))
+      await kit.parked()
+      await kit.deploy(
+        editor(kit, (error, step) => isBusy(error) && step('audit').then(() => step('small'))),
+        options
+      )
+      await kit.notify('go')
+      assert.equal(await kit.result(), 'publish small')
+    })
+  }
 })
 
 describe('the handler option errors', () => {

@@ -17,6 +17,14 @@ import type { WaitFlow } from './wait-flow.ts'
 /** The longest delays of a replayed error: the usual one, and that of an error which occurred during a handover. */
 const ERROR_DELAY_MS = 1_000
 const HEAD_START_MS = 10_000
+/** A caller that takes longer before its first call has probably awaited other I/O. */
+const PROMPT_MS = 20
+const MAX_SLOW_REPLAYS = 3
+
+const REPLAYED_AGAIN = new MeshError(
+  'ERR_POSTPONED',
+  'A timer has expired because the replay was slow, so it starts again.'
+)
 
 export interface AdmissionParts {
   readonly turns: Turns
@@ -34,6 +42,8 @@ export class Admission {
   readonly #run: Run
   readonly #parts: AdmissionParts
   readonly #children: Children
+  /** The calls that await a `hold`, each with its race. */
+  readonly #suspects = new Map<Call, Entry>()
 
   constructor(run: Run, parts: AdmissionParts) {
     this.#run = run
@@ -76,15 +86,26 @@ export class Admission {
     if (beginsIteration) run.defer({ kind: 'iteration-ended', order })
     call.dependsOnTiming = beginsIteration || spec.timing !== undefined
     call.stage = scope.nextStage(call.dependsOnTiming || spec.forgetsErrors)
-    if (!call.dependsOnTiming) return
-    const isDelayed = run.facts.adapter.isInProcess
-      ? run.now > (outer?.startedAt ?? run.loadedAt) + 1
-      : spec.timing === 'timed'
-    scope.isTimed ||= call.ordinal > 0 || isDelayed
-    if (spec.overlaps && call.kind === 'step') run.warn({ kind: 'job-step-ambiguous', step: spec.name })
-    const rivalAt = spec.timing === 'crossed' ? scope.lastBeganAt : scope.raceCandidate?.beganAt
+    call.follows = scope.last
+    scope.last = undefined
+    const rivalAt = this.#rivalOf(call)
     if (rivalAt !== undefined && !run.isOnlyReplayed(call) && !run.isFrozen(call))
       call.racedMs = run.now - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
+    if (!call.dependsOnTiming) return
+    const callerAt = outer?.startedAt ?? Math.max(run.loadedAt, run.facts.startedAt ?? 0)
+    scope.isTimed ||=
+      call.ordinal > 0 || (run.facts.adapter.isInProcess ? run.now > callerAt + PROMPT_MS : spec.timing === 'timed')
+    if (spec.overlaps && call.kind === 'step') run.warn({ kind: 'job-step-ambiguous', step: spec.name })
+  }
+
+  /** When the call began that a timer may have beaten on the way to this one. */
+  #rivalOf({ spec, scope, follows, round, dependsOnTiming }: Call): number | undefined {
+    const open = scope.raceCandidate
+    if (spec.timing === 'crossed') return scope.lastBeganAt
+    if (dependsOnTiming) return (open ?? loserOf(follows))?.beganAt
+    // One batch of commands may have the calls of several timers, and marks only the first.
+    const isInBatch = this.#run.facts.adapter.roundTripMs > 0 && scope.order.phase !== 'releasing'
+    return isInBatch && open?.round !== round ? open?.beganAt : undefined
   }
 
   #scopeOf({ spec, outer }: Call): Scope {
@@ -115,23 +136,60 @@ export class Admission {
     const own = run.keyOf(spec.path)
     // A path depends on the errors before it, and a retry may have removed one of them from a parallel branch.
     call.key = journal.outcomeOf(own) === undefined ? (journal.earlierKey(spec.name, call.seen) ?? own) : own
-    this.#noteRace(call)
-    if (kind === 'child' && call.digest!.length > 0 && !run.facts.adapter.callsByName) this.matchChild(call)
-    else this.#lookUp(call)
+    const overdue = this.#overdueRace(call)
+    if (overdue === undefined) this.identify(call)
+    else {
+      this.#suspects.set(call, overdue)
+      run.await(call, 'hold', PATIENCE_MS)
+    }
   }
 
-  #noteRace(call: Call): void {
+  /** A new call during an overdue hold may come from a timer that the held outcome had beaten. Before a wait, it must not run. */
+  #overdueRace(call: Call): Entry | undefined {
     const run = this.#run
     const { journal } = run
-    const { scope, key, racedMs } = call
-    if (scope.key === undefined && (journal.hasRaces || racedMs !== undefined)) {
+    const { scope, key } = call
+    if (scope.key === undefined && (journal.hasRaces || call.racedMs !== undefined)) {
       scope.key = run.keyOf(call.outer?.spec.path ?? '')
       for (const race of journal.racesIn(scope.key)) scope.order.hold(race)
     }
-    if (this.#storedOutcome(call) !== undefined || scope.order.hasRace(call.spec.name, call.ordinal)) return
-    const overdue = (journal.outcomeOf(key) ?? journal.timerOf(key)) ? undefined : scope.order.leftPath(run.now)
-    if (overdue !== undefined && call.dependsOnTiming) run.warn({ kind: 'job-replay-stalled', step: overdue.name })
-    if (racedMs !== undefined) this.#parts.recorder.race(call, racedMs)
+    if (journal.outcomeOf(key) || journal.timerOf(key) || scope.order.hasRace(call.spec.name, call.ordinal))
+      return undefined
+    const race = scope.order.leftPath(run.now)
+    if (race === undefined || !call.dependsOnTiming) return undefined
+    if (!journal.isUndo && journal.missedWaits().some(({ position }) => position > race.position)) return race
+    run.warn({ kind: 'job-replay-stalled', step: race.name })
+    return undefined
+  }
+
+  /** The awaited call has come, so the code has not changed. The next replay may be quicker, with its connections open. */
+  #onSlowReplay(call: Call, race: Entry): void {
+    const run = this.#run
+    const replays = run.journal.notes(`slow ${race.position}`).length + 1
+    this.#parts.recorder.note(`slow ${race.position}`, call, {})
+    if (replays % MAX_SLOW_REPLAYS === 0 || !run.facts.mayRestart)
+      this.#parts.delivery.refuse(call, tooSlow(call, race))
+    else {
+      run.await(call, 'end')
+      run.post({ kind: 'interrupt', abort: { kind: 'left', error: REPLAYED_AGAIN }, delay: 0 })
+    }
+  }
+
+  identify(call: Call): void {
+    const { scope, spec, racedMs } = call
+    this.#suspects.delete(call)
+    if (
+      racedMs !== undefined &&
+      this.#storedOutcome(call) === undefined &&
+      !scope.order.hasRace(spec.name, call.ordinal)
+    )
+      this.#parts.recorder.race(
+        call,
+        racedMs,
+        Math.min(call.seen, loserOf(call.follows)?.outcome?.position ?? call.seen)
+      )
+    if (call.kind === 'child' && call.digest!.length > 0 && !this.#run.facts.adapter.callsByName) this.matchChild(call)
+    else this.#lookUp(call)
   }
 
   matchChild(call: Call): void {
@@ -172,6 +230,8 @@ export class Admission {
     if (generation > 0) spec.path += `@${generation}`
     call.idempotencyKey = generation > 0 ? run.keyOf(spec.path) : key
     journal.called(key)
+    if (this.#followsLostClass(call)) recorder.note(`after ${key}`, call, { seen: call.seen })
+    call.follows = undefined
     run.post({ kind: 'calls-changed' })
     if (outcome === undefined)
       for (const part of recorder.earlierParts?.get(spec.name) ?? []) recorder.keepPart(call, part)
@@ -190,9 +250,24 @@ export class Admission {
     else this.#replay(call, outcome, false)
   }
 
+  /** Such a call is noted before it runs, so that a replay which misses it is noticed even if it has no outcome yet. */
+  #followsLostClass({ follows, key }: Call): boolean {
+    const { journal, facts } = this.#run
+    const error = follows?.source === 'new' && follows.outcome!.details.kind === 'error' ? follows.outcome : undefined
+    if (error === undefined || error.isRepeat || journal.outcomeOf(key) !== undefined) return false
+    return facts.restoreError(error.value).lostClass !== undefined
+  }
+
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
     const { calls, finality } = this.#run
+    const slow = this.#suspects
+      .entries()
+      .find(([{ awaits, scope }, race]) => awaits === 'hold' && scope.order.hasReached(race))
+    if (slow !== undefined) {
+      this.#suspects.clear()
+      this.#onSlowReplay(...slow)
+    }
     if (calls.someAwait('twin'))
       for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
     if (calls.someAwait('path') && finality.doubt === undefined)
@@ -234,7 +309,10 @@ export class Admission {
   #replay(call: Call, outcome: Entry, runsFunction: boolean): void {
     const run = this.#run
     const { delivery, execution } = this.#parts
-    const won = run.journal.noteCount === 0 ? [] : run.journal.notes(`won ${outcome.position}`)
+    const won =
+      run.journal.noteCount === 0
+        ? []
+        : run.journal.notes(`won ${outcome.position}`).filter(({ position }) => position < run.journal.horizon)
     const delay = this.#delayOf(call, outcome)
     if (won.length > 0) run.emit({ kind: 'win-again', call, races: won.map(({ details }) => details.ordinal) })
     call.source = 'stored'
@@ -256,7 +334,23 @@ export class Admission {
   }
 }
 
-function swapped({ spec }: Call): MeshError {
+/** The call, if a timer had beaten it and nothing else has waited for its outcome. */
+function loserOf(call: Call | undefined): Call | undefined {
+  return call?.kind !== 'wait' && call?.spec.interest?.isBeaten && call.spec.interest.isOnlyRaced ? call : undefined
+}
+
+function tooSlow({ spec }: Call, race: Entry): MeshError {
+  const problem = `The job's replays were so slow in reaching "${race.name}" that they began "${spec.name}", which it had not called before its wait.`
+  return new MeshError(
+    'ERR_REPLAY_DIVERGED',
+    `${problem} Replace plain timers with ctx.sleep() or a step's "timeout", and then retry the job. Its steps are kept.`
+  )
+}
+
+function swapped({ spec, kind }: Call): MeshError {
   const problem = `Step "${spec.name}" comes in another order than in an earlier attempt, so calls with its name got each other's values.`
-  return new MeshError('ERR_CONFIG', `${problem} Add the item's id to the name.`)
+  return new MeshError(
+    kind === 'child' ? 'ERR_REPLAY_DIVERGED' : 'ERR_CONFIG',
+    `${problem} Add the item's id to the name.`
+  )
 }

@@ -19,6 +19,8 @@ const STATES = {
   admission: 'admitting',
   /** The time that a handover took from the other calls, before its stored error. */
   'head-start': 'admitting',
+  /** A quicker answer with the leader's time, which fixes its deadline. */
+  clock: 'admitting',
   slot: 'admitting',
   /** The voters' copy of the errors and races that may have led to it. */
   decisions: 'admitting',
@@ -30,6 +32,8 @@ const STATES = {
   twin: 'waiting',
   /** Proof that the replay is still on the job's path. */
   path: 'waiting',
+  /** The end of an overdue hold, which may have caused it. */
+  hold: 'waiting',
   /** The start of the undo, because a replay runs no step. */
   undo: 'waiting',
   quota: 'waiting',
@@ -102,6 +106,8 @@ export class Call {
   dependsOnTiming = false
   /** Set if it may have beaten an open call: how long a replay may need to get here. */
   racedMs: number | undefined
+  /** The call whose outcome came directly before it. */
+  follows: Call | undefined
   key = ''
   idempotencyKey = ''
 
@@ -207,11 +213,18 @@ export class Scope extends ScopeHistory {
   lastBeganAt = 0
   /** A call has followed other I/O, so timing may have decided the numbers from then on. */
   isTimed = false
+  /** The call with the latest outcome, until the caller makes its next call. */
+  last: Call | undefined
 
   constructor(name: string, now: number) {
     super()
     this.name = name
     this.beganAt = now
+  }
+
+  /** Whether the caller is reacting to this outcome. */
+  isAnswering({ position }: Entry): boolean {
+    return this.order.phase === 'releasing' && this.seen === position + 1
   }
 
   get oldest(): Call | undefined {

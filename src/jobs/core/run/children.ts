@@ -19,8 +19,6 @@ export class Children {
   readonly #recorder: Recorder
   /** For each caller, the keys that its calls have taken, and by what. */
   readonly #taken = new Map<object, Map<string, 'data' | 'number'>>()
-  /** A call has waited in vain, so the data of this job's children does differ. */
-  #isDataUnstable = false
 
   constructor(run: Run, recorder: Recorder) {
     this.#run = run
@@ -48,17 +46,19 @@ export class Children {
     if (twin !== undefined) return this.#take(call, twin.key, 'data')
     if (!journal.isUndo && twins.some((stored) => taken.get(stored.key) === 'number')) return 'swapped'
     if (own === undefined) return this.#take(call, this.#freeKey(call), 'data')
-    const isPatient = this.#mayBeReordered(call)
+    const isPatient = this.#mayBeReordered(call, own)
     if (!hasWaited && (isPatient || spec.sharesName)) return isPatient ? PATIENCE_MS : 0
-    this.#isDataUnstable ||= isPatient
+    if (isPatient) this.#recorder.note('unstable children', call, {}, false)
     return this.#take(call, key, 'number')
   }
 
   /** Other I/O changes the order of parallel branches, and so does a retry that runs a failed call again. */
-  #mayBeReordered({ scope }: Call): boolean {
+  #mayBeReordered({ scope }: Call, stored: Entry): boolean {
     const { journal, facts } = this.#run
-    if (this.#isDataUnstable || facts.redoneAt > 0) return false
-    return scope.isTimed || (journal.retriedAt >= 0 && scope.open.size > 1)
+    if (journal.notes('unstable children').length > 0 || facts.redoneAt > 0) return false
+    return (
+      scope.isTimed || stored.details.ordinal > 0 || journal.hasRaces || (journal.retriedAt >= 0 && scope.open.size > 1)
+    )
   }
 
   /** Outer steps with one name may have several paths. */
@@ -84,7 +84,12 @@ export class Children {
     call.key = key
     call.spec.name = stored?.name ?? call.spec.name
     if (isNew && (isDisplaced || journal.noteCount < MAX_NOTES))
-      this.#recorder.note(`child ${key}`, call, { digest: call.digest! }, isDisplaced || call.spec.overlaps)
+      this.#recorder.note(
+        `child ${key}`,
+        call,
+        { digest: call.digest!, ordinal: Number(call.scope.isTimed) },
+        isDisplaced || call.spec.overlaps
+      )
     return 'matched'
   }
 

@@ -26,7 +26,11 @@ export class Delivery {
   /** Gives the outcome its place in the order. Later outcomes wait until `ready` follows. */
   queue(call: Call, outcome: Entry, isLatest = false): void {
     call.outcome = outcome
-    if (!call.spec.forgetsErrors) call.turns.push(call.scope.order.add(call, 'outcome', outcome.position, isLatest))
+    if (call.spec.forgetsErrors) return
+    const turn = call.scope.order.add(call, 'outcome', outcome.position, isLatest)
+    turn.isFree =
+      call.kind === 'step' && !call.spec.sharesName && call.scope.order.isOutsideRaces(call.spec.name, call.ordinal)
+    call.turns.push(turn)
   }
 
   /** Queues a new outcome, which is ready once the voters have it. */
@@ -57,8 +61,7 @@ export class Delivery {
     if (call.source === 'stored') this.#repeat(call, outcome)
     run.hasAdvanced ||= outcome.position >= journal.loaded
     if (isError) for (const waiter of run.waits.wanted()) waiter.outlivesError = true
-    if (spec.interest && (kind === 'wait' || journal.hasRaces || spec.interest.isRacedWithWait))
-      run.emit({ kind: 'decide-races', call, isError })
+    if (spec.interest?.isRaced) run.emit({ kind: 'decide-races', call, isError })
     const result = this.#resultOf(call, outcome)
     const error = 'error' in result ? result.error : undefined
     // A repeated request for the call would otherwise seem to follow itself.
@@ -68,9 +71,11 @@ export class Delivery {
       const nested = isError ? call.inner?.blame(error)[0]?.source : undefined
       const child = kind === 'child' && error instanceof RemoteError ? error.child : undefined
       scope.lastBeganAt = call.beganAt
+      scope.last = call
       scope.settle(outcome, call, journal.isNew(outcome), error, nested ?? { step: spec.name, child })
     }
-    if (isError && spec.interest?.isUnused && run.finishing === undefined) this.unusedErrors.set(call, error)
+    if (isError && kind !== 'wait' && spec.interest?.isUnused && run.finishing === undefined)
+      this.unusedErrors.set(call, error)
     this.finish(call, result)
   }
 

@@ -74,8 +74,10 @@ export class Ending {
   #divergence({ how, error }: AttemptEnd): MeshError | undefined {
     const { finality, calls, facts } = this.#run
     if (facts.adapter.callsByName) return undefined
-    const doubt = how === 'succeeded' || how === 'postponed' || how === 'terminated' ? finality.doubt : undefined
-    return finality.divergence(doubt === undefined ? calls.root.blame(error).map(({ entry }) => entry) : [doubt])
+    const { doubt } = finality
+    const isVerdict = how === 'succeeded' || how === 'postponed' || how === 'terminated'
+    if (doubt !== undefined && (isVerdict || calls.root.isAnswering(doubt))) return finality.divergence([doubt])
+    return finality.divergence(calls.root.blame(error).map(({ entry }) => entry))
   }
 
   /** Whether a wait has woken the job within a retry delay, and the run has got no further. That costs no retry. */
@@ -176,6 +178,7 @@ export class Ending {
     const { error } = abort
     const calls = [...run.calls.all()]
     this.#reportLosses(calls, abort)
+    run.warnOfLostClass()
     if (this.#retry !== undefined) this.rerunErrors = this.#recorder.retry(this.#retry.scopes, this.#retry.cause)
     run.end = abort
     run.finishing = undefined

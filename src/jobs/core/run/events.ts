@@ -45,8 +45,12 @@ export interface LateCall {
 }
 
 export type RunWarning =
-  | { readonly kind: 'job-step-ambiguous' | 'job-child-mismatch' | 'job-replay-stalled'; readonly step: string }
+  | {
+      readonly kind: 'job-step-ambiguous' | 'job-child-mismatch' | 'job-replay-stalled' | 'job-step-final'
+      readonly step: string
+    }
   | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }
+  | { readonly kind: 'job-error-class-lost'; readonly step: string; readonly className: string }
   | { readonly kind: 'job-steps-unreached'; readonly steps: string[] }
   | { readonly kind: 'job-parking-unsafe'; readonly reason: 'long-timer' | 'foreign-promises' | 'old-leader' }
 
@@ -56,6 +60,7 @@ export type RunEvent =
   | { kind: 'called' | 'interest-changed'; call: Call }
   | { kind: 'progress'; call: Call; part: Part }
   | { kind: 'produced'; call: Call; result: Result }
+  | { kind: 'wait-dropped'; call: Call; error: unknown }
   | { kind: 'expired'; call: Call; error: MeshError }
   | { kind: 'claimed'; event: WaitEvent; isTaken: boolean }
   | { kind: 'won'; call: Call; races: readonly number[] }
@@ -90,7 +95,16 @@ export type RunEvent =
   | { kind: 'continue'; call: Call; awaited: Call['awaits'] }
   | { kind: 'release' | 'hold-expired' | 'iteration-ended'; order: Order<Call> }
   | { kind: 'turn'; turn: Turn<Call> }
-  | { kind: 'review' | 'check-idle' | 'check-waits' | 'calls-changed' | 'waits-changed' | 'undo-stalled' }
+  | {
+      kind:
+        | 'review'
+        | 'check-idle'
+        | 'check-waits'
+        | 'calls-changed'
+        | 'waits-changed'
+        | 'undo-stalled'
+        | 'move-overdue'
+    }
   /** Ends the attempt at no charge. Without a `delay`, it hands the job over. */
   | { kind: 'interrupt'; abort: Abort; delay?: number | undefined }
   | { kind: 'undo-ended'; failure?: { readonly step: string; readonly error: unknown } }

@@ -48,7 +48,9 @@ export class Execution {
     if (call.spec.retries > 0 && failed?.details.dueAt) {
       call.failures = failed.details.failures
       call.retryAt = failed.details.dueAt
-      this.#awaitRetry(call, false)
+      // The failure and its progress may belong to this attempt, at a gateway that was lost before it could end it.
+      const isPending = failed.position >= run.journal.loaded && call.retryAt > run.env.wallTime()
+      this.#awaitRetry(call, isPending && call.partBytes > 0 && run.mayMove(call))
     } else if (failed !== undefined && run.retryDelay > 0 && !run.journal.hasOpenWaitIn(call.spec.name)) {
       run.await(call, 'job-retry', run.retryDelay)
       // The leader wakes the job at the end of its delay anyway.
@@ -58,10 +60,15 @@ export class Execution {
 
   start(call: Call): void {
     const run = this.#run
-    call.needs = this.#recorder.decidedAt
     if (!this.#residency.claim()) run.await(call, 'slot')
     else if (run.mustMove && run.mayMove(call)) run.awaitMove(call)
-    else if (run.journal.isSaved(call.needs) || run.journal.refusal !== undefined) this.onDecided(call)
+    else this.startHere(call)
+  }
+
+  startHere(call: Call): void {
+    const run = this.#run
+    call.needs = this.#recorder.decidedAt
+    if (run.journal.isSaved(call.needs) || run.journal.refusal !== undefined) this.onDecided(call)
     else {
       run.await(call, 'decisions')
       run.report(true)
@@ -166,9 +173,10 @@ export class Execution {
   #divergenceWithin({ inner, spec }: Call, result: Result): MeshError | undefined {
     const { finality, journal } = this.#run
     if (inner === undefined || journal.isUndo) return undefined
-    if ('error' in result) return finality.divergence(inner.blame(result.error).map(({ entry }) => entry))
     const { doubt } = finality
-    return doubt?.name.startsWith(`${spec.name}/`) ? finality.divergence([doubt]) : undefined
+    if (doubt?.name.startsWith(`${spec.name}/`) && ('value' in result || inner.isAnswering(doubt)))
+      return finality.divergence([doubt])
+    return 'error' in result ? finality.divergence(inner.blame(result.error).map(({ entry }) => entry)) : undefined
   }
 
   #returned(call: Call, value: unknown): void {

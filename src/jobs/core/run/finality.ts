@@ -25,7 +25,7 @@ export class Finality {
     const journal = this.#journal
     const missed = new Set(journal.missedWaits())
     const positionOf = (timer: Entry): number =>
-      journal.outcomeOf(timer.key)?.position ??
+      (journal.outcomeOf(timer.key)?.position ?? -1) + 1 ||
       Math.max(missed.has(timer) ? timer.position : 0, timer.position < this.parkedAt ? this.parkedAt : 0)
     return journal
       .timers()
@@ -37,6 +37,12 @@ export class Finality {
     if (restored.lostClass === undefined) return
     this.#lostClasses.set(error, restored)
     this.#unconfirmed.add(error)
+  }
+
+  /** The first error whose lost class the handler has examined. */
+  get examined(): { step: string; className: string } | undefined {
+    const found = this.#lostClasses.entries().find(([, { isExamined }]) => isExamined)
+    return found && { step: found[0].name, className: found[1].lostClass! }
   }
 
   /** The error whose lost class may have put the handler on another path. No new call may run meanwhile. */
@@ -69,6 +75,6 @@ function diverged(error: Entry, missed: Entry, lostClass: string | undefined): M
   const advice =
     lostClass === undefined
       ? 'Restore the code that handles this error'
-      : `A replayed error is no instance of ${lostClass} unless the handler option "errors" lists that class. List it, or test the error's fields`
+      : `A replayed error is no instance of ${lostClass} unless the handler option "errors" lists that class. List it, even if only the code has changed`
   return new MeshError('ERR_REPLAY_DIVERGED', `${problem} ${advice}, and then retry the job. Its steps are kept.`)
 }

@@ -36,11 +36,20 @@ export interface Entry extends StoredStep {
   isReached: boolean
 }
 
-/**
- * The key of a *note*, which is a fact about one call: a child's data, a race that the outcome at a position has won,
- * or the undo of a late value. Notes are stored as races of a scope that does not exist, so 0.4.0 ignores them.
- */
-export type NoteKey = `child ${string}` | `won ${number}` | `undone ${string}`
+/** The key of a *note*. Notes are stored as the races of a scope that does not exist, so 0.4.0 ignores them. */
+export type NoteKey =
+  /** The data of the child with this key. Its `ordinal` is 1 if timing may have decided its number. */
+  | `child ${string}`
+  /** The data of the job's children differs between attempts. */
+  | 'unstable children'
+  /** The call with this key has followed an error whose class a replay would lose. */
+  | `after ${string}`
+  /** A late value of the step with this key is undone. */
+  | `undone ${string}`
+  /** The outcome at this position has won the race with the note's `ordinal`. */
+  | `won ${number}`
+  /** A replay was too slow for the race at this position. */
+  | `slow ${number}`
 
 /** Invariant: `unsaved` has the entries from the position `first` on, in the order in which they were added. */
 export class Journal {
@@ -143,6 +152,8 @@ export class Journal {
       if (!isNew && details.seen > 0 && name.length < SHOWN_CHARS) this.#earlierKeys.set(`${details.seen} ${name}`, key)
     }
     if (!isNew && details.seen > 0 && details.kind !== 'race') append(this.#followers, details.seen, entry)
+    if (!isNew && key.startsWith('after '))
+      append(this.#followers, details.seen, { ...entry, key: key.replace('after ', '') })
     if (isChild && details.digest.length > 0) this.#indexChild({ ...entry, key: key.replace('child ', '') })
     return entry
   }

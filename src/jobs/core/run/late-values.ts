@@ -20,6 +20,8 @@ export class LateValues {
   readonly #late = new Map<LateCall, LateState>()
   /** The values with an `undo` that are on their way to the voters. */
   readonly #unsaved = new Map<Call, unknown>()
+  /** The idempotency keys whose values are being undone. Several calls with one key have one effect. */
+  readonly #undone = new Set<string>()
 
   constructor(run: Run, recorder: Recorder) {
     this.#run = run
@@ -81,7 +83,8 @@ export class LateValues {
     const { journal } = run
     const { call } = late
     if (run.state !== 'ended' && run.calls.all().some(({ key }) => key === call.key)) return
-    if (journal.outcomeOf(call.key)?.details.kind === 'value') {
+    if (this.#undone.has(call.idempotencyKey)) this.onEnded(late)
+    else if (journal.outcomeOf(call.key)?.details.kind === 'value') {
       run.reportLoss(
         [call],
         'returned after its timeout. It is not undone, because its retry has succeeded with the same idempotency key.'
@@ -91,6 +94,7 @@ export class LateValues {
       this.#undoIfOver(call, value, journal.end)
       this.onEnded(late)
     } else {
+      this.#undone.add(call.idempotencyKey)
       this.#late.set(late, { phase: 'noted', value, position: journal.end })
       this.#recorder.note(`undone ${call.key}`, call, {})
       run.report(true)
@@ -98,6 +102,8 @@ export class LateValues {
   }
 
   #undoIfOver(call: Call, value: unknown, position: number): void {
+    if (this.#undone.has(call.idempotencyKey)) return
+    this.#undone.add(call.idempotencyKey)
     this.#run.emit({ kind: 'undo-late', late: { call }, value, position, ifJobIsOver: true })
   }
 }

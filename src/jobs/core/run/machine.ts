@@ -29,6 +29,7 @@ const NEEDS_JOURNAL: ReadonlySet<Kind> = new Set([
   'late-returned',
   'interest-changed',
   'waits-changed',
+  'wait-dropped',
   'notified',
   'invited'
 ])
@@ -182,6 +183,8 @@ export class RunMachine {
         return this.#waitFlow.review()
       case 'interest-changed':
         return this.#waitFlow.onInterest(event.call)
+      case 'wait-dropped':
+        return this.#waitFlow.onDropped(event.call, event.error)
       case 'notified':
         return this.#waitFlow.onNotified(event.count)
       case 'check-waits':
@@ -225,6 +228,8 @@ export class RunMachine {
         return this.#onSaved(run.journal.end)
       case 'unparked':
         return this.#onUnparked(event)
+      case 'move-overdue':
+        return this.#onMoveOverdue()
       case 'leaving':
         run.needsReview = true
         return residency.onLeaving()
@@ -264,6 +269,8 @@ export class RunMachine {
         return this.#admission.matchChild(call)
       case 'path':
         return this.#admission.onPathOverdue(call)
+      case 'hold':
+        return this.#admission.identify(call)
       case 'head-start':
         return this.#admission.onHeadStartOver(call)
       case 'job-retry':
@@ -306,6 +313,21 @@ export class RunMachine {
     run.needsReview = true
     this.#turns.onSlot()
     for (const call of [...run.calls.awaiting('exit'), ...run.calls.awaiting('slot')]) this.#continue(call)
+  }
+
+  /** A running step may be queued at a limiter whose permit a held call has. So the held calls go on here after all. */
+  #onMoveOverdue(): void {
+    const { run } = this
+    if (run.state !== 'moving') return
+    run.movingSince = undefined
+    this.#waitFlow.review()
+    for (const call of run.calls.awaiting('move')) {
+      if (call.outcome === undefined) this.#execution.startHere(call)
+      else {
+        this.#delivery.queue(call, call.outcome)
+        this.#delivery.ready(call)
+      }
+    }
   }
 
   #checkIdle(): void {

@@ -8,6 +8,7 @@ import type { Entry } from './journal.ts'
 export const PATIENCE_MS = 60_000
 /** A hold that lasts this much longer than before may have let one of the handler's timers expire. */
 const OVERDUE_MS = 1_000
+const MAX_RIVAL_CHARS = 16_000
 
 /** A place in an order. `at` is the position of its outcome. */
 export interface Turn<Call> extends Due {
@@ -18,6 +19,8 @@ export interface Turn<Call> extends Due {
   /** No call of this iteration can have an earlier position, so the turn need not wait for them. */
   readonly isLatest: boolean
   isReady: boolean
+  /** Its step was in no stored race, for example because a deployment has added it, so no hold applies. */
+  isFree: boolean
 }
 
 /** Holds back the turns from the position `at` on, until the call of a stored race begins. */
@@ -45,6 +48,8 @@ export class Order<Call> {
   /** By `idOf`: the calls whose races are stored, and those that this attempt has made. */
   readonly #raced = new Set<string>()
   readonly #called = new Set<string>()
+  /** The steps that were open at a stored race. Undefined if one of the races does not list them. */
+  #rivals: Set<string> | undefined = new Set()
   /** The caller is `doubtful` once it has made a new call, and has `changed` once a hold has expired. */
   #path: 'same' | 'doubtful' | 'changed' = 'same'
   #isCalling = false
@@ -75,6 +80,24 @@ export class Order<Call> {
   hold(race: Entry): void {
     this.#holds.add({ at: race.details.seen, slot: -1, race })
     this.#raced.add(idOf(race.name, race.details.ordinal))
+    if (race.details.byteTypes === '') this.#rivals = undefined
+    for (const line of race.details.byteTypes.split('\n')) this.#rivals?.add(line)
+  }
+
+  /** For the entry of a race: a line break, and a line for each step that no earlier race lists. Empty if that is too long. */
+  listRivals(names: readonly string[]): string {
+    const lines = names.map(lineOf).filter((line) => !this.#rivals?.has(line))
+    const text = `\n${lines.join('\n')}`
+    for (const line of lines) this.#rivals?.add(line)
+    return text.length <= MAX_RIVAL_CHARS ? text : ''
+  }
+
+  isOutsideRaces(name: string, ordinal: number): boolean {
+    return this.#holds.size > 0 && this.#rivals?.has(lineOf(name)) === false && !this.hasRace(name, ordinal)
+  }
+
+  hasReached({ name, details }: Entry): boolean {
+    return this.#called.has(idOf(name, details.ordinal))
   }
 
   hasRace(name: string, ordinal: number): boolean {
@@ -82,7 +105,7 @@ export class Order<Call> {
   }
 
   add(call: Call, purpose: Turn<Call>['purpose'], at: number, isLatest = false): Turn<Call> {
-    const turn = { at, slot: -1, order: this, call, purpose, isLatest, isReady: false }
+    const turn = { at, slot: -1, order: this, call, purpose, isLatest, isReady: false, isFree: false }
     this.#turns.add(turn)
     return turn
   }
@@ -94,7 +117,7 @@ export class Order<Call> {
   /** The turn that may be taken now. The races of the holds that it gives up are added to `expired`. */
   next(now: number, expired: Entry[]): Turn<Call> | undefined {
     const next = this.#turns.first
-    return next?.isReady && !this.#isHeld(next, now, expired) ? next : undefined
+    return next?.isReady && (next.isFree || !this.#isHeld(next, now, expired)) ? next : undefined
   }
 
   /** A call that has the number of the awaited one may be its replacement, and so shortens the hold. */
@@ -103,10 +126,10 @@ export class Order<Call> {
     let since = this.held?.since ?? now
     this.held = undefined
     for (let hold = this.#holds.first; hold !== undefined && hold.at <= at; hold = this.#holds.first) {
-      const { name, ms, details } = hold.race
+      const { ms, details } = hold.race
       const path = details.ordinal < this.calls ? this.#path : 'same'
       const until = since + (path === 'same' ? ms : 0) + PATIENCE_MS
-      if (path === 'changed' || this.#called.has(idOf(name, details.ordinal))) since = now
+      if (path === 'changed' || this.hasReached(hold.race)) since = now
       else if (until <= now) {
         this.#path = 'changed'
         expired.push(hold.race)
@@ -118,6 +141,10 @@ export class Order<Call> {
     }
     return false
   }
+}
+
+function lineOf(name: string): string {
+  return name.replaceAll('\n', ' ')
 }
 
 /** A name that is cut short has lost its number. */

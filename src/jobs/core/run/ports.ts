@@ -33,7 +33,9 @@ export interface Interest {
   readonly isWanted: boolean
   readonly isBlocking: boolean
   readonly isUnused: boolean
-  readonly isRacedWithWait: boolean
+  readonly isRaced: boolean
+  readonly isOnlyRaced: boolean
+  readonly isBeaten: boolean
   readonly outlivesError: boolean
 }
 
@@ -76,6 +78,8 @@ export interface RunFacts {
   readonly skippedUndos: number | undefined
   readonly redoneAt: number
   readonly retryAt: number
+  readonly startedAt: number | undefined
+  encodeError(error: unknown): Value
   restoreError(value: Value): RestoredError
 }
 
@@ -105,7 +109,7 @@ export interface RunEnvironment {
   encodeValue(value: unknown, name: string): { value: Value; byteTypes: string | undefined }
   decodeValue(value: Value, byteTypes: string | undefined): unknown
   decodeNotification(notification: StoredNotification): unknown
-  encodeError(error: unknown): Value
+
   decodeError(value: Value): unknown
   isWrongArgument(error: unknown): boolean
   /** When the child with this error failed. */

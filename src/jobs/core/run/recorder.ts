@@ -41,8 +41,17 @@ export class Recorder {
     }
   }
 
-  race({ spec, scope, seen, ordinal }: Call, ms: number): void {
-    this.#decide(this.#fact(scope.key!, spec.name, Math.ceil(ms), { kind: 'race', seen, ordinal }))
+  /** The call has begun before the outcomes from the position `seen` on, as far as its caller is concerned. */
+  race(call: Call, ms: number, seen: number): void {
+    const { spec, scope, ordinal } = call
+    const rivals = scope.open
+      .values()
+      .flatMap((open) => (open.kind === 'step' && open !== call ? [open.spec.name] : []))
+    const byteTypes =
+      spec.timing === 'crossed'
+        ? ''
+        : scope.order.listRivals([...rivals, ...(seen < call.seen ? [call.follows!.spec.name] : [])])
+    this.#decide(this.#fact(scope.key!, spec.name, Math.ceil(ms), { kind: 'race', seen, ordinal, byteTypes }))
   }
 
   note(key: NoteKey, { spec, kind }: Call, details: Partial<StepDetails>, isDecision = true): void {
@@ -103,7 +112,7 @@ export class Recorder {
     const { key, spec, inner, seen, failures, retryAt, digest = NO_DETAILS.digest } = call
     if (!run.journal.keepsDetails) return undefined
     const isChild = call.kind === 'child'
-    const value = run.env.encodeError(error)
+    const value = run.facts.encodeError(error)
     const { retried = [], wanted = [], conflict } = (inner && this.#planRetry(inner, { error })) ?? {}
     const failure = {
       isFinal: run.isFinal(error),
@@ -139,7 +148,8 @@ export class Recorder {
     const plans = scopes.map((scope, i) => this.#planRetry(scope, i === 0 ? cause : { error, step, isPostponed }))
     const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
     const all = new Set(plans.flatMap(({ retried }) => retried))
-    const { hidden } = plans[0]!
+    const { hidden, final } = plans[0]!
+    if (final !== undefined) run.warn({ kind: 'job-step-final', step: final })
     if (conflict !== undefined) run.warn({ kind: 'job-step-retried', ...conflict })
     if (hidden !== undefined && !isPostponed && !hasTimedOut) run.warn({ kind: 'job-step-ambiguous', step: hidden })
     const isRerun = ({ position, details }: Entry): boolean => all.has(position) && details.kind === 'error'

@@ -155,6 +155,7 @@ export class Residency {
     if (facts.mayKeep) {
       this.clear()
       this.state = 'parked'
+      run.warnOfLostClass()
       run.cancelTimer(waits)
       run.emit({ kind: 'park', error: PARKED, delay: POSTPONE_MS, bytes: this.#bytes })
     } else this.#leave(PARKED, POSTPONE_MS)

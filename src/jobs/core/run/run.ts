@@ -127,6 +127,7 @@ export class Run {
   }
 
   awaitMove(call: Call): void {
+    if (this.movingSince === undefined) this.setTimer(this, this.env.drainTimeout, { kind: 'move-overdue' })
     this.movingSince ??= this.now
     this.await(call, 'move')
   }
@@ -191,6 +192,12 @@ export class Run {
 
   warn(warning: RunWarning): void {
     this.emit({ kind: 'warn', warning })
+  }
+
+  /** Call when the run parks or ends. A lost class may have changed a value without changing a call. */
+  warnOfLostClass(): void {
+    const { examined } = this.finality
+    if (examined !== undefined) this.warn({ kind: 'job-error-class-lost', ...examined })
   }
 
   /** Tells the user why the results of these steps are lost. */

@@ -10,6 +10,7 @@ export class Turns {
   readonly #run: Run
   readonly #residency: Residency
   readonly #busy = new Set<Order<Call>>()
+  readonly #taken = new Set<Order<Call>>()
 
   constructor(run: Run, residency: Residency) {
     this.#run = run
@@ -19,6 +20,11 @@ export class Turns {
   /** Whether a caller may be about to get an outcome, or to react to one. */
   get isBusy(): boolean {
     return this.#busy.size > 0
+  }
+
+  /** Whether a caller has had a turn in this iteration. */
+  get isReacting(): boolean {
+    return this.#taken.size > 0
   }
 
   ready(turn: Turn<Call> | undefined): void {
@@ -50,6 +56,7 @@ export class Turns {
     const expired: Entry[] = []
     const turn = order.next(run.now, expired)
     order.round++
+    this.#taken.delete(order)
     for (const { name } of expired) run.warn({ kind: 'job-replay-stalled', step: name })
     run.cancelTimer(order)
     if (turn === undefined) {
@@ -61,6 +68,7 @@ export class Turns {
     } else if (this.#residency.claim()) {
       order.phase = 'releasing'
       order.remove(turn)
+      this.#taken.add(order)
       run.defer({ kind: 'release', order })
       run.post({ kind: 'turn', turn })
     } else order.phase = 'awaiting-slot'

@@ -63,6 +63,7 @@ export class Undo {
     const { horizon } = this.#run.journal
     let entry = latest
     while (entry !== undefined && (entry.position > horizon || entry.details.dueAt > 0)) entry = entry.previous
+    if (entry?.details.kind === 'error' && entry.retriedBy! < horizon && entry !== latest) entry = undefined
     // The error of a step that was to run again by itself never reached the handler.
     return entry ?? (latest?.details.dueAt === 0 ? latest : undefined)
   }
@@ -85,6 +86,7 @@ export class Undo {
   /** Keeps a call without an outcome until the undo begins. A loop that catches its error must not block the process. */
   hold(call: Call): void {
     this.#run.await(call, 'undo', this.#run.work === 'undoing' ? 1 : undefined)
+    if (call.kind === 'wait') this.#run.emit({ kind: 'open-wait', call })
   }
 
   /** The replay stands still. It may be awaiting plain code, whose earlier duration a stored race shows. */

@@ -26,6 +26,8 @@ export class WaitFlow {
   readonly #delivery: Delivery
   readonly #checked = new Map<StoredNotification | undefined, Checked>()
   #isRereading = false
+  /** The leader's time comes from the inbox, and no longer from the load of the journal. */
+  #hasReadClock = false
 
   constructor(run: Run, turns: Turns, recorder: Recorder, delivery: Delivery) {
     this.#run = run
@@ -37,6 +39,15 @@ export class WaitFlow {
   /** Begins a wait that has no stored outcome. An earlier attempt may have fixed its deadline. */
   open(call: Call): void {
     const run = this.#run
+    if (
+      !this.#hasReadClock &&
+      run.waits.uncertaintyMs > MAX_UNCERTAINTY_MS &&
+      run.journal.timerOf(call.key) === undefined
+    ) {
+      run.await(call, 'clock')
+      this.review()
+      return
+    }
     try {
       const timer =
         run.journal.timerOf(call.key) ?? this.#recorder.timer(call, run.latestLeaderTime - (run.now - call.beganAt))
@@ -52,7 +63,8 @@ export class WaitFlow {
   /** Acts at the end of the iteration, when the handler has begun to await its waits. */
   review(): void {
     const run = this.#run
-    if (run.waits.isBusy || !(run.waits.isOpen || run.calls.someAwait('earlier-waits'))) return
+    if (run.waits.isBusy || !(run.waits.isOpen || run.calls.someAwait('earlier-waits') || run.calls.someAwait('clock')))
+      return
     run.waits.isBusy = true
     run.cancelTimer(run.waits)
     run.defer({ kind: 'check-waits' })
@@ -62,6 +74,26 @@ export class WaitFlow {
     const waiter = this.#run.waits.get(call)
     if (waiter !== undefined) waiter.round = this.#run.waits.round
     this.review()
+  }
+
+  /**
+   * A replay may not repeat an abort that timing has caused, so that is stored as the wait's error. One that follows an
+   * outcome is not, and leaves the wait open like the loser of a race, because a retry may need it again.
+   */
+  onDropped(call: Call, error: unknown): void {
+    const run = this.#run
+    const waiter = run.waits.get(call)
+    if (call.awaits === 'undo') this.#delivery.finish(call, { error })
+    if (waiter === undefined) return
+    const isTimed = !this.#turns.isReacting && !waiter.outlivesError && !call.spec.interest!.outlivesError
+    const outcome = isTimed && run.state === 'running' ? this.#recorder.error(call, 0, error) : undefined
+    call.result = { error }
+    this.review()
+    if (outcome === undefined) run.emit({ kind: 'settle', call, result: call.result })
+    else {
+      this.#delivery.queue(call, outcome)
+      this.#delivery.ready(call)
+    }
   }
 
   onNotified(count: number): void {
@@ -79,8 +111,9 @@ export class WaitFlow {
     const frozen = waits.nextEvent(wanted.filter(({ call }) => run.isFrozen(call)))
     const due = this.#hasHappened(event) ? event : undefined
     const isInDoubt = due !== undefined && due.notification === undefined && due.at > waits.readAt
-    if ((waits.readUpTo < waits.count || isInDoubt) && wanted.some((waiter) => namesOf(waiter).length > 0))
-      run.emit({ kind: 'read-inbox', after: waits.readUpTo })
+    const needsInbox =
+      (waits.readUpTo < waits.count || isInDoubt) && wanted.some((waiter) => namesOf(waiter).length > 0)
+    if (needsInbox || run.calls.someAwait('clock')) run.emit({ kind: 'read-inbox', after: waits.readUpTo })
     else if (due?.notification && due.waiter.call.wait!.isChecked && !this.#checked.has(due.notification))
       run.emit({ kind: 'check', call: due.waiter.call, notification: due.notification })
     else {
@@ -99,14 +132,20 @@ export class WaitFlow {
     run.waits.read(reply, askedAt, run.now)
     this.#isRereading = !this.#isRereading && run.waits.uncertaintyMs > MAX_UNCERTAINTY_MS
     if (this.#isRereading) run.emit({ kind: 'read-inbox', after: run.waits.readUpTo })
-    else this.advance()
+    else this.#afterRead()
+  }
+
+  #afterRead(): void {
+    this.#hasReadClock = true
+    for (const call of this.#run.calls.awaiting('clock')) this.open(call)
+    this.advance()
   }
 
   onInboxFailed(error: unknown): void {
     this.#isRereading = false
     for (const waiter of this.#run.waits.wanted())
       if (namesOf(waiter).length > 0) this.#delivery.finish(waiter.call, { error })
-    this.advance()
+    this.#afterRead()
   }
 
   /** A rejected notification stays in the job's inbox, because a later deployment may accept it. */
