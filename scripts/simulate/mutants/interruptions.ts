@@ -12,37 +12,37 @@ export const interruptions: readonly Mutant[] = [
     ...NODE,
     name: 'the error of a step is not stored',
     soon: true,
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'replay.saveError(call, key, elapsed(), error, digest, timing)',
+    file: 'src/jobs/core/run/execution.ts',
+    find: 'this.#recorder.error(call, Math.round(run.now - call.startedAt), error)',
     replace: 'undefined'
   },
   {
     ...NODE,
     name: 'a handover rejects the open calls',
-    file: 'src/jobs/worker/job-steps.ts',
-    find: '!jobContinues || ',
-    replace: 'true || '
+    file: 'src/jobs/core/run/delivery.ts',
+    find: '!run.facts.adapter.mayChangeNode &&',
+    replace: 'false &&'
   },
   {
     ...NODE,
     name: 'a replay ignores the order of the stored outcomes',
-    file: 'src/jobs/worker/step-order.ts',
-    find: '{ at: position, slot: -1, isReady',
-    replace: '{ at: isLatest ? position : 0, slot: -1, isReady'
+    file: 'src/jobs/core/run/delivery.ts',
+    find: "'outcome', outcome.position,",
+    replace: "'outcome', isLatest ? outcome.position : 0,"
   },
   {
     ...NODE,
     name: 'a replay does not hold back the loser of a race',
-    file: 'src/jobs/worker/step-order.ts',
+    file: 'src/jobs/core/run/order.ts',
     find: 'if (this.#holds.size === 0) return false',
     replace: 'return false'
   },
   {
     ...NODE,
     name: 'a fallback starts before the voters have the error',
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'await replay.whenDecided()',
-    replace: ''
+    file: 'src/jobs/core/run/execution.ts',
+    find: 'this.#recorder.decidedAt',
+    replace: '-1'
   },
   {
     ...NODE,
@@ -68,8 +68,8 @@ export const interruptions: readonly Mutant[] = [
   {
     ...NODE,
     name: 'a stored step does not repeat its progress',
-    file: 'src/jobs/worker/step-replay.ts',
-    find: 'repeatPart({ ...value, step })',
+    file: 'src/jobs/core/run/delivery.ts',
+    find: "this.#run.emit({ kind: 'repeat-part', part })",
     replace: '{}'
   },
   {
@@ -82,23 +82,23 @@ export const interruptions: readonly Mutant[] = [
   {
     ...NODE,
     name: 'an interruption gives a step its own retries again',
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'earlier?.dueAt ? earlier : NO_DETAILS',
-    replace: 'earlier?.dueAt ? { ...earlier, failures: 0 } : NO_DETAILS'
+    file: 'src/jobs/core/run/execution.ts',
+    find: 'call.failures = failed.details.failures',
+    replace: ''
   },
   {
     ...NODE,
     name: "an interruption ends the delay of a step's own retry",
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'earlier?.dueAt ? earlier : NO_DETAILS',
-    replace: 'earlier?.dueAt ? { ...earlier, dueAt: 0 } : NO_DETAILS'
+    file: 'src/jobs/core/run/execution.ts',
+    find: 'call.retryAt = failed.details.dueAt',
+    replace: ''
   },
   {
     ...NODE,
     name: 'a replay throws the error of a step that has retries left',
-    file: 'src/jobs/worker/step-store.ts',
-    find: 'isRetried: details.dueAt > 0',
-    replace: 'isRetried: false'
+    file: 'src/jobs/core/run/journal.ts',
+    find: 'isRetried = details.dueAt > 0',
+    replace: 'isRetried = false'
   },
   {
     ...NODE,
@@ -131,28 +131,28 @@ export const interruptions: readonly Mutant[] = [
   {
     ...WAITS,
     name: 'the loser of a race takes a notification',
-    file: 'src/messaging/wait-interest.ts',
-    find: 'race.award(contender) || isWanted',
-    replace: 'race.award(contender) || true'
+    file: 'src/messaging/call-interest.ts',
+    find: 'race.waits++',
+    replace: 'race.waits++\n    interest.listen(1)'
   },
   {
     ...WAITS,
     name: 'a job repeats its progress after a wait',
     file: 'src/jobs/worker/job-run.ts',
-    find: 'this.steps?.hasAdvanced !== true',
+    find: 'this.steps?.machine.run.hasAdvanced !== true',
     replace: 'false'
   },
   {
     ...WAITS,
     name: 'steps are undone in the order in which they ran',
-    file: 'src/jobs/worker/step-undo.ts',
-    find: '.reverse()',
-    replace: ''
+    file: 'src/jobs/core/run/undo.ts',
+    find: 'run.facts.skippedUndos!))',
+    replace: 'run.facts.skippedUndos!)).reverse()'
   },
   {
     ...WAITS,
     name: 'an interrupted undo starts again with the latest step',
-    file: 'src/jobs/worker/step-undo.ts',
+    file: 'src/jobs/core/run/undo.ts',
     find: 'details.hasUndo && !isRetried',
     replace: 'details.hasUndo'
   },
@@ -180,9 +180,9 @@ export const interruptions: readonly Mutant[] = [
   {
     ...COMMANDS,
     name: 'a gateway goes on before its worker has reacted',
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'remote.whenCaughtUp(callback)',
-    replace: 'callback()'
+    file: 'src/jobs/worker/run-driver.ts',
+    find: 'attempt.adapter.whenCaughtUp(send)',
+    replace: 'send()'
   },
   {
     ...COMMANDS,

@@ -9,37 +9,37 @@ export const jobSteps: readonly Mutant[] = [
     ...STEPS,
     name: 'the idempotency key of a step depends on the attempt',
     soon: true,
-    file: 'src/jobs/worker/job-steps.ts',
-    find: '{ signal, idempotencyKey, used }',
-    replace: '{ signal, idempotencyKey: call.isChild ? idempotencyKey : idempotencyKey + this.#run.attempt, used }'
+    file: 'src/jobs/core/run/admission.ts',
+    find: 'run.keyOf(spec.path) : key',
+    replace: "run.keyOf(spec.path) : call.kind === 'child' ? key : key + run.facts.attempt"
   },
   {
     ...STEPS,
     name: 'a stopping worker hands a job over while its step runs',
     file: 'src/jobs/worker/job-run.ts',
-    find: 'this.steps?.leave()',
+    find: "this.steps?.send({ kind: 'leaving' })",
     replace: 'this.steps?.abort(INTERRUPTED); this.slot?.interrupt(INTERRUPTED)'
   },
   {
     ...STEPS,
     name: 'a step resolves before the voters have its value',
-    file: 'src/jobs/worker/step-store.ts',
-    find: 'if (position < this.first) return undefined',
-    replace: 'return undefined'
+    file: 'src/jobs/core/run/delivery.ts',
+    find: "this.#run.await(call, 'voters')",
+    replace: 'this.ready(call)'
   },
   {
     ...STEPS,
     name: 'a retry gets its stored values in the order of its calls',
-    file: 'src/jobs/worker/job-steps.ts',
-    find: 'if (turn !== undefined) await this.#wait(call, turn)',
-    replace: ''
+    file: 'src/jobs/core/run/delivery.ts',
+    find: 'if (call.spec.forgetsErrors) this.onTurn(call)',
+    replace: 'if (true) this.onTurn(call)'
   },
   {
     ...STEPS,
     name: 'a handover counts as a failed attempt',
-    file: 'src/jobs/worker/idle-run.ts',
-    find: '!this.#park())) end(WORKER_STOPPING)',
-    replace: "!this.#park())) (run.refuse(new Error('handed over'), undefined, true), end(WORKER_STOPPING))"
+    file: 'src/jobs/worker/run-driver.ts',
+    find: ': attempt.slot?.interrupt(effect.error)',
+    replace: ": (attempt.refuse(new Error('handed over'), undefined, true), attempt.slot?.interrupt(effect.error))"
   },
   {
     ...STEPS,

@@ -559,9 +559,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       )
     const idempotencyKey = this.machine.run.keyOf(spec.undoStep(key, [position]).path)
     try {
-      if (await (!ifJobIsOver || this.#isOverWithout(position, isUnstored, signal)))
+      if (await (!ifJobIsOver || this.#isOverWithout(position, isUnstored, signal))) {
         await spec.undo!(value, { signal, idempotencyKey, used() {} })
-      else if (isUnstored && this.#attempt.adapter.isInProcess)
+        // A job that has ended takes no note, so the step keeps its idempotency key.
+        if (ifJobIsOver && this.#attempt.adapter.isInProcess && !(await this.#attempt.whenAnswered()))
+          report(
+            'returned after its job had ended, and was undone. To run it again with a new idempotency key, retry the job with discardSteps.'
+          )
+      } else if (isUnstored && this.#attempt.adapter.isInProcess)
         report(
           'returned after its attempt had ended. It is not undone, because the job may repeat it with the same idempotency key.'
         )

@@ -80,17 +80,20 @@ describe('a step that succeeds after it was aborted', () => {
     assert.deepEqual([await kit.result()], await held())
   })
 
-  inEach(KEPT, 'books again with a new key after a cancellation, its undo and retry()', async (kit) => {
+  inEach(KEPT, 'says how to book again after a cancellation and its undo', async (kit) => {
     const { book, held } = airline(kit, 5_000, 500)
     await kit.start((ctx) => book(ctx))
     await kit.mesh.advance(1_000)
     await kit.cancel()
     assert.deepEqual(await held(), [])
-    await kit.jobs.retry('worker', 'job')
+    assert.match(kit.dropped(), /was undone.*discardSteps/)
+    await kit.jobs.retry('worker', 'job', { discardSteps: true })
     assert.deepEqual([await kit.result()], await held())
   })
 
-  inEach(KEPT, 'is undone if it has lost a race', async (kit) => {
+  // A loser within an outer step is not aborted: the job waits for it and stores its value.
+  const unnested = Object.fromEntries(Object.entries(KEPT).filter(([, { isNested }]) => !isNested))
+  inEach(unnested, 'is undone if it has lost a race', async (kit) => {
     const { book, held } = airline(kit, 5_000)
     await kit.start((ctx) => ctx.race([book(ctx), ctx.sleep('deadline', 1_000)]))
     assert.deepEqual([await kit.result(), await held(), kit.calls], [undefined, [], ['book', 'release']])

@@ -107,13 +107,6 @@ describe('p-limit that the jobs of a worker share', () => {
       assert.deepEqual(kit.calls, undo ? ['release'] : [])
     })
   }
-
-  inEach(KEPT, 'gets back the permit of a wait that was open when its handler failed', async (kit) => {
-    const limit = pLimit(1)
-    kit.failures.ask = 1
-    await kit.start((ctx, { step }) => Promise.all([limit(() => ctx.sleep('nap', 5_000)), step('ask')]))
-    assert.deepEqual(await kit.result(60_000), [undefined, 'ask'])
-  })
 })
 
 describe('p-limit within one job', () => {

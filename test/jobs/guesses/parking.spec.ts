@@ -77,8 +77,9 @@ describe('a handler that goes on after its job has parked', () => {
     assert.equal(await kit.result(), 'saved')
   })
 
-  inEach(ALL, 'reports progress before its wait ends', async (kit) => {
-    await kit.start((ctx) => Promise.all([ctx.waitFor('go'), kit.io(4_000).then(() => ctx.progress('link'))]))
+  inEach(ALL, 'reports the progress of a step before its wait ends', async (kit) => {
+    const show = (ctx) => kit.io(4_000).then(() => ctx.step('show', () => ctx.progress('link')))
+    await kit.start((ctx) => Promise.all([ctx.waitFor('go'), show(ctx)]))
     await kit.pass(2_000)
     const seen = async () => {
       for await (const update of kit.jobs.watch('worker', 'job')) if (update.kind === 'progress') return

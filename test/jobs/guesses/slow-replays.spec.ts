@@ -28,35 +28,57 @@ describe('a replay that is 30 s slower', () => {
   const races = {
     'Promise.race()': (kit, _, call) => Promise.race([call, kit.io(3_000)]),
     'ctx.race()': (kit, ctx, call) => ctx.race([call, kit.io(3_000)]),
-    'p-timeout': (kit, _, call) => kit.within(call, 3_000),
+    'p-timeout': (kit, _, call) => kit.within(call, 3_000)
+  }
+  const indirectRaces = {
     'a race, through then()': (kit, _, call) => Promise.race([call.then((text) => text), kit.io(3_000)]),
     'a race, through an async function': (kit, _, call) => Promise.race([(async () => await call)(), kit.io(3_000)]),
     'ctx.race(), through an async function': (kit, ctx, call) => ctx.race([(async () => await call)(), kit.io(3_000)])
   }
-  for (const [name, race] of Object.entries(races)) {
-    inEach(REPLAYED, `in a sibling branch keeps a step as the winner of ${name}`, async (kit) => {
-      await kit.start(async (ctx, { step }) => {
-        const write = async () => (await race(kit, ctx, step('large', { ms: 1_000 }))) ?? step('small')
-        const [draft] = await Promise.all([write(), connect(kit).then(() => step('log'))])
-        await ctx.waitFor('go')
-        return draft
-      })
-      await kit.pass(5_000)
-      await kit.notify('go')
-      assert.deepEqual([await kit.result(), kit.calls], ['large', ['large', 'log']])
-    })
-  }
-
-  inEach(REPLAYED, 'keeps the winner of two branches that connect first', async (kit) => {
+  async function raceBeside(kit: GuessMesh, race, sibling: () => Promise<void>) {
     await kit.start(async (ctx, { step }) => {
-      const draft = await Promise.race([connect(kit).then(() => step('near')), kit.io(500).then(() => step('far'))])
+      const write = async () => (await race(kit, ctx, step('large', { ms: 1_000 }))) ?? step('small')
+      const [draft] = await Promise.all([write(), sibling().then(() => step('log'))])
       await ctx.waitFor('go')
       return draft
     })
     await kit.pass(5_000)
     await kit.notify('go')
-    assert.equal(await kit.result(), 'near')
+    return [await kit.result().catch(({ code }) => code), kit.calls]
+  }
+  for (const [name, race] of Object.entries(races)) {
+    inEach(REPLAYED, `in a sibling branch keeps a step as the winner of ${name}`, async (kit) => {
+      assert.deepEqual(await raceBeside(kit, race, () => connect(kit)), ['large', ['large', 'log']])
+    })
+  }
+  for (const [name, race] of Object.entries(indirectRaces)) {
+    inEach(REPLAYED, `in a sibling branch starts again to keep the winner of ${name}`, async (kit) => {
+      const connectOnce = () => kit.io(kit.runs() === 2 ? 30_000 : 50)
+      assert.deepEqual(await raceBeside(kit, race, connectOnce), ['large', ['large', 'log']])
+    })
+  }
+
+  inEach(REPLAYED, 'each time fails its job, and pays for no other winner', async (kit) => {
+    const outcome = await raceBeside(kit, indirectRaces['a race, through then()'], () => connect(kit))
+    assert.deepEqual(outcome, ['ERR_REPLAY_DIVERGED', ['large', 'log']])
   })
+
+  for (const isInStep of [true, false]) {
+    it(`${isInStep ? 'keeps a race within a step' : 'reports a race'} that only its connections decide`, async () => {
+      await using kit = await guessMesh({ deploys: true })
+      await kit.start(async (ctx, { step }) => {
+        const race = () => Promise.race([connect(kit).then(() => step('near')), kit.io(500).then(() => step('far'))])
+        const draft = await (isInStep ? ctx.step('first', race) : race())
+        await ctx.waitFor('go')
+        return draft
+      })
+      await kit.pass(5_000)
+      await kit.notify('go')
+      const result = await kit.result()
+      if (isInStep) assert.equal(result, 'near')
+      else assert.deepEqual((await kit.record()).unreachedSteps, ['near'])
+    })
+  }
 
   inEach(ALL, 'undoes every step, in reverse order', async (kit) => {
     await kit.start(async (ctx) => {

@@ -287,7 +287,11 @@ export class Admission {
 
   #begin(call: Call): void {
     if (call.kind === 'wait') this.#parts.waitFlow.open(call)
-    else this.#parts.execution.begin(call)
+    else {
+      // The calls that were made together with this one first add their notes and races.
+      this.#run.await(call, 'siblings')
+      this.#run.defer({ kind: 'continue', call, awaited: 'siblings' }, 'microtask')
+    }
   }
 
   #replayForUndo(call: Call, outcome: Entry | undefined): void {

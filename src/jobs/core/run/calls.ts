@@ -21,6 +21,7 @@ const STATES = {
   'head-start': 'admitting',
   /** A quicker answer with the leader's time, which fixes its deadline. */
   clock: 'admitting',
+  siblings: 'admitting',
   slot: 'admitting',
   /** The voters' copy of the errors and races that may have led to it. */
   decisions: 'admitting',

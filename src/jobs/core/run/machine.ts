@@ -273,6 +273,7 @@ export class RunMachine {
         return this.#admission.identify(call)
       case 'head-start':
         return this.#admission.onHeadStartOver(call)
+      case 'siblings':
       case 'job-retry':
         return this.#execution.begin(call)
       case 'retry':
