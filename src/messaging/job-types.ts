@@ -18,7 +18,7 @@ export interface JobError {
 
 /** What a job waits for in `ctx.sleep()`, `ctx.waitFor()` or the delay of a step's own retry. */
 export interface JobWaitingFor {
-  /** The names of the notifications that it would take. Each list has up to 32 names. */
+  /** The names of the notifications that it would take. Each list has up to 65,536 names, or 1 MiB. */
   readonly notifications: readonly string[]
   /** The names of its sleeps, and of its steps that wait for their own retry or for their `uses`. */
   readonly sleeps: readonly string[]

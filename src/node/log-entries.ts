@@ -6,7 +6,6 @@ import type { GoneReason } from '../links/resumption/reconnections.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { NodeEvent } from './events.ts'
 
-/** The log level of each event kind. Kinds that are not listed are warnings, which the default log shows. */
 const PARKING_PROBLEMS = {
   'long-timer':
     'went on more than a minute into a wait, probably after a plain timer. That timer is lost if its worker stops. ' +
@@ -18,6 +17,7 @@ const PARKING_PROBLEMS = {
     'has more to do beside its wait, but the leader cannot wake it before that wait ends. Upgrade the voters.'
 }
 
+/** The log level of each event kind. Kinds that are not listed are warnings, which the default log shows. */
 const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'handler-failed': 'error',
   'event-loop-blocked': 'error',

@@ -112,6 +112,7 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     await assert.rejects(call({ op: 'steps', ...parent, from: 0 }), FORBIDDEN)
     await assert.rejects(call({ op: 'inbox', ...parent, after: 0 }), FORBIDDEN)
     await assert.rejects(call({ op: 'acquire', ...parent, key: 'k', nonce: 1, uses: [] }), FORBIDDEN)
+    await assert.rejects(call({ op: 'wake', ...parent, time: 0 }), FORBIDDEN)
     await assert.rejects(call({ op: 'takeover', ...parent, key: 'guess' }), FORBIDDEN)
     const [answer] = (await call({ op: 'submit' }, submission([attributes('public.a')], 1, parent))) as {
       code: string
@@ -131,7 +132,9 @@ describe('attack: raw calls to the leader of the replicated jobs', function () {
     assert.equal(voter.counters().forbidden, before + 1)
     await call({ op: 'notified', agent: 'worker', id: 'a', time: 0, count: 1_000_000 })
     await call({ op: 'proceed', agent: 'worker', id: 'a', time: 0, key: '' })
-    assert.equal(voter.counters().forbidden, before + 3)
+    await call({ op: 'discard', agent: 'worker', id: 'a', time: 0, attempt: 1, isEnded: true })
+    await call({ op: 'settling', epoch: 1, keys: [1] })
+    assert.equal(voter.counters().forbidden, before + 5)
   })
 
   it('ignores outcomes from a peer that may not host the agent', async () => {

@@ -62,8 +62,8 @@ export const interruptions: readonly Mutant[] = [
     ...NODE,
     name: 'postpone() counts as an interruption',
     file: 'src/jobs/worker/job-run.ts',
-    find: "return 'postponed'",
-    replace: "return 'cut'"
+    find: "['ERR_POSTPONED', 'postponed']",
+    replace: "['ERR_POSTPONED', 'interrupted']"
   },
   {
     ...NODE,

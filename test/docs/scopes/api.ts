@@ -63,3 +63,4 @@ export declare function schedule(options: { signal: AbortSignal }): void
 export declare function sink(results: AsyncIterable<unknown>): Promise<void>
 export declare function refreshTools(): void
 export declare function use(value: unknown): void
+export declare function ask(): Promise<string>

@@ -125,8 +125,9 @@ export class Ending {
   /** A child continues without its parent. */
   drop(call: Call): void {
     const run = this.#run
+    const why = call.spec.interest?.isOnlyRaced ? ' after it had lost a race.' : '. Await each step.'
     if (call.kind === 'step' && call.outcome === undefined && call.awaits !== 'job-retry')
-      run.reportLoss([call], 'was aborted, because its handler left it running. Await each step.')
+      run.reportLoss([call], `was aborted, because its handler left it running${why}`)
     call.standing = 'lost'
     run.calls.update(call)
     if (call.kind !== 'child') this.#delivery.abort(call, run.finished)
