@@ -187,7 +187,8 @@ export function promiseOfCall<T>(begin: (interest: CallInterest) => Promise<T>):
   const interest = new CallInterest()
 
   const promise = Object.setPrototypeOf(handled(begin(interest)), CALL_PROMISE)
-  return Object.defineProperty(promise, INTEREST, { value: interest })
+  promise[INTEREST] = interest
+  return promise
 }
 
 // ---- waits ---------------------------------------------------------------------------------------------------------

@@ -125,7 +125,12 @@ export class Steps {
   }
 
   #next(name: string, facts: CallFacts | undefined): Step {
-    return Object.assign(this.#root.next(name, facts?.timing), facts)
+    const step = this.#root.next(name, facts?.timing)
+    step.interest = facts?.interest
+    step.timing = facts?.timing
+    step.inputs = facts?.inputs
+    step.forgetsErrors = facts?.forgetsErrors ?? false
+    return step
   }
 
   #wait<T>(step: Step, names: readonly string[], time: WaitCall['time'], { signal }: SleepOptions): OpenWait<T> {

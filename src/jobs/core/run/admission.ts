@@ -82,7 +82,8 @@ export class Admission {
     call.groupSeen = scope.oldest?.groupSeen ?? call.seen
     call.ordinal = order.calls
     call.round = order.round
-    const beginsIteration = !spec.forgetsErrors && !order.called(spec.name)
+    const beginsIteration =
+      !spec.forgetsErrors && !order.called(spec.name, run.work === 'loading' || run.journal.hasRaces)
     if (beginsIteration) run.defer({ kind: 'iteration-ended', order })
     call.dependsOnTiming = beginsIteration || spec.timing !== undefined
     call.stage = scope.nextStage(call.dependsOnTiming || spec.forgetsErrors)
@@ -177,7 +178,7 @@ export class Admission {
 
   identify(call: Call): void {
     const { scope, spec, racedMs } = call
-    this.#suspects.delete(call)
+    if (call.awaits === 'hold') this.#suspects.delete(call)
     if (
       racedMs !== undefined &&
       this.#storedOutcome(call) === undefined &&
@@ -232,7 +233,7 @@ export class Admission {
     journal.called(key)
     if (this.#followsLostClass(call)) recorder.note(`after ${key}`, call, { seen: call.seen })
     call.follows = undefined
-    run.post({ kind: 'calls-changed' })
+    if (run.calls.size > 1) run.post({ kind: 'calls-changed' })
     if (outcome === undefined)
       for (const part of recorder.earlierParts?.get(spec.name) ?? []) recorder.keepPart(call, part)
     const doubt = outcome === undefined && !journal.isUndo ? finality.doubt : undefined
@@ -261,12 +262,14 @@ export class Admission {
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
     const { calls, finality } = this.#run
-    const slow = this.#suspects
-      .entries()
-      .find(([{ awaits, scope }, race]) => awaits === 'hold' && scope.order.hasReached(race))
-    if (slow !== undefined) {
-      this.#suspects.clear()
-      this.#onSlowReplay(...slow)
+    if (calls.someAwait('hold')) {
+      const slow = this.#suspects
+        .entries()
+        .find(([{ awaits, scope }, race]) => awaits === 'hold' && scope.order.hasReached(race))
+      if (slow !== undefined) {
+        this.#suspects.clear()
+        this.#onSlowReplay(...slow)
+      }
     }
     if (calls.someAwait('twin'))
       for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
@@ -287,6 +290,7 @@ export class Admission {
 
   #begin(call: Call): void {
     if (call.kind === 'wait') this.#parts.waitFlow.open(call)
+    else if (this.#run.calls.size === 1) this.#parts.execution.begin(call)
     else {
       // The calls that were made together with this one first add their notes and races.
       this.#run.await(call, 'siblings')

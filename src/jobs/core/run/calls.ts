@@ -20,7 +20,7 @@ const STATES = {
   /** The time that a handover took from the other calls, before its stored error. */
   'head-start': 'admitting',
   /** A quicker answer with the leader's time, which fixes its deadline. */
-  clock: 'admitting',
+  clock: 'waiting',
   siblings: 'admitting',
   slot: 'admitting',
   /** The voters' copy of the errors and races that may have led to it. */
@@ -63,6 +63,9 @@ const STATES = {
 
 export type Awaited = keyof typeof STATES
 
+/** What a call awaits in the state `waiting`. */
+type AwaitedIdly = { [A in Awaited]: (typeof STATES)[A] extends 'waiting' ? A : never }[Awaited]
+
 export type Result = { readonly value: unknown } | { readonly error: unknown }
 
 /** Why a run or a call was ended. */
@@ -88,6 +91,8 @@ export class Call {
   /** A `void` call's function has seen the end of the attempt. A call has `lost` if its handler succeeded without it. */
   standing: 'counts' | 'void' | 'lost' = 'counts'
   abort: Abort | undefined
+  /** It is among the active calls of its tree. */
+  isCounted = false
 
   scope!: Scope
   /** The step whose function made the call, and the scope of the calls within this one. */
@@ -241,9 +246,11 @@ export class Scope extends ScopeHistory {
 /** Without an *active* call, a run loses nothing by ending, moving or giving up its slot. */
 export class CallTree {
   readonly root: Scope
-  readonly active: Set<Call> = new Set()
+  /** The number of active calls. */
+  active = 0
   readonly #open = new Map<CallSpec | undefined, Call>()
-  readonly #awaiting = new Map<Awaited | undefined, Set<Call>>()
+  /** How many of the `waiting` calls await each thing. */
+  #waiting: Map<Awaited, number> | undefined
 
   constructor(now: number) {
     this.root = new Scope('', now)
@@ -262,13 +269,14 @@ export class CallTree {
     return this.#open.get(spec)
   }
 
-  someAwait(awaited: Awaited): boolean {
-    return (this.#awaiting.get(awaited)?.size ?? 0) > 0
+  someAwait(awaited: AwaitedIdly): boolean {
+    return (this.#waiting?.get(awaited) ?? 0) > 0
   }
 
   /** The calls that await this now. One that goes on meanwhile is left out. */
   *awaiting(awaited: Awaited): Iterable<Call> {
-    for (const call of [...(this.#awaiting.get(awaited) ?? [])]) if (call.awaits === awaited) yield call
+    for (const call of [...this.all().filter(({ awaits }) => awaits === awaited)])
+      if (call.awaits === awaited) yield call
   }
 
   /** `roundTripMs` is the time that the caller may have taken for the call without doing any work. */
@@ -280,15 +288,15 @@ export class CallTree {
   }
 
   set(call: Call, awaited: Awaited): void {
-    this.#awaiting.get(call.awaits)?.delete(call)
-    if (this.#awaiting.get(awaited)?.add(call) === undefined) this.#awaiting.set(awaited, new Set([call]))
+    this.#count(call, -1)
     call.awaits = awaited
     call.state = STATES[awaited]
+    this.#count(call, 1)
     this.update(call)
   }
 
   close(call: Call, state: 'delivered' | 'dropped', now: number): void {
-    this.#awaiting.get(call.awaits)?.delete(call)
+    this.#count(call, -1)
     this.#open.delete(call.spec)
     ;(call.kind === 'wait' ? call.scope.waits : call.scope.open).delete(call)
     call.awaits = undefined
@@ -309,7 +317,12 @@ export class CallTree {
   }
 
   update(call: Call): void {
-    if (call.isActive) this.active.add(call)
-    else this.active.delete(call)
+    if (call.isActive === call.isCounted) return
+    call.isCounted = !call.isCounted
+    this.active += call.isCounted ? 1 : -1
+  }
+
+  #count({ state, awaits }: Call, change: 1 | -1): void {
+    if (state === 'waiting') (this.#waiting ??= new Map()).set(awaits!, (this.#waiting.get(awaits!) ?? 0) + change)
   }
 }

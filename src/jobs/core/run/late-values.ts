@@ -60,6 +60,7 @@ export class LateValues {
 
   /** Call when entries are saved or refused, and when calls close. */
   review(): void {
+    if (this.#unsaved.size + this.#late.size === 0) return
     const { journal } = this.#run
     for (const [call, value] of this.#unsaved) {
       const { position } = call.outcome!

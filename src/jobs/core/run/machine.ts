@@ -103,14 +103,14 @@ export class RunMachine {
     const { run } = this
     run.now = now
     run.effects = []
-    run.post(event)
+    run.posted = [event]
     for (const next of run.posted) {
       if (run.state === 'ended' && !OUTLIVES_RUN.has(next.kind)) continue
       if (this.#isSuspended && NEEDS_JOURNAL.has(next.kind)) this.#held.push(next)
       else this.#apply(next)
       if (this.#held.length > 0 && !this.#isSuspended) for (const held of this.#held.splice(0)) run.post(held)
     }
-    run.posted.length = 0
+
     if (run.needsReview && !this.#isIdleCheckDue && this.#isIdle) {
       this.#isIdleCheckDue = true
       run.defer({ kind: 'check-idle' })
@@ -345,10 +345,11 @@ export class RunMachine {
   #onSaved(end: number): void {
     const { journal, calls } = this.run
     journal.saved(end)
-    const saved = [...calls.awaiting('voters'), ...calls.awaiting('decisions')].filter(({ needs }) =>
-      journal.isSaved(needs)
-    )
-    for (const call of saved.sort((a, b) => a.needs - b.needs)) this.#continue(call)
+    const saved: Call[] = []
+    for (const call of calls.all())
+      if ((call.awaits === 'voters' || call.awaits === 'decisions') && journal.isSaved(call.needs)) saved.push(call)
+    if (saved.length > 1) saved.sort((a, b) => a.needs - b.needs)
+    for (const call of saved) this.#continue(call)
     this.#late.review()
   }
 

@@ -41,6 +41,8 @@ export class Order<Call> {
   calls = 0
   /** Changes with each turn, and at the end of each iteration that has a call. */
   round = 0
+  /** A turn was taken in this iteration. */
+  hasTurn = false
   /** Set while a hold keeps back the next turn, in monotonic ms. */
   held: { readonly since: number; readonly until: number } | undefined
   readonly #turns = new DeadlineHeap<Turn<Call>>()
@@ -58,8 +60,9 @@ export class Order<Call> {
    * Records a call. Returns false if timing may decide its place: it follows neither a call nor an outcome of this
    * iteration. `iterationEnded` must then follow.
    */
-  called(name: string): boolean {
-    this.#called.add(idOf(name, this.calls++))
+  called(name: string, mayEndHold: boolean): boolean {
+    if (mayEndHold) this.#called.add(idOf(name, this.calls))
+    this.calls++
     if (this.#isCalling || this.phase === 'releasing') return true
     this.#isCalling = true
     return false

@@ -24,7 +24,7 @@ export class Run {
   /** The time of the current event in monotonic ms, its effects, and the events that it has caused. */
   now: number
   effects: RunEffect[] = []
-  readonly posted: RunEvent[] = []
+  posted: RunEvent[] = []
   /** The run may have become idle. */
   needsReview = false
 
@@ -47,7 +47,7 @@ export class Run {
   hasAdvanced = false
   /** The errors that a retry would meet again. */
   readonly finalErrors: Set<unknown> = new Set()
-  readonly #timers = new Set<object>()
+  #timers: Set<object> | undefined
 
   constructor(facts: RunFacts, env: RunEnvironment, now: number) {
     this.facts = facts
@@ -155,7 +155,7 @@ export class Run {
 
   leaveState(call: Call): void {
     this.cancelTimer(call)
-    this.waits.delete(call)
+    if (call.state === 'waiting') this.waits.delete(call)
     call.delay = undefined
     this.needsReview = true
   }
@@ -174,16 +174,16 @@ export class Run {
   }
 
   setTimer(owner: object, ms: number, event: RunEvent): void {
-    this.#timers.add(owner)
+    ;(this.#timers ??= new Set()).add(owner)
     this.emit({ kind: 'set-timer', owner, ms, event })
   }
 
   cancelTimer(owner: object): void {
-    if (this.#timers.delete(owner)) this.emit({ kind: 'cancel-timer', owner })
+    if (this.#timers?.delete(owner)) this.emit({ kind: 'cancel-timer', owner })
   }
 
   cancelTimers(): void {
-    for (const owner of this.#timers) this.cancelTimer(owner)
+    for (const owner of this.#timers ?? []) this.cancelTimer(owner)
   }
 
   report(isUrgent: boolean): void {

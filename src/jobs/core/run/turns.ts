@@ -10,7 +10,6 @@ export class Turns {
   readonly #run: Run
   readonly #residency: Residency
   readonly #busy = new Set<Order<Call>>()
-  readonly #taken = new Set<Order<Call>>()
 
   constructor(run: Run, residency: Residency) {
     this.#run = run
@@ -24,7 +23,7 @@ export class Turns {
 
   /** Whether a caller has had a turn in this iteration. */
   get isReacting(): boolean {
-    return this.#taken.size > 0
+    return this.#busy.values().some(({ hasTurn }) => hasTurn)
   }
 
   ready(turn: Turn<Call> | undefined): void {
@@ -56,7 +55,7 @@ export class Turns {
     const expired: Entry[] = []
     const turn = order.next(run.now, expired)
     order.round++
-    this.#taken.delete(order)
+    order.hasTurn = false
     for (const { name } of expired) run.warn({ kind: 'job-replay-stalled', step: name })
     run.cancelTimer(order)
     if (turn === undefined) {
@@ -68,7 +67,7 @@ export class Turns {
     } else if (this.#residency.claim()) {
       order.phase = 'releasing'
       order.remove(turn)
-      this.#taken.add(order)
+      order.hasTurn = true
       run.defer({ kind: 'release', order })
       run.post({ kind: 'turn', turn })
     } else order.phase = 'awaiting-slot'
