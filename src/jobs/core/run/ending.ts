@@ -123,7 +123,7 @@ export class Ending {
   /** A child continues without its parent. */
   drop(call: Call): void {
     const run = this.#run
-    const why = call.spec.interest?.isOnlyRaced ? ' after it had lost a race.' : '. Await each step.'
+    const why = call.spec.interest?.isOnlyRaced ? ' after it had lost a race.' : '. Await each step that is not in a race.'
     if (call.kind === 'step' && call.outcome === undefined && call.awaits !== 'job-retry')
       run.reportLoss([call], `was aborted, because its handler left it running${why}`)
     call.standing = 'lost'

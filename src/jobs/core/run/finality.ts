@@ -39,9 +39,9 @@ export class Finality {
     this.#unconfirmed.add(error)
   }
 
-  /** The first error whose lost class the handler has examined. */
+  /** The first error that still counts, and whose lost class the handler has examined. */
   get examined(): { step: string; className: string } | undefined {
-    const found = this.#lostClasses.entries().find(([, { isExamined }]) => isExamined)
+    const found = this.#lostClasses.entries().find(([{ isRetried }, { isExamined }]) => isExamined && !isRetried)
     return found && { step: found[0].name, className: found[1].lostClass! }
   }
 
