@@ -125,6 +125,8 @@ export class Interpreter {
   /** The outer steps with retries whose function has thrown. */
   readonly #failedOuters = new Set<string>()
   readonly #limiter = new Limiter(PERMITS.job)
+  /** Returns the permit of the call at each path. */
+  readonly #releases = new Map<string, () => void>()
   #isOver = false
   #hasSeenError = false
 
@@ -166,10 +168,8 @@ export class Interpreter {
       case 'delayed':
         await this.#delay(place, expression.maxMs)
         return this.#evaluate(expression.body, place, caught)
-      case 'limited': {
-        const work = () => this.#evaluate(expression.body, place, caught)
-        return expression.scope === 'job' ? this.#limiter.run(work) : this.#runtime.limit(work)
-      }
+      case 'limited':
+        return this.#limited(expression, place)
       case 'sequence': {
         const values: unknown[] = []
         for (const [index, item] of expression.items.entries()) values.push(await inner(item, index))
@@ -207,6 +207,19 @@ export class Interpreter {
     }
   }
 
+  /** A refused call stops its branch without settling, and must not keep its permit. */
+  async #limited({ scope, body }: Of<'limited'>, place: Place): Promise<unknown> {
+    let result: Promise<unknown> | undefined
+    const work = () =>
+      new Promise<void>((release, reject) => {
+        this.#releases.set(place.path, release)
+        result = this.#evaluate(body, place)
+        result.then(() => release(), reject)
+      })
+    await (scope === 'job' ? this.#limiter.run(work) : this.#runtime.limit(work))
+    return result
+  }
+
   async #delay({ path }: Place, maxMs: number): Promise<void> {
     const ms = this.#observer.delayOf!(path, maxMs)
     if (ms > 0) await this.#runtime.sleep(ms)
@@ -241,7 +254,10 @@ export class Interpreter {
   }
 
   #settle(call: Call, outcome: PromiseSettledResult<unknown>): unknown {
-    if (outcome.status === 'rejected' && this.#isRefused(call, outcome.reason)) return new Promise(() => {})
+    if (outcome.status === 'rejected' && this.#isRefused(call, outcome.reason)) {
+      this.#releases.get(call.path)?.()
+      return new Promise(() => {})
+    }
     this.#observer.settled?.(call, outcome)
     this.#hasSeenError ||= outcome.status === 'rejected'
     if (outcome.status === 'rejected') throw outcome.reason
