@@ -21,6 +21,8 @@ import { childOptionsOf, dataIn, dataMemberOf, describedError, membersOf } from 
 
 type CallCommand = CommandOf<'step' | 'child' | 'sleep' | 'wait'>
 
+const ENDS: ReadonlySet<Command['op']> = new Set(['throw', 'term', 'postpone', 'nak'])
+
 export interface RemoteHandlerComponents {
   readonly context: Pick<Context, 'signal' | 'progress' | 'working' | 'postpone' | 'nak' | 'term'>
   /** Undefined for a message or request that is not a job. */
@@ -135,12 +137,25 @@ export class RemoteHandler {
     }
   }
 
+  /** After a move, the end of the attempt would refuse the nested steps that the worker has begun already. */
+  #hasCallsToRepeat(): boolean {
+    return this.#frames.entries().some(([id, { entry, commands }]) => {
+      const state = id === HANDLER_FRAME ? undefined : this.#calls.get(Number.parseInt(id, 10))?.state
+      return state === (entry === undefined ? 'new' : 'entered') && commands.values().some(({ op }) => op === 'step')
+    })
+  }
+
+  #advanced(): void {
+    this.#advance(this.#frameOf(HANDLER_FRAME))
+    this.#components.advanced()
+  }
+
   #frameOf(id: string): Frame {
     return this.#frames.get(id) ?? this.#frames.set(id, { commands: new Set() }).get(id)!
   }
 
   #enter(event: WorkerEvent & { frame: string }, call?: Call, context?: StepContext): Promise<unknown> {
-    const { emit, advanced } = this.#components
+    const { emit } = this.#components
     if (this.#isClosed) return Promise.reject(ATTEMPT_OVER)
     const frame = this.#frameOf(event.frame)
     const end = Promise.withResolvers<unknown>()
@@ -152,7 +167,7 @@ export class RemoteHandler {
     if (frame.commands.size === 0) emit(event)
     context?.signal.addEventListener('abort', abort)
     this.#advance(frame)
-    advanced()
+    this.#advanced()
     return end.promise.finally(() => context?.signal.removeEventListener('abort', abort))
   }
 
@@ -161,6 +176,7 @@ export class RemoteHandler {
     if (entry === undefined) return
     for (const command of commands) {
       if (command.after !== undefined && this.#calls.get(command.after)?.state !== 'ended') return
+      if (entry.call === undefined && ENDS.has(command.op) && this.#hasCallsToRepeat()) return
       commands.delete(command)
       try {
         entry.within(() => this.#apply(command, frame))
@@ -232,7 +248,7 @@ export class RemoteHandler {
     // A command that follows the outcome shows that the worker has had it from another gateway.
     if (frame.commands.values().next().value?.after !== id) this.#components.emit(event)
     this.#advance(frame)
-    this.#components.advanced()
+    this.#advanced()
   }
 
   /** Makes the call before its first `await`. */

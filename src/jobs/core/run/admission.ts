@@ -157,7 +157,7 @@ export class Admission {
     if (journal.outcomeOf(key) || journal.timerOf(key) || scope.order.hasRace(call.spec.name, call.ordinal))
       return undefined
     const race = scope.order.leftPath(run.now)
-    if (race === undefined || !call.dependsOnTiming) return undefined
+    if (race === undefined || !call.dependsOnTiming || run.facts.adapter.callsByName) return undefined
     if (!journal.isUndo && journal.missedWaits().some(({ position }) => position > race.position)) return race
     run.warn({ kind: 'job-replay-stalled', step: race.name })
     return undefined

@@ -269,6 +269,10 @@ export class CallTree {
     return this.#open.get(spec)
   }
 
+  someRun(): boolean {
+    return this.all().some(({ isRunning }) => isRunning)
+  }
+
   someAwait(awaited: AwaitedIdly): boolean {
     return (this.#waiting?.get(awaited) ?? 0) > 0
   }

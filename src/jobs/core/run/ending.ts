@@ -1,6 +1,6 @@
 /** The end of an attempt. Running steps may have been paid for, so they get time to finish and store their outcomes. */
 
-import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
+import { MeshError, propertyOf, toRemoteShape } from '../../../../protocols/errors.ts'
 import type { Abort, Call, Scope } from './calls.ts'
 import type { Delivery } from './delivery.ts'
 import type { AttemptEnd } from './events.ts'
@@ -87,6 +87,7 @@ export class Ending {
     const run = this.#run
     const { how } = end
     run.finishing = how === 'succeeded' ? 'success' : 'failure'
+    run.isInterrupted = how === 'interrupted' && propertyOf(end.error, 'code') === 'ERR_INTERRUPTED'
     if (how === 'succeeded') this.#dropLosers()
     else this.#noteFailedCall(end)
     if (how !== 'succeeded' && !isCut(end)) this.#planRetry(end, within)
@@ -115,7 +116,8 @@ export class Ending {
     const run = this.#run
     const { order } = run.calls.root
     const overdue = order.leftPath(run.now)
-    if (overdue !== undefined) run.warn({ kind: 'job-replay-stalled', step: overdue.name })
+    if (overdue !== undefined && !run.facts.adapter.callsByName)
+      run.warn({ kind: 'job-replay-stalled', step: overdue.name })
     for (const call of run.calls.all())
       if (call.outer ? call.outer.standing === 'lost' : call.round !== order.round) this.drop(call)
   }
@@ -123,7 +125,9 @@ export class Ending {
   /** A child continues without its parent. */
   drop(call: Call): void {
     const run = this.#run
-    const why = call.spec.interest?.isOnlyRaced ? ' after it had lost a race.' : '. Await each step that is not in a race.'
+    const why = call.spec.interest?.isOnlyRaced
+      ? ' after it had lost a race.'
+      : '. Await each step that is not in a race.'
     if (call.kind === 'step' && call.outcome === undefined && call.awaits !== 'job-retry')
       run.reportLoss([call], `was aborted, because its handler left it running${why}`)
     call.standing = 'lost'

@@ -201,8 +201,16 @@ export class Execution {
     if (isMoot || error === run.env.attemptOver || (error && error === run.journal.refusal))
       this.#delivery.finish(call, { error })
     // The call has used a part of this node that the stop has closed already.
-    else if (propertyOf(error, 'code') === 'ERR_STOPPED' && run.mustMove) run.awaitMove(call)
-    else this.#failed(call, error)
+    else if (
+      propertyOf(error, 'code') === 'ERR_STOPPED' &&
+      run.facts.isLeaving &&
+      run.facts.mayRestart &&
+      run.finishing !== 'success'
+    ) {
+      call.outer?.makeVoid()
+      if (run.finishing === undefined) run.awaitMove(call)
+      else run.await(call, 'end')
+    } else this.#failed(call, error)
   }
 
   #failed(call: Call, error: unknown): void {

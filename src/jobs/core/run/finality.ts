@@ -20,13 +20,19 @@ export class Finality {
     this.#journal = journal
   }
 
-  /** The position below which the errors and races within this outer step, or within the handler, are final. */
-  finalBelow(outer = ''): number {
+  /**
+   * The position below which the errors and races within this outer step, or within the handler, are final. A wait counts
+   * once it has ended, if a replay has not got back to it, or if the job has parked while it `isPending`.
+   */
+  finalBelow(outer = '', isPending: (key: string) => boolean = () => true): number {
     const journal = this.#journal
     const missed = new Set(journal.missedWaits())
     const positionOf = (timer: Entry): number =>
       (journal.outcomeOf(timer.key)?.position ?? -1) + 1 ||
-      Math.max(missed.has(timer) ? timer.position : 0, timer.position < this.parkedAt ? this.parkedAt : 0)
+      Math.max(
+        missed.has(timer) ? timer.position : 0,
+        timer.position < this.parkedAt && isPending(timer.key) ? this.parkedAt : 0
+      )
     return journal
       .timers()
       .filter(({ name }) => outer === '' || name.startsWith(`${outer}/`))

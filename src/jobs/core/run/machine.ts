@@ -91,7 +91,7 @@ export class RunMachine {
    */
   hasFinishingSteps(now: number): boolean {
     const { run } = this
-    if (run.state === 'finishing') return true
+    if (run.state === 'finishing' || (run.isMoveOverdue && run.state !== 'ended')) return true
     return (
       (this.awaited?.until ?? Number.POSITIVE_INFINITY) < now + run.waits.offset + run.env.drainTimeout &&
       run.hasOwnWork(now)
@@ -321,6 +321,7 @@ export class RunMachine {
     const { run } = this
     if (run.state !== 'moving') return
     run.movingSince = undefined
+    run.isMoveOverdue = true
     this.#waitFlow.review()
     for (const call of run.calls.awaiting('move')) {
       if (call.outcome === undefined) this.#execution.startHere(call)

@@ -170,8 +170,18 @@ export class Recorder {
   }
 
   #planRetry(scope: Scope, cause: RetryCause): ReturnType<Scope['planRetry']> {
-    const { journal, finality } = this.#run
-    return scope.planRetry(journal, scope.open, finality.finalBelow(scope.name), cause)
+    const { journal, finality, calls } = this.#run
+    // A postponement is no accident of a replay, and would never end if its error stayed.
+    const open = cause.isPostponed ? [] : [...calls.awaiting('event')]
+    const pending = new Set(
+      open.filter(({ spec }) => spec.interest!.isWanted || !spec.interest!.isRaced).map(({ key }) => key)
+    )
+    return scope.planRetry(
+      journal,
+      scope.open,
+      finality.finalBelow(scope.name, (key) => pending.has(key)),
+      cause
+    )
   }
 
   #partsOf({ spec, parts, partBytes }: Call, { data }: Value): StepDetails['parts'] {

@@ -150,7 +150,10 @@ export class Residency {
     if (!this.#mayPark(isCrowded)) return false
     this.parked = { awaited: waits.awaited!, seen: waits.readUpTo }
     // If the names of its steps change in each attempt, the job pays again at every replay.
-    const missed = facts.isLeaving || facts.adapter.callsByName || journal.end === journal.loaded ? [] : journal.missedValues().slice(-MAX_NAMED_STEPS)
+    const missed =
+      facts.isLeaving || facts.adapter.callsByName || journal.end === journal.loaded
+        ? []
+        : journal.missedValues().slice(-MAX_NAMED_STEPS)
     if (missed.length > 0) run.warn({ kind: 'job-steps-unreached', steps: missed.map(({ name }) => name) })
     if (facts.mayKeep) {
       this.clear()

@@ -32,6 +32,10 @@ export class Run {
   work: 'loading' | 'running' | 'seeking-undo' | 'undoing' = 'loading'
   /** When the first call was held back for the next worker, because this one is stopping. */
   movingSince: number | undefined
+  /** A move has not come about within the drain time. Calls are then held back only while no step runs. */
+  isMoveOverdue = false
+  /** The worker's stop has ended the attempt. */
+  isInterrupted = false
   /** Set while the end of the handler waits for calls. */
   finishing: 'success' | 'failure' | undefined
   end: Abort | undefined
@@ -99,6 +103,7 @@ export class Run {
   // ---- moving to another worker ------------------------------------------------------------------------------------
 
   get mustMove(): boolean {
+    if (this.isMoveOverdue && this.calls.someRun()) return false
     return this.facts.isLeaving && this.facts.mayRestart && this.finishing === undefined
   }
 
@@ -134,7 +139,9 @@ export class Run {
 
   /** Whether the handler must not notice this end of its calls, because the job goes on or is decided without it. */
   isSilent({ kind }: Abort): boolean {
-    return kind === 'left' || kind === 'stopped' || this.facts.hasMoved || this.refusal !== undefined
+    return (
+      kind === 'left' || kind === 'stopped' || this.isInterrupted || this.facts.hasMoved || this.refusal !== undefined
+    )
   }
 
   // ---- transitions and effects -------------------------------------------------------------------------------------
