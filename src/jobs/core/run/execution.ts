@@ -197,16 +197,14 @@ export class Execution {
     // The outer step has already listed the errors to retry, and nothing can follow this one any more.
     const isMoot =
       run.finishing === 'failure' && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined
+    // A run whose handler has ended is not told of a stop.
+    const mayBeStopping =
+      run.finishing === undefined ? run.facts.isLeaving && run.facts.mayRestart : run.finishing === 'failure'
     call.result = { error }
     if (isMoot || error === run.env.attemptOver || (error && error === run.journal.refusal))
       this.#delivery.finish(call, { error })
     // The call has used a part of this node that the stop has closed already.
-    else if (
-      propertyOf(error, 'code') === 'ERR_STOPPED' &&
-      run.facts.isLeaving &&
-      run.facts.mayRestart &&
-      run.finishing !== 'success'
-    ) {
+    else if (propertyOf(error, 'code') === 'ERR_STOPPED' && mayBeStopping) {
       call.outer?.makeVoid()
       if (run.finishing === undefined) run.awaitMove(call)
       else run.await(call, 'end')

@@ -63,7 +63,11 @@ export class Undo {
     const { horizon } = this.#run.journal
     let entry = latest
     while (entry !== undefined && (entry.position > horizon || entry.details.dueAt > 0)) entry = entry.previous
-    if (entry?.details.kind === 'error' && entry.retriedBy! < horizon && entry !== latest) entry = undefined
+    // A retry had removed this error by then.
+    if (entry?.details.kind === 'error' && entry.retriedBy! < horizon) {
+      if (entry === latest) return undefined
+      entry = undefined
+    }
     // The error of a step that was to run again by itself never reached the handler.
     return entry ?? (latest?.details.dueAt === 0 ? latest : undefined)
   }

@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict'
+import pLimit from 'p-limit'
+import { guessMesh } from './kit.ts'
+
+describe('a deployment', () => {
+  it('does not wait forever for a step that is queued behind a held one', async () => {
+    await using kit = await guessMesh()
+    await kit.start((ctx, { step }) => {
+      const limit = pLimit(1)
+      const first = limit(() => kit.io(1_000).then(() => step('a')))
+      return Promise.all([first, ctx.step('outer', () => limit(() => step('b')))])
+    })
+    await kit.mesh.advance(500)
+    await kit.deploy().catch(() => kit.deploy())
+    assert.deepEqual(
+      [await kit.result(), kit.calls],
+      [
+        ['a', 'b'],
+        ['a', 'b']
+      ]
+    )
+  })
+
+  it('leaves no error of the closed agent in a job whose handler has failed', async () => {
+    await using kit = await guessMesh()
+    kit.failures.ask = 1
+    await kit.start((ctx, { step, child }) => {
+      const read = () => kit.io(1_000).then(() => child('read').catch(({ code }) => code))
+      return Promise.all([ctx.step('outer', read), step('ask')])
+    })
+    await kit.mesh.advance(500)
+    await kit.deploy()
+    assert.deepEqual(await kit.result(), ['read', 'ask'])
+  })
+})
+
+describe('an error that a retry runs again', () => {
+  it('does not win its race in the replay for an undo', async () => {
+    await using kit = await guessMesh()
+    await kit.start(
+      async (ctx, { step }) => {
+        const flaky = () => (ctx.attempt === 1 ? Promise.reject(new Error('down')) : kit.io(600_000))
+        await ctx.race([ctx.step('flaky', flaky), step('steady', { ms: 500 })])
+        await ctx.step('book', () => kit.pay('book'), { undo: () => kit.pay('release') })
+        await ctx.waitFor('go')
+      },
+      {},
+      { concurrency: 2 }
+    )
+    await kit.mesh.advance(3_000)
+    await kit.cancel()
+    await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+    assert.deepEqual(kit.calls, ['steady', 'book', 'release'])
+  })
+
+  it('is not made final by the loser of an earlier race', async () => {
+    await using kit = await guessMesh()
+    kit.failures.ask = 1
+    await kit.start(async (ctx, { step }) => {
+      await ctx.race([ctx.sleep('short', 3_000), ctx.waitFor('never')])
+      return step('ask').catch(async () => {
+        await step('log', { ms: 500 })
+        await step('alert')
+        throw new Error('no answer')
+      })
+    })
+    await kit.deployDuring('log')
+    assert.equal(await kit.result(), 'ask')
+  })
+})
