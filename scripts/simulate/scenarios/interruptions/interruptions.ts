@@ -1,5 +1,6 @@
 /** Checks that deployments, crashes and changes of leader do not change what a job does. See `ledger.ts`. */
 
+import { sleep } from '../../../../src/base/deadline.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { Violation } from '../../violation.ts'
 import { VoterNemesis } from '../paged-groups/voter-nemesis.ts'
@@ -16,6 +17,7 @@ import { UndoObserver } from './undo-observer.ts'
 
 const JOBS = 3
 const PLAIN_CODE_SHARE = 0.5
+const LATE_UNDO_MS = 10_000
 const MAX_FAULTS = 4
 /** The most events of handlers between two faults. The long gap reaches the late attempts of a job. */
 const MAX_GAPS = [16, 16, 16, 64]
@@ -172,7 +174,11 @@ class Nemesis extends VoterNemesis {
       const record = (await client.node.jobs.get(AGENT, job.id, PATIENT))!
       ledger.waits.checkRecord(job, record)
       ledger.undos.checkRecord(job, record)
-      if (isLocal && !warned['job-result-dropped'].has(job.id)) ledger.undos.checkLateCalls(job)
+      const owed = (): string | undefined =>
+        isLocal && !warned['job-result-dropped'].has(job.id) ? ledger.undos.owedLateCall(job) : undefined
+      // The worker first asks the leader whether the job is over.
+      if (owed() !== undefined) await sleep(this.#cluster.world.time.clock(), LATE_UNDO_MS)
+      ledger.must(owed() === undefined, 'a late call is undone, repeated or reported', owed() ?? job.id)
     })
     await Promise.all(checks)
   }

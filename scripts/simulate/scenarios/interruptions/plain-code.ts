@@ -26,10 +26,15 @@ interface Position {
   readonly isNested?: boolean
   /** A wait here could make an error final that the handler needs to have retried. */
   readonly isGuarded?: boolean
+  readonly isCaught?: boolean
 }
 
 export function addPlainCode(program: Program, chance: SeededRandom, worker: WorkerKind): Program {
   return new Rewriter(program, chance, worker).rewrite(true)
+}
+
+function mayFail(item: Expression): boolean {
+  return contains(item, (part) => part.kind === 'child' || (part.kind === 'step' && part.failures > 0))
 }
 
 /** Rewrites one job. */
@@ -78,6 +83,10 @@ class Rewriter {
       case 'sequence':
         return { ...expression, items: expression.items.map((item) => this.#rewrite(item, position)) }
       case 'all':
+        // Delays would decide which error a `catch` block gets, even in an undisturbed run.
+        if (position.isCaught && expression.items.filter(mayFail).length > 1)
+          return this.#delayed(this.#withoutPlainCode(expression, position), position)
+        return { ...expression, items: expression.items.map(guarded) }
       case 'allSettled':
         return { ...expression, items: expression.items.map(guarded) }
       case 'race':
@@ -85,7 +94,8 @@ class Rewriter {
       case 'catch': {
         const { body, busy, other } = expression
         const byClass = this.#worker.isLocal && chance.happens(0.5)
-        return { ...expression, body: guarded(body), busy: guarded(busy), other: guarded(other), byClass }
+        const caught = this.#rewrite(body, { ...position, isGuarded: true, isCaught: true })
+        return { ...expression, body: caught, busy: guarded(busy), other: guarded(other), byClass }
       }
       case 'loop':
         // A branch that outlives its iteration would compete with the next one for the numbers of its steps.

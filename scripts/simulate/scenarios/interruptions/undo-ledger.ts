@@ -159,13 +159,12 @@ export class UndoLedger {
     ledger.must(isShown && failures.length === givenUp, 'the record shows the undo and its failures', id, details)
   }
 
-  /** Call once the job has ended, unless a worker has reported a dropped result. */
-  checkLateCalls(job: ObservedJob): void {
-    for (const { path, pending, isUndone } of this.#late.values()) {
+  /** The path of a call of the job that has returned late, and was neither undone nor repeated. */
+  owedLateCall(job: ObservedJob): string | undefined {
+    return this.#late.values().find(({ path, pending, isUndone }) => {
       const isCovered = isUndone || this.#bookings.get(path)!.returned !== undefined
-      const isOwed = pending.every((attempt) => attempt.job === job && !attempt.isLost)
-      this.#ledger.must(isCovered || !isOwed, 'a late call is undone, repeated or reported', path)
-    }
+      return !isCovered && pending.every((attempt) => attempt.job === job && !attempt.isLost)
+    })?.path
   }
 
   #now(): Moment {

@@ -57,6 +57,7 @@ export class CommandChannel implements HandlerAdapter {
   /** The progress commands that another gateway has stored already, and those that wait in their frames. */
   #repeatedParts = 0
   #pendingParts = 0
+  readonly #expiredFrames = new Set<string>()
   #stored = { commands: 0, parts: 0 }
   #isStoring = false
   #hasNewParts = false
@@ -154,8 +155,8 @@ export class CommandChannel implements HandlerAdapter {
         if (cursor !== undefined) job?.steps?.beganAt(cursor.steps)
         this.#start()
       }
-      const isRepeated = (command: Command): boolean => command.op === 'progress' && this.#repeatedParts-- > 0
-      const fresh = commands.filter((command) => !(isRepeated(command) && this.#forget(command)))
+
+      const fresh = commands.filter((command) => !(this.#isNeedless(command) && this.#forget(command)))
       this.handler.take(fresh, busy)
       this.#hasNewParts ||= commands.some(({ op }) => op === 'progress')
       this.#noteStored()
@@ -164,6 +165,12 @@ export class CommandChannel implements HandlerAdapter {
     if (this.#firstEvent >= this.#awaitedEvents) this.#runDeferred()
     this.#wantsToLeave ||= leave !== undefined
     if (this.#wantsToLeave) clock.endOfIteration(() => this.#leaveIfDue())
+  }
+
+  /** Call for each command in order. No gateway stores the progress of a function that has timed out, so it is not counted. */
+  #isNeedless({ op, frame }: Command): boolean {
+    if (op === 'expire') this.#expiredFrames.add(frame)
+    return op === 'progress' && (this.#expiredFrames.has(frame) || this.#repeatedParts-- > 0)
   }
 
   #runDeferred(): void {
