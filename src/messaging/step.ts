@@ -109,7 +109,6 @@ export class Step {
   readonly #root: Step
   readonly #series: Series
   readonly #number: number
-  readonly #ownName: string
   #calls: Map<string, Series> | undefined
   /** The series whose `thrown` has got a number from the latest outcome of its nested calls. */
   #justThrown: Series | undefined
@@ -117,7 +116,6 @@ export class Step {
   constructor(outer?: Step, name = '', series: Series = { count: 0, open: 0, thrown: [] }) {
     const number = (this.#number = ++series.count)
     this.#series = series
-    this.#ownName = name
     this.overlaps = series.open++ > 0
     const own = number === 1 ? name : `${name}#${number}`
     this.outer = outer
@@ -129,14 +127,6 @@ export class Step {
   /** Whether another call has had its name so far. */
   get sharesName(): boolean {
     return this.#series.count > 1
-  }
-
-  /** The paths that it could have with the number in this name. */
-  pathsAs(name: string): string[] {
-    const number = Number(/#(\d+)$/.exec(name)?.[1] ?? 1)
-    return [[], this.#series.thrown].map(
-      (thrown) => this.outer!.path + JSON.stringify([this.#ownName, number, ...thrown])
-    )
   }
 
   /** The step whose function is running this code. */

@@ -155,7 +155,7 @@ export function messageOf(event: NodeEvent): string {
     case 'job-error-class-lost':
       return (
         `job-error-class-lost: job ${event.id} of agent "${event.agent}" has replayed the error of "${event.step}", ` +
-        `for which instanceof ${event.className} is now false. List that class in the handler option "errors".`
+        `which is no complete ${event.className}. List that class in the handler option "errors", or test the error's name.`
       )
     case 'job-replay-stalled':
       return (

@@ -148,7 +148,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   firstPart = 0
   unreached: readonly number[] | undefined
   /** In monotonic ms. */
-  startedAt: number | undefined
+  #startedAt: number | undefined
   #blockedMs: number | undefined
   /** The leader knows of the run from a report, so it must hear of its end in the same way. */
   reported = false
@@ -266,7 +266,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   }
 
   get started(): boolean {
-    return this.startedAt !== undefined
+    return this.#startedAt !== undefined
   }
 
   get mayLeave(): boolean {
@@ -280,7 +280,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   }
 
   #noteBlock(): void {
-    this.#blockedMs ??= this.#host.lapseSince(this.startedAt!, this.timeout!)
+    this.#blockedMs ??= this.#host.lapseSince(this.#startedAt!, this.timeout!)
   }
 
   get cancelled(): boolean {
@@ -459,7 +459,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
 
   start(): Promise<unknown> | undefined {
     if (this.needsClaim) return this.#host.claim(this).then(() => (this.cancelled ? undefined : this.start()))
-    this.startedAt = this.#host.clock.monotonic()
+    this.#startedAt = this.#host.clock.monotonic()
     this.phase = 'running'
     this.#host.changed(this, false)
     return this.#current.lease?.start()

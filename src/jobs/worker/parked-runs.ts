@@ -1,5 +1,6 @@
 /** Keeps the handlers of parked jobs alive, and wakes a job whose handler turns out not to be blocked. */
 
+import { getHeapStatistics } from 'node:v8'
 import { propertyOf } from '../../../protocols/errors.ts'
 import type { Call, WakeReply } from '../../../protocols/replicated-jobs/messages.ts'
 import { BoundedMap, FairMap } from '../../base/core/collections/bounded-map.ts'
@@ -9,6 +10,10 @@ import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import type { RunAddress } from './commit-records.ts'
 
 const MAX_BYTES = 256 * 2 ** 20
+/** The estimate misses a handler's variables, so the cache also shrinks to this size while the heap is half full. */
+const MIN_KEPT = 32
+/** The part of V8's heap limit that only short-lived objects can use, at most. */
+const YOUNG_BYTES = 192 * 2 ** 20
 const MAX_PINS = 131_072
 /** A handler may release a resource when `ctx.signal` aborts, so one that listens to it is kept only this long. */
 const LISTENER_MS = 60_000
@@ -74,6 +79,8 @@ export class ParkedRuns<Run extends ParkedRun> {
   add(run: Run, bytes: number, isQuota: boolean): void {
     while (this.#bytes + bytes > MAX_BYTES && this.#evictable.size > 0)
       this.get(this.#evictable.nextEvicted())!.discard()
+    for (let i = 0; i < 2 && this.#evictable.size > MIN_KEPT && isHeapHalfFull(); i++)
+      this.get(this.#evictable.nextEvicted())!.discard()
     const isPinned = this.isPinned(run)
     const expire = (): void => {
       if (this.#evictable.has(run.key) && run.steps!.hasSignalListener) run.discard()
@@ -122,4 +129,12 @@ export class ParkedRuns<Run extends ParkedRun> {
   stop(): void {
     this.#isStopped = true
   }
+}
+
+function isHeapHalfFull(): boolean {
+  const heap = getHeapStatistics()
+  return (
+    heap.used_heap_size + heap.external_memory >
+    Math.max(heap.heap_size_limit - YOUNG_BYTES, heap.heap_size_limit / 2) / 2
+  )
 }

@@ -107,7 +107,9 @@ class LiveCall extends Call {
 }
 
 const NOW = Promise.resolve()
-const ignore = (): void => {}
+/** The listeners of discarded handlers on each signal. They keep those handlers in memory, so a shared signal has few. */
+const discarded = new WeakMap<AbortSignal, (() => void)[]>()
+const MAX_DISCARDED = 16
 
 export class RunDriver<A extends Attempt> implements StepRunner {
   /** Others only read it. */
@@ -360,9 +362,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
         return call.controller.abort(effect.error)
       case 'settle':
         call.spec.expiry?.removeEventListener('abort', call.onExpiry!)
-        // The signal of a discarded handler's wait may still show that the handler would go on.
-        if (effect.result !== undefined || this.machine.residency.parked === undefined)
-          call.signal?.removeEventListener('abort', call.onSignal ?? ignore)
+        this.#unwatch(call, effect.result === undefined)
         return (
           effect.result &&
           ('value' in effect.result
@@ -385,7 +385,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'undo':
         return call.caller.runInAsyncScope(() => this.#undo(call, effect))
       case 'undo-late':
-        this.#lateUndos.push(this.#undoLate(effect))
+        this.#lateUndos.push((effect.late.call as LiveCall).caller.runInAsyncScope(() => this.#undoLate(effect)))
         return this.unsettled.follow(this.#lateUndos.at(-1)!, () =>
           this.send({ kind: 'late-ended', late: effect.late })
         )
@@ -464,6 +464,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     }
     if (signal?.aborted) call.onSignal()
     else signal?.addEventListener('abort', call.onSignal)
+  }
+
+  /** The signal of a discarded handler's wait may still show that the handler would go on. */
+  #unwatch({ signal, onSignal }: LiveCall, isStranded: boolean): void {
+    if (signal === undefined || onSignal === undefined) return
+    const kept = discarded.get(signal) ?? discarded.set(signal, []).get(signal)!
+    if (!isStranded || this.machine.residency.parked === undefined) signal.removeEventListener('abort', onSignal)
+    else if (kept.push(onSignal) > MAX_DISCARDED) signal.removeEventListener('abort', kept.shift()!)
   }
 
   #listeners(): object[] {

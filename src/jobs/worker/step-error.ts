@@ -34,6 +34,8 @@ interface Marker {
   readonly bases?: readonly string[]
   /** The index of its class among the listed ones that have all those names, or -1. Absent if none has them. */
   readonly namesake?: number
+  /** The own fields of an error that were not stored. */
+  readonly omitted?: readonly string[]
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
   /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
@@ -82,6 +84,7 @@ interface ClassRecovery {
   readonly classes: readonly ErrorClass[]
   lostClass: string | undefined
   isExamined: boolean
+  lostField?: string
 }
 
 /** Like `decodeStepError`, for a handler that has listed these classes. */
@@ -179,6 +182,9 @@ class Pruner {
     const enumerable = new Set(own.map((key) => key.toWellFormed()))
     const hidden = Object.keys(fields).filter((key) => !enumerable.has(key))
     const subclass = this.#cut(String(propertyOf(error.constructor, 'name') ?? type), chars / 2)
+    const omitted = Object.getOwnPropertyNames(error).filter(
+      (key) => !(key in fields) && key !== MARKER && propertyOf(error, key)
+    )
     const prototype = Object.getPrototypeOf(error)
     const namesakes = namedLike(lineOf(prototype), this.#classes)
     const brands = Object.getOwnPropertySymbols(error)
@@ -191,6 +197,7 @@ class Pruner {
         subclass,
         hidden,
         brands: this.#copyItems(brands, chars),
+        ...(omitted.length > 0 && { omitted: this.#copyItems(omitted, chars) }),
         ...(namesakes.length > 0 && { namesake: namesakes.indexOf(prototype) }),
         ...(subclass !== type && { bases: this.#copyItems(lineOf(prototype).slice(1), chars) })
       }
@@ -307,6 +314,16 @@ function prototypeOf({ type, subclass = type, bases, namesake }: Marker, recover
   return line.slice(0, nearest < 0 ? undefined : nearest).reduceRight(standIn, watched)
 }
 
+/** Reading the field may decide a branch. Zod's `instanceof` reads one. */
+function watchOmitted(error: Error, key: string, recovery: ClassRecovery): void {
+  const get = (): void => void Object.assign(recovery, { isExamined: true, lostField: key })
+  const set = (value: unknown): unknown =>
+    Object.defineProperty(error, key, { value, writable: true, enumerable: true })
+  if (key in error || ERROR_FIELDS.includes(key)) return
+  recovery.lostClass ??= error.constructor.name
+  Object.defineProperty(error, key, { get, set, configurable: true })
+}
+
 function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | undefined): unknown {
   const { type, hidden = [], brands = [] } = marker
   if (type === 'Buffer') return fields['bytes'] instanceof Uint8Array ? Buffer.from(fields['bytes']) : fields
@@ -321,6 +338,7 @@ function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | un
   for (const [key, value] of Object.entries(fields)) {
     Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })
   }
+  if (recovery !== undefined) for (const key of marker.omitted ?? []) watchOmitted(error, key, recovery)
   for (const brand of brands) Reflect.set(error, Symbol.for(brand), true)
   return error
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import Anthropic from '@anthropic-ai/sdk'
 import OpenAI from 'openai'
+import { z } from 'zod'
 import { numbers } from '../../kit/numbers.ts'
 import { httpError } from '../retries/kit.ts'
 import { ALL, type GuessMesh, guessMesh, inEach, KEPT, REPLAYED } from './kit.ts'
@@ -81,6 +82,24 @@ describe('instanceof on a replayed error whose class is not listed', () => {
       )
       await kit.notify('go')
       assert.equal(await kit.result(), 'publish small')
+    })
+  }
+})
+
+describe('a field that a stored error lacks', () => {
+  const errors = {
+    _zod: [() => z.string().parse(1), (error) => error instanceof z.ZodError],
+    request: [() => Promise.reject(Object.assign(new Error('no answer'), { request: {} })), ({ request }) => request]
+  } as const
+  for (const [field, [fail, test]] of Object.entries(errors)) {
+    it(`fails a replay that takes another path without "${field}"`, async () => {
+      await using kit = await guessMesh({ replays: true })
+      await kit.start(async (ctx, { step }) => {
+        await ctx.step('ask', fail).catch((error) => step(test(error) ? 'small' : 'apology'))
+        await ctx.sleep('nap', 3_000)
+      })
+      await assert.rejects(kit.result(), { code: 'ERR_REPLAY_DIVERGED', message: new RegExp(`its field "${field}"`) })
+      assert.deepEqual(kit.calls, ['small'])
     })
   }
 })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { jobsMesh, REPLICATED } from '../kit.ts'
 import { ALL, type GuessMesh, inEach, KEPT } from './kit.ts'
 
@@ -109,6 +110,22 @@ describe('a step that succeeds after it was aborted', () => {
     const { book, held } = airline(kit, 5_000)
     await kit.start((ctx) => book(ctx), { maxRetries: 0 }, { maxDuration: 1_000 })
     assert.deepEqual([await held(), kit.calls], [[], ['book', 'release']])
+  })
+
+  inEach(KEPT, 'keeps no slot, and is undone in the asynchronous context of its caller', async (kit) => {
+    const tenant = new AsyncLocalStorage()
+    const undone: unknown[] = []
+    const options = { timeout: 200, undo: () => undone.push(tenant.getStore()) }
+    const { promise, resolve } = Promise.withResolvers<void>()
+    await kit.start((ctx) =>
+      tenant.run(kit.runs(), () => ctx.step('book', () => promise, options).catch(() => ctx.waitFor('go')))
+    )
+    await kit.submit('next')
+    await kit.mesh.advance(3_000)
+    assert.equal(kit.runs(), 2)
+    resolve()
+    await kit.mesh.advance(1_000)
+    assert.deepEqual(undone, [1, 2])
   })
 
   inEach(KEPT, 'is reported if its undo fails', async (kit) => {

@@ -63,22 +63,28 @@ describe('a replay that is 30 s slower', () => {
     assert.deepEqual(outcome, ['ERR_REPLAY_DIVERGED', ['large', 'log']])
   })
 
-  for (const isInStep of [true, false]) {
-    it(`${isInStep ? 'keeps a race within a step' : 'reports a race'} that only its connections decide`, async () => {
-      await using kit = await guessMesh({ deploys: true })
-      await kit.start(async (ctx, { step }) => {
-        const race = () => Promise.race([connect(kit).then(() => step('near')), kit.io(500).then(() => step('far'))])
-        const draft = await (isInStep ? ctx.step('first', race) : race())
-        await ctx.waitFor('go')
-        return draft
-      })
-      await kit.pass(5_000)
-      await kit.notify('go')
-      const result = await kit.result()
-      if (isInStep) assert.equal(result, 'near')
-      else assert.deepEqual((await kit.record()).unreachedSteps, ['near'])
+  inEach(REPLAYED, 'keeps the winner of two overlapping steps that connect first', async (kit) => {
+    await kit.start(async (ctx, { step }) => {
+      const ask = (name) => () => step(name, { ms: 1_000 })
+      const draft = await Promise.race([connect(kit).then(ask('near')), kit.io(500).then(ask('far'))])
+      await ctx.waitFor('go')
+      return draft
     })
-  }
+    await kit.pass(5_000)
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'near')
+  })
+
+  inEach(REPLAYED, 'keeps the winner of two branches that connect first', async (kit) => {
+    await kit.start(async (ctx, { step }) => {
+      const draft = await Promise.race([connect(kit).then(() => step('near')), kit.io(500).then(() => step('far'))])
+      await ctx.waitFor('go')
+      return draft
+    })
+    await kit.pass(5_000)
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'near')
+  })
 
   inEach(ALL, 'undoes every step, in reverse order', async (kit) => {
     await kit.start(async (ctx) => {
@@ -164,6 +170,24 @@ describe('children that share a name', () => {
       assert.deepEqual([await kit.result(), kit.calls.toSorted()], [PEOPLE, PEOPLE])
     })
   }
+
+  inEach(REPLAYED, 'keep their results if each attempt begins another one without any delay', async (kit) => {
+    await kit.start(async (ctx, { child }) => {
+      const greet = async (person) => {
+        if (person === (kit.runs() === 1 ? 'b' : 'a')) await kit.io(5_000)
+        return child(person, { name: 'greet' })
+      }
+      return (await Promise.all([greet('a'), greet('b'), ctx.sleep('nap', 8_000)])).slice(0, 2)
+    })
+    await kit.pass(2_000)
+    assert.deepEqual(
+      [await kit.result(), kit.calls],
+      [
+        ['a', 'b'],
+        ['a', 'b']
+      ]
+    )
+  })
 
   inEach(REPLAYED, 'stay separate jobs if their data is equal', async (kit) => {
     await kit.start(async (ctx, { child }) => {

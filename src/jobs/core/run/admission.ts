@@ -17,8 +17,6 @@ import type { WaitFlow } from './wait-flow.ts'
 /** The longest delays of a replayed error: the usual one, and that of an error which occurred during a handover. */
 const ERROR_DELAY_MS = 1_000
 const HEAD_START_MS = 10_000
-/** A caller that takes longer before its first call has probably awaited other I/O. */
-const PROMPT_MS = 20
 const MAX_SLOW_REPLAYS = 3
 
 const REPLAYED_AGAIN = new MeshError(
@@ -74,7 +72,7 @@ export class Admission {
   /** Notes what the caller had done and seen when it made the call. */
   #place(call: Call): void {
     const run = this.#run
-    const { spec, outer } = call
+    const { spec } = call
     const scope = (call.scope = this.#scopeOf(call))
     const { order } = scope
     call.beganAt = run.now
@@ -92,11 +90,8 @@ export class Admission {
     const rivalAt = this.#rivalOf(call)
     if (rivalAt !== undefined && !run.isOnlyReplayed(call) && !run.isFrozen(call))
       call.racedMs = run.now - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
-    if (!call.dependsOnTiming) return
-    const callerAt = outer?.startedAt ?? Math.max(run.loadedAt, run.facts.startedAt ?? 0)
-    scope.isTimed ||=
-      call.ordinal > 0 || (run.facts.adapter.isInProcess ? run.now > callerAt + PROMPT_MS : spec.timing === 'timed')
-    if (spec.overlaps && call.kind === 'step') run.warn({ kind: 'job-step-ambiguous', step: spec.name })
+    if (call.dependsOnTiming && spec.overlaps && call.kind === 'step')
+      run.warn({ kind: 'job-step-ambiguous', step: spec.name })
   }
 
   /** When the call began that a timer may have beaten on the way to this one. */
@@ -234,8 +229,7 @@ export class Admission {
     if (this.#followsLostClass(call)) recorder.note(`after ${key}`, call, { seen: call.seen })
     call.follows = undefined
     if (run.calls.size > 1) run.post({ kind: 'calls-changed' })
-    if (outcome === undefined)
-      for (const part of recorder.earlierParts?.get(spec.name) ?? []) recorder.keepPart(call, part)
+    if (outcome === undefined) recorder.keepEarlierParts(call)
     const doubt = outcome === undefined && !journal.isUndo ? finality.doubt : undefined
     if (spec.inputs && !journal.isUndo && call.scope.isSwapped(spec.inputs, outcome))
       delivery.refuse(call, swapped(call))

@@ -217,8 +217,7 @@ export class Scope extends ScopeHistory {
   /** When its caller began or made its first call, and when the call with its latest outcome began. */
   beganAt: number
   lastBeganAt = 0
-  /** A call has followed other I/O, so timing may have decided the numbers from then on. */
-  isTimed = false
+
   /** The call with the latest outcome, until the caller makes its next call. */
   last: Call | undefined
 

@@ -12,7 +12,8 @@ const MAX_NOTES = 4_096
 
 /**
  * Data may differ in each attempt, for example by a timestamp, so a call whose data is unknown takes the child with its
- * number. If the order of the calls may have changed, it first gives another call time to come with that child's data.
+ * number. A slower branch may still come with that child's data, so the call first waits for it. A job waits in vain
+ * only once.
  */
 export class Children {
   readonly #run: Run
@@ -46,24 +47,20 @@ export class Children {
     if (twin !== undefined) return this.#take(call, twin.key, 'data')
     if (!journal.isUndo && twins.some((stored) => taken.get(stored.key) === 'number')) return 'swapped'
     if (own === undefined) return this.#take(call, this.#freeKey(call), 'data')
-    const isPatient = this.#mayBeReordered(call, own)
+    // After an undo, the repeated steps give their children new data.
+    const isPatient = this.#run.facts.redoneAt === 0 && journal.notes('unstable children').length === 0
     if (!hasWaited && (isPatient || spec.sharesName)) return isPatient ? PATIENCE_MS : 0
     if (isPatient) this.#recorder.note('unstable children', call, {}, false)
     return this.#take(call, key, 'number')
   }
 
-  /** Other I/O changes the order of parallel branches, and so does a retry that runs a failed call again. */
-  #mayBeReordered({ scope }: Call, stored: Entry): boolean {
-    const { journal, facts } = this.#run
-    if (journal.notes('unstable children').length > 0 || facts.redoneAt > 0) return false
-    return (
-      scope.isTimed || stored.details.ordinal > 0 || journal.hasRaces || (journal.retriedAt >= 0 && scope.open.size > 1)
-    )
+  /** Outer steps with one name may have several paths, for example after an undo. Only a note has that of its child. */
+  #isSibling(call: Call, { details }: Entry): boolean {
+    return details.kind === 'race' ? details.byteTypes === this.#callerOf(call) : !call.spec.outer!.path.includes(']@')
   }
 
-  /** Outer steps with one name may have several paths. */
-  #isSibling({ spec }: Call, { key, name }: Entry): boolean {
-    return spec.outer!.outer === undefined || spec.pathsAs(name).some((path) => this.#run.keyOf(path) === key)
+  #callerOf({ spec }: Call): string {
+    return spec.outer!.path && this.#run.keyOf(spec.outer!.path)
   }
 
   /** A displaced child gets a key from its data, which no number can collide with. */
@@ -87,7 +84,7 @@ export class Children {
       this.#recorder.note(
         `child ${key}`,
         call,
-        { digest: call.digest!, ordinal: Number(call.scope.isTimed) },
+        { digest: call.digest!, byteTypes: this.#callerOf(call) },
         isDisplaced || call.spec.overlaps
       )
     return 'matched'

@@ -42,10 +42,10 @@ export class Ending {
     this.#late = late
   }
 
-  /** Whether a step is under way. A late one counts unless the job needs no retry, which could overlap with its undo. */
+  /** Whether a step is under way. A late one counts if the job needs a retry, which could overlap with its undo. */
   get hasActiveSteps(): boolean {
     const run = this.#run
-    return run.calls.active > 0 || (this.#late.isBusy && (run.finishing === undefined || this.#retry !== undefined))
+    return run.calls.active > 0 || (this.#late.isBusy && this.#retry !== undefined)
   }
 
   /** `within` is the step whose function has ended the attempt. */

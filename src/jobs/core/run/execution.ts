@@ -50,7 +50,7 @@ export class Execution {
       call.retryAt = failed.details.dueAt
       // The failure and its progress may belong to this attempt, at a gateway that was lost before it could end it.
       const isPending = failed.position >= run.journal.loaded && call.retryAt > run.env.wallTime()
-      this.#awaitRetry(call, isPending && call.partBytes > 0 && run.mayMove(call))
+      this.#awaitRetry(call, isPending && failed.details.parts.length > 0 && run.mayMove(call))
     } else if (failed !== undefined && run.retryDelay > 0 && !run.journal.hasOpenWaitIn(call.spec.name)) {
       run.await(call, 'job-retry', run.retryDelay)
       // The leader wakes the job at the end of its delay anyway.

@@ -65,7 +65,7 @@ export class Finality {
     const journal = this.#journal
     for (const error of thrown) {
       if (error.position >= journal.loaded) continue
-      const lost = this.#lostClasses.get(error)?.lostClass
+      const lost = this.#lostClasses.get(error)
       const wait =
         lost === undefined ? undefined : journal.missedWaits().find(({ position }) => position > error.position)
       const missed = journal.missedFollower(error) ?? wait
@@ -76,11 +76,15 @@ export class Finality {
   }
 }
 
-function diverged(error: Entry, missed: Entry, lostClass: string | undefined): MeshError {
+function diverged(error: Entry, missed: Entry, lost: RestoredError | undefined): MeshError {
   const problem = `The job had handled the error of "${error.name}" and gone on to "${missed.name}", but its replay took another path.`
-  const advice =
-    lostClass === undefined
-      ? 'Restore the code that handles this error'
-      : `A replayed error is no instance of ${lostClass} unless the handler option "errors" lists that class. List it, even if only the code has changed`
+  const advice = adviceFor(lost)
   return new MeshError('ERR_REPLAY_DIVERGED', `${problem} ${advice}, and then retry the job. Its steps are kept.`)
+}
+
+function adviceFor(lost: RestoredError | undefined): string {
+  if (lost === undefined) return 'Restore the code that handles this error'
+  if (lost.lostField !== undefined)
+    return `A replayed ${lost.lostClass} lacks its field "${lost.lostField}". Test its name or code instead`
+  return `A replayed error is no instance of ${lost.lostClass} unless the handler option "errors" lists that class. List it, even if only the code has changed`
 }

@@ -38,7 +38,7 @@ export interface Entry extends StoredStep {
 
 /** The key of a *note*. Notes are stored as the races of a scope that does not exist, so 0.4.0 ignores them. */
 export type NoteKey =
-  /** The data of the child with this key. Its `ordinal` is 1 if timing may have decided its number. */
+  /** The data of the child with this key. */
   | `child ${string}`
   /** The data of the job's children differs between attempts. */
   | 'unstable children'

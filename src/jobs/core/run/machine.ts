@@ -91,7 +91,7 @@ export class RunMachine {
    */
   hasFinishingSteps(now: number): boolean {
     const { run } = this
-    if (run.state === 'finishing' || (run.isMoveOverdue && run.state !== 'ended')) return true
+    if (run.state === 'finishing' || ((run.isMoveOverdue || this.#late.isBusy) && run.state !== 'ended')) return true
     return (
       (this.awaited?.until ?? Number.POSITIVE_INFINITY) < now + run.waits.offset + run.env.drainTimeout &&
       run.hasOwnWork(now)
@@ -339,7 +339,7 @@ export class RunMachine {
     if (run.state === 'finishing') this.ending.abort(run.finished)
     else {
       this.#undo.onIdle()
-      this.residency.onIdle()
+      this.residency.onIdle(this.#late.isBusy)
     }
   }
 
@@ -368,7 +368,6 @@ export class RunMachine {
     run.journal.load(entries)
     run.work = 'running'
     run.origin = this.#originOf(reply)
-    run.loadedAt = run.now
     this.#resume(reply, askedAt, run.facts.hasWaited)
   }
 

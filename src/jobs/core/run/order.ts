@@ -99,8 +99,10 @@ export class Order<Call> {
     return this.#holds.size > 0 && this.#rivals?.has(lineOf(name)) === false && !this.hasRace(name, ordinal)
   }
 
-  hasReached({ name, details }: Entry): boolean {
-    return this.#called.has(idOf(name, details.ordinal))
+  /** Whether the call of the race has begun, and so have those that began before it. */
+  hasReached({ name, details: { ordinal, byteTypes } }: Entry): boolean {
+    const hasBegun = (rival: string): boolean => rival === '' || rival.length >= SHOWN_CHARS || this.#called.has(rival)
+    return ordinal < this.calls && this.#called.has(idOf(name, ordinal)) && byteTypes.split('\n').every(hasBegun)
   }
 
   hasRace(name: string, ordinal: number): boolean {
@@ -132,7 +134,11 @@ export class Order<Call> {
       const { ms, details } = hold.race
       const path = details.ordinal < this.calls ? this.#path : 'same'
       const until = since + (path === 'same' ? ms : 0) + PATIENCE_MS
-      if (path === 'changed' || this.hasReached(hold.race)) since = now
+      const isOver =
+        this.#path === 'changed'
+          ? path === 'changed' || this.#called.has(idOf(hold.race.name, details.ordinal))
+          : this.hasReached(hold.race)
+      if (isOver) since = now
       else if (until <= now) {
         this.#path = 'changed'
         expired.push(hold.race)
@@ -152,5 +158,5 @@ function lineOf(name: string): string {
 
 /** A name that is cut short has lost its number. */
 function idOf(name: string, ordinal: number): string {
-  return name.length < SHOWN_CHARS ? name : `${name} ${ordinal}`
+  return name.length < SHOWN_CHARS ? lineOf(name) : `${name} ${ordinal}`
 }

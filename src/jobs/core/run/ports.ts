@@ -25,7 +25,6 @@ export interface CallSpec {
   readonly isUndoing: boolean
   readonly expiry: unknown
   readonly interest: Interest | undefined
-  pathsAs(name: string): string[]
 }
 
 /** How the handler uses a call's promise. `CallInterest` in `messaging/call-interest.ts` infers it. */
@@ -78,7 +77,6 @@ export interface RunFacts {
   readonly skippedUndos: number | undefined
   readonly redoneAt: number
   readonly retryAt: number
-  readonly startedAt: number | undefined
   encodeError(error: unknown): Value
   restoreError(value: Value): RestoredError
 }
@@ -89,6 +87,8 @@ export interface RestoredError {
   /** The name of a class that it has lost, and whether code such as `instanceof` has examined its class since. */
   readonly lostClass: string | undefined
   readonly isExamined: boolean
+  /** Set if that code has read a field which is not stored. */
+  readonly lostField?: string
 }
 
 /** The worker's settings, and the codecs and policies that live outside `core/`. */

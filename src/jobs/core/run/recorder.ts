@@ -41,6 +41,17 @@ export class Recorder {
     }
   }
 
+  /** The parts of the step's failed calls are stored with their errors, and are no part of its outcome. */
+  keepEarlierParts(call: Call): void {
+    const { journal } = this.#run
+    const parts = this.earlierParts?.get(call.spec.name)
+    if (parts === undefined) return
+    let failed = 0
+    for (let at = journal.outcomeOf(call.key); at !== undefined && at.position >= journal.loaded; at = at.previous)
+      failed += at.details.parts.filter(({ step }) => step === call.spec.name).length
+    for (const part of parts.slice(failed)) this.keepPart(call, part)
+  }
+
   /** The call has begun before the outcomes from the position `seen` on, as far as its caller is concerned. */
   race(call: Call, ms: number, seen: number): void {
     const { spec, scope, ordinal } = call

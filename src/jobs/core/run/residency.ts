@@ -87,11 +87,13 @@ export class Residency {
   }
 
   /** Decides whether the idle run keeps its slot, releases it, parks, or ends so that its job continues in another. */
-  onIdle(): void {
+  onIdle(mustStay: boolean): void {
     const run = this.#run
     const { isLeaving, mayRestart } = run.facts
     const needsAttempt = run.calls.all().some(({ delay }) => delay?.needsAttempt)
-    if (isLeaving && mayRestart) {
+    if (mustStay) {
+      if (this.state === 'holding' && !this.#keepsSlot()) this.#release()
+    } else if (isLeaving && mayRestart) {
       if (!run.hasOwnWork() && (needsAttempt || !this.#park(false))) this.#leave(STOPPING)
     } else if (needsAttempt && mayRestart && !run.hasOwnWork()) this.#leave(RESTARTED, 0)
     else if (this.state === 'reclaiming' || this.#keepsSlot()) return

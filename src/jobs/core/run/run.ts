@@ -44,7 +44,6 @@ export class Run {
 
   /** Identifies the job in the keys of its calls. */
   origin = ''
-  loadedAt = 0
   /** Each step asks the leader before it runs, even without an estimate. */
   mustAsk = false
   /** The handler has had an outcome that no earlier attempt had. */
