@@ -25,7 +25,7 @@ export function checkStepOptions(options: StepOptions): void {
 }
 
 /** Calls the step's function once. After `ms` it aborts the call and rejects, even if the function ignores its signal. */
-export async function callWithin(
+export function callWithin(
   step: Step,
   work: (context: StepContext) => unknown,
   { signal, ...rest }: StepContext,
@@ -33,25 +33,29 @@ export async function callWithin(
   clock: Pick<Clock, 'after'>
 ): Promise<unknown> {
   const expiry = new AbortController()
-  const late = Promise.withResolvers<never>()
-  let result: unknown
+  const { promise, resolve, reject } = Promise.withResolvers<unknown>()
   const timer = clock.after(ms, () => {
     const error = new MeshError('ERR_TIMEOUT', `Step "${step.name}" took longer than its timeout of ${ms} ms.`)
-    late.reject(error)
+    reject(error)
     expiry.abort(error)
-    step.onTimeout?.(Promise.resolve(result))
+    step.onTimeout?.(result)
   })
-  const cancel = (): void => timer.cancel()
-  signal.addEventListener('abort', cancel)
-  try {
-    const context = { signal: AbortSignal.any([signal, expiry.signal]), ...rest }
-    // A call that the function returns must not take this race for one of the handler's own, so it is wrapped.
-    result = step.run(async () => work(context), expiry.signal)
-    return await Promise.race([late.promise, result])
-  } finally {
+  const cancel = (): void => {
+    timer.cancel()
     signal.removeEventListener('abort', cancel)
-    cancel()
   }
+  signal.addEventListener('abort', cancel)
+  promise.then(cancel, cancel)
+  const context = { signal: AbortSignal.any([signal, expiry.signal]), ...rest }
+  let result: Promise<unknown> = promise
+  try {
+    result = Promise.resolve(step.run(() => work(context), expiry.signal))
+    // With `resolve` itself, a call that the function returns would take this for a race of the handler.
+    result.then((value) => resolve(value), reject)
+  } catch (error) {
+    reject(error)
+  }
+  return promise
 }
 
 /** The ms until the step's function is called again, after it has thrown `failures` times. Undefined if it is not. */

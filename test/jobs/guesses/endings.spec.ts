@@ -34,6 +34,22 @@ describe('a deployment', () => {
   })
 })
 
+describe('the replay for an undo', () => {
+  it('reaches a nested step that is queued behind a call without an outcome', async () => {
+    await using kit = await guessMesh()
+    await kit.start((ctx) => {
+      const limit = pLimit(1)
+      const book = () => limit(() => ctx.step('book', () => kit.pay('book'), { undo: () => kit.pay('release') }))
+      const trip = kit.io(kit.runs() === 1 ? 0 : 500).then(() => ctx.step('trip', book))
+      return Promise.all([trip, kit.io(200).then(() => limit(() => ctx.sleep('nap', 600_000)))])
+    })
+    await kit.parked()
+    await kit.cancel()
+    await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+    assert.deepEqual(kit.calls, ['book', 'release'])
+  })
+})
+
 describe('an error that a retry runs again', () => {
   it('does not win its race in the replay for an undo', async () => {
     await using kit = await guessMesh()

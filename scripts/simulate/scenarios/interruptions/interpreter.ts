@@ -364,7 +364,7 @@ export class Interpreter {
     this.#runtime.decided?.(paths)
     if (wait !== undefined) await this.#settle(wait, outcome)
     const sequel = within(place, `next${winner}`)
-    if (items[winner]!.kind === 'timer') this.#observer.decided?.(place.path, winner, false, sequel.path)
+    if (items[winner]!.kind === 'timer') this.#observer.decided?.(place.path, winner, !this.#hasSeenError, sequel.path)
     else this.#observer.decided?.(place.path, winner, outcome.status === 'fulfilled')
     if (outcome.status === 'rejected') throw outcome.reason
     // A retry that runs an earlier failed call again also forgets which timers have won since.

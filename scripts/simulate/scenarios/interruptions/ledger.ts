@@ -82,6 +82,8 @@ export class Ledger {
   readonly jobs = new Map<string, Job>()
   readonly payments = new Map<string, Payment>()
   readonly outcomes = new Map<string, Fact & { outcome: unknown; isError: boolean; attempt: Attempt }>()
+  /** The races that a timer has won after an error. A replay keeps that entry, even if it gets the error later. */
+  readonly winsAfterError: Set<string> = new Set()
   readonly decisions = new Map<string, Fact & { branch: number; isFinal: boolean; attempt: Attempt }>()
   /** The errors that the function of each outer step has thrown. */
   readonly thrown = new Map<string, unknown[]>()
@@ -460,10 +462,12 @@ export class Attempt implements Observer {
     return this.job.asks > asks || (attempt.isLost && !isStored)
   }
 
-  decided(path: string, branch: number, isFinal: boolean, storedWith?: string): void {
+  decided(path: string, branch: number, mayBeFinal: boolean, storedWith?: string): void {
     // A plain timer still fires after a handover, but the handler's next call never starts.
     if (!this.#isLive || this.#signal?.aborted) return
     const ledger = this.#ledger
+    if (storedWith !== undefined && !mayBeFinal) ledger.winsAfterError.add(path)
+    const isFinal = mayBeFinal && storedWith === undefined && !ledger.winsAfterError.has(path)
     const last = ledger.decisions.get(path)
     const isRetry = last !== undefined && this.job.asks > last.asks
     const isSame = last?.branch === branch

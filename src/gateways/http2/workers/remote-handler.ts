@@ -259,7 +259,13 @@ export class RemoteHandler {
       const undo = call.hasUndo ? (value: unknown, context: StepContext) => this.#undo(call, value, context) : undefined
       const work = (context: StepContext): Promise<unknown> => {
         const frame = `${call.id}.${Step.current!.failedCalls}`
-        return this.#enter({ kind: 'run', frame, call: call.id, idempotencyKey: context.idempotencyKey }, call, context)
+        const result = this.#enter(
+          { kind: 'run', frame, call: call.id, idempotencyKey: context.idempotencyKey },
+          call,
+          context
+        )
+        // A timeout delays a result by one microtask, and the results of one batch must keep their order.
+        return timeout === undefined ? result.then() : result
       }
       const inputs = command.inputs === undefined ? undefined : digestOf(JSON.stringify([name, command.inputs]))
       return steps.step(name, work, { retries, timeout, uses, undo }, { inputs, timing })

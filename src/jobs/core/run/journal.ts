@@ -190,6 +190,10 @@ export class Journal {
 
   // ---- reading -----------------------------------------------------------------------------------------------------
 
+  at(position: number): Entry | undefined {
+    return this.#entries[position]
+  }
+
   isSaved(position: number): boolean {
     return position < this.first
   }

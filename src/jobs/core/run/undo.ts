@@ -63,13 +63,22 @@ export class Undo {
     const { horizon } = this.#run.journal
     let entry = latest
     while (entry !== undefined && (entry.position > horizon || entry.details.dueAt > 0)) entry = entry.previous
-    // A retry had removed this error by then.
-    if (entry?.details.kind === 'error' && entry.retriedBy! < horizon) {
+    if (entry?.details.kind === 'error' && this.#wasRemoved(entry)) {
       if (entry === latest) return undefined
       entry = undefined
     }
     // The error of a step that was to run again by itself never reached the handler.
     return entry ?? (latest?.details.dueAt === 0 ? latest : undefined)
+  }
+
+  /** Whether the error's call was to run again at the horizon. For a nested one, that depends on its outer step. */
+  #wasRemoved({ retriedBy }: Entry): boolean {
+    const { journal } = this.#run
+    const remover = retriedBy !== undefined && retriedBy < journal.horizon ? journal.at(retriedBy) : undefined
+    return (
+      remover !== undefined &&
+      (remover.details.kind !== 'error' || remover.details.dueAt > 0 || this.#wasRemoved(remover))
+    )
   }
 
   /** The handler has made a call. Returns whether its function must run, because it has nested steps to undo. */
@@ -114,17 +123,15 @@ export class Undo {
     const added = [...run.calls.awaiting('undo')].findLast(({ kind, wait }) => kind !== 'child' && !wait?.names.length)
     const isLater = ({ isReached, position }: Entry): boolean => !isReached && position >= added!.seen
     this.#endStall()
+    const mayPass =
+      this.#missing.has(next) &&
+      added !== undefined &&
+      this.#passed++ < [...run.journal.outcomes().filter(isLater)].length
+    if (!mayPass && this.#missing.has(next) && run.calls.active > 0) return
     if (this.#missing.has(next)) run.warn({ kind: 'job-replay-stalled', step: next.name })
-    if (
-      this.#found.has(next) ||
-      added === undefined ||
-      this.#passed++ >= [...run.journal.outcomes().filter(isLater)].length
-    )
-      this.#begin()
-    else {
-      this.#delivery.finish(added, { value: undefined })
-      if (this.handlerEnd !== undefined) this.onIdle()
-    }
+    if (mayPass) this.#delivery.finish(added, { value: undefined })
+    else this.#begin()
+    if (this.handlerEnd !== undefined) this.onIdle()
   }
 
   onUndone(result: Result): void {
