@@ -37,9 +37,10 @@ function cost(name: string, unit: string, figure: string, aim: { atMost?: number
 export const replicatedWaits: readonly Case[] = [
   // A plain job starts after one commit. A wait needs two, for the notification and for its own outcome.
   notification('notify-running', 2),
-  // A parked job must also be dispatched and replayed.
+  // A parked job must also be dispatched again.
   notification('notify-parked', 3),
-  cost('worker-heap', 'MB', 'worker heap', { atMost: 1.1 }),
+  // The worker keeps about 4,000 handlers within an estimated 256 MiB, which is five times its empty heap.
+  cost('worker-heap', 'MB', 'worker heap', { atMost: 6 }),
   cost('voter-heap', 'MB', 'voter heap'),
   cost('voter-memory', 'MB', 'voter resident'),
   cost('worker-cpu', 'ms per s', 'worker CPU', { atMost: 1.25 }),

@@ -67,9 +67,9 @@ const timeToHandler =
     await run(warmUp, WARM_UP_IN_FLIGHT)
     const latency = new Latency()
     const watch = new Stopwatch(plane.pids)
-    const expected = place === 'parked' ? 2 : 1
+
     await run(messages, 1, (us, { id, runs }) => {
-      if (runs !== expected) throw new Error(`The handler of ${id} ran ${runs} times instead of ${expected}.`)
+      if (runs !== 1) throw new Error(`The handler of ${id} ran ${runs} times instead of once.`)
       latency.record(us)
     })
     return { messages, seconds: watch.seconds, cpuSeconds: watch.cpuSeconds, peakMiB: 0, ...latency.percentiles() }

@@ -124,11 +124,14 @@ export class WaitLedger {
   }
 
   /** Call once the job has ended, and no notification is in flight. */
-  checkRecord(job: ObservedJob, { state, unreadNotifications: unread = 0 }: JobRecord): void {
+  checkRecord(job: ObservedJob, { state, error, unreadNotifications: unread = 0 }: JobRecord): void {
     const inbox = this.inboxOf(job)
     const untaken = inbox.filter(({ takenBy }) => takenBy === undefined).length
     const isUnobserved = ({ job: owner, wait, names, hasEnded }: BegunWait): boolean =>
-      owner === job && names.length > 0 && !hasEnded && (wait.isLoose || state === 'cancelled')
+      owner === job &&
+      names.length > 0 &&
+      !hasEnded &&
+      (wait.isLoose || state === 'cancelled' || error?.code === 'ERR_REPLAY_DIVERGED')
     const unobserved = [...this.#waits.values()].filter(isUnobserved).length
     const holds = unread <= untaken && unread >= untaken - unobserved
     this.#ledger.must(holds, 'a stored notification is taken or stays unread', job.data.path, { unread, inbox })

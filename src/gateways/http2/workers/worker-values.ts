@@ -33,13 +33,25 @@ export function membersOf(error: unknown, outer: readonly unknown[] = []): objec
 }
 
 /** The error that a worker has described. `causes` are the errors of calls that it wraps. */
-export function describedError(members: Record<string, unknown>, causes: readonly unknown[]): Error {
+export function describedError(members: Record<string, unknown>, causes: readonly unknown[], depth = 0): Error {
   const isGroup = causes.length > 1 || Array.isArray(members['errors'])
-  const wrapped = causes.length > 0 && (isGroup ? { cause: undefined, errors: causes } : { cause: causes[0] })
+  const { cause } = members
+  const direct = isGroup ? { cause: undefined, errors: causes } : { cause: causes[0] }
+  const wrapped =
+    causes.length > 0 &&
+    (depth < MAX_DEPTH && isBetween(cause, causes) ? { cause: describedError(cause, causes, depth + 1) } : direct)
   const { name, message } = members
   const stack = `${typeof name === 'string' ? name : 'Error'}: ${message}`
   const fields = { stack, ...(withLowerCaseHeaders(members) as object), ...wrapped }
   return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields))
+}
+
+/** Whether this is an error of the worker's own that wraps those of its calls. */
+function isBetween(error: unknown, causes: readonly unknown[]): error is Record<string, unknown> {
+  if (!isPlainObject(error) || (error['cause'] ?? error['errors']) === undefined) return false
+  const isSame = ({ message, cause, errors }: AggregateError): boolean =>
+    (cause ?? errors) !== undefined && String(error['message']).includes(message)
+  return !(causes as AggregateError[]).some(isSame)
 }
 
 /** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */

@@ -80,6 +80,10 @@ export class Admission {
     call.groupSeen = scope.oldest?.groupSeen ?? call.seen
     call.ordinal = order.calls
     call.round = order.round
+    if (call.isOrphan) {
+      call.stage = scope.nextStage(false)
+      return
+    }
     const beginsIteration =
       !spec.forgetsErrors && !order.called(spec.name, run.work === 'loading' || run.journal.hasRaces)
     if (beginsIteration) run.defer({ kind: 'iteration-ended', order })

@@ -159,6 +159,11 @@ export class Call {
     return this.awaits !== undefined
   }
 
+  /** Its outer step had ended, so it joins the handler's scope, although a replay does not make it. */
+  get isOrphan(): boolean {
+    return this.outer === undefined && this.spec.outer!.outer !== undefined
+  }
+
   get isRunning(): boolean {
     return this.awaits === 'function'
   }

@@ -296,7 +296,8 @@ export class Journal {
     // A raced call may belong to a parallel branch, which a retry has changed since.
     const mayBeGone = (call: Entry): boolean => !this.isNew(call) && this.races().some(({ name }) => name === call.name)
     if (isRetried) return undefined
-    return this.#followers.get(position + 1)?.find((call) => !this.#called.has(call.key) && !mayBeGone(call))
+    const missed = this.#followers.get(position + 1)?.filter((call) => !this.#called.has(call.key) && !mayBeGone(call))
+    return this.#outside(missed ?? [], this.loaded)[0]
   }
 
   /** The timers of the stored waits that this attempt has not begun, or whose stored end it has not had. */

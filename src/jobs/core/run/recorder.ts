@@ -57,7 +57,7 @@ export class Recorder {
     const { spec, scope, ordinal } = call
     const rivals = scope.open
       .values()
-      .flatMap((open) => (open.kind === 'step' && open !== call ? [open.spec.name] : []))
+      .flatMap((open) => (open.kind === 'step' && open !== call && !open.isOrphan ? [open.spec.name] : []))
     const byteTypes =
       spec.timing === 'crossed'
         ? ''
@@ -156,7 +156,11 @@ export class Recorder {
     const run = this.#run
     const { journal } = run
     const { error, step, isPostponed = false, isTransient = false, hasTimedOut } = cause
-    const plans = scopes.map((scope, i) => this.#planRetry(scope, i === 0 ? cause : { error, step, isPostponed }))
+    // An outer step that makes the request has no outcome, so its progress is that of its nested calls.
+    const hasProgress = scopes.length > 1 && journal.outcomes().some((entry) => journal.isNew(entry))
+    const plans = scopes.map((scope, i) =>
+      this.#planRetry(scope, { ...(i === 0 ? cause : { error, step, isPostponed }), hasProgress })
+    )
     const conflict = plans.find((plan) => plan.conflict !== undefined)?.conflict
     const all = new Set(plans.flatMap(({ retried }) => retried))
     const { hidden, final } = plans[0]!

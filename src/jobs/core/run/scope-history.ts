@@ -22,6 +22,7 @@ export interface RetryCause {
   readonly isTransient?: boolean | undefined
   readonly hasTimedOut?: boolean
   readonly givenUp?: number
+  readonly hasProgress?: boolean
 }
 
 /** A call's place in its branch: the number of calls before it, and the name of the one whose outcome has led to it. */
@@ -124,7 +125,7 @@ export class ScopeHistory {
     journal: Journal,
     open: ReadonlySet<OpenCall>,
     finalBelow: number,
-    { error, step, givenUp = 0, hasTimedOut = false, isPostponed = false }: RetryCause
+    { error, step, givenUp = 0, hasTimedOut = false, isPostponed = false, hasProgress = false }: RetryCause
   ): RetryPlan & { hasDecisions: boolean } {
     const thrown = this.blame(error, step)
     const races = this.key === undefined ? [] : journal.racesIn(this.key)
@@ -134,7 +135,7 @@ export class ScopeHistory {
       ...outcomes.entries().flatMap(([entry, call]) => (entry.isRetried ? [] : [seenCall(journal, entry, call)])),
       ...races.map((race) => seenCall(journal, race, race.details)),
       // Stands for the values before the first error, which follow no error.
-      { ...unplaced, kind: 'value', seen: 0, isNew: this.#hasNewValue }
+      { ...unplaced, kind: 'value', seen: 0, isNew: this.#hasNewValue || hasProgress }
     ]
     for (const { spec, seen, stage, outcome } of open)
       if (outcome === undefined) calls.push({ ...unplaced, kind: 'open', name: spec.name, seen, stage: textOf(stage!) })
