@@ -51,6 +51,10 @@ class Cluster extends SimulatedHosts<object> {
     await running.node.agent('worker', { receive })
   }
 
+  get client(): RunningHost<object> {
+    return this.running.get(CLIENT)!
+  }
+
   override run<T>(promise: Promise<T>): Promise<T> {
     return super.run(promise)
   }
@@ -70,7 +74,7 @@ class Nemesis extends VoterNemesis {
     const { chance } = cluster
     for (const host of [...this.voters, ...WORKERS, CLIENT]) await cluster.start(host)
     await this.recovered()
-    const { node } = cluster.running.get(CLIENT)!
+    const { node } = cluster.client
     const front = await cluster.run(node.agent('front'))
     for (; this.faults < EPISODES; this.faults++) {
       for (const type of TYPES) {

@@ -117,7 +117,8 @@ async function checkUnstored(state: JobState, { agent, id, attempt, from }: Call
 /** Describes the last readable steps, without children. Without `outcomes`, it omits failed steps and all values. */
 export async function describeSteps(state: JobState, row: number, outcomes: boolean): Promise<WireStep[]> {
   const latest = new Map<string, WireStep>()
-  const first = Math.max(0, (state.table.steps.get(row)?.length ?? 0) - SHOWN_STEPS)
+  // A call may have a race or a note beside its outcome.
+  const first = Math.max(0, (state.table.steps.get(row)?.length ?? 0) - 2 * SHOWN_STEPS)
   for await (const { key, name, isChild, ms, value, details, attempt, time } of storedSteps(state, row, first)) {
     const { kind } = details ?? NO_DETAILS
     if (isChild || (kind !== 'value' && (kind !== 'error' || !outcomes))) continue
@@ -131,7 +132,7 @@ export async function describeSteps(state: JobState, row: number, outcomes: bool
     if (value === undefined) return step
     return (bytes += value.data.length) > SHOWN_BYTES ? { ...step, truncated: true } : { ...step, value }
   }
-  return [...latest.values()].reverse().map(withinLimit).reverse()
+  return [...latest.values()].slice(-SHOWN_STEPS).reverse().map(withinLimit).reverse()
 }
 
 function shownValue({ code, data }: Value): Pick<WireStep, 'value' | 'truncated'> {

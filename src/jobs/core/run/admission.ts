@@ -151,7 +151,7 @@ export class Admission {
     const { scope, key } = call
     if (scope.key === undefined && (journal.hasRaces || call.racedMs !== undefined)) {
       scope.key = run.keyOf(call.outer?.spec.path ?? '')
-      for (const race of journal.racesIn(scope.key)) scope.order.hold(race)
+      for (const race of journal.racesIn(scope.key)) scope.order.hold(race, run.facts.adapter.callsByName)
     }
     if (journal.outcomeOf(key) || journal.timerOf(key) || scope.order.hasRace(call.spec.name, call.ordinal))
       return undefined

@@ -26,6 +26,8 @@ export interface Turn<Call> extends Due {
 /** Holds back the turns from the position `at` on, until the call of a stored race begins. */
 interface Hold extends Due {
   readonly race: Entry
+  /** The call may have been nested in the step that it seemed to race, and then never comes. */
+  readonly mayBeNested: boolean
 }
 
 /**
@@ -80,8 +82,8 @@ export class Order<Call> {
     return this.held && race && now > this.held.since + race.ms + OVERDUE_MS ? race : undefined
   }
 
-  hold(race: Entry): void {
-    this.#holds.add({ at: race.details.seen, slot: -1, race })
+  hold(race: Entry, mayBeNested: boolean): void {
+    this.#holds.add({ at: race.details.seen, slot: -1, race, mayBeNested })
     this.#raced.add(idOf(race.name, race.details.ordinal))
     if (race.details.byteTypes === '') this.#rivals = undefined
     for (const line of race.details.byteTypes.split('\n')) this.#rivals?.add(line)
@@ -131,20 +133,21 @@ export class Order<Call> {
     let since = this.held?.since ?? now
     this.held = undefined
     for (let hold = this.#holds.first; hold !== undefined && hold.at <= at; hold = this.#holds.first) {
-      const { ms, details } = hold.race
-      const path = details.ordinal < this.calls ? this.#path : 'same'
-      const until = since + (path === 'same' ? ms : 0) + PATIENCE_MS
+      const { race, mayBeNested } = hold
+      const hasNumber = race.details.ordinal < this.calls
+      const path = hasNumber ? this.#path : 'same'
+      const until = since + (path === 'same' ? race.ms : 0) + (mayBeNested ? OVERDUE_MS : PATIENCE_MS)
       const isOver =
         this.#path === 'changed'
-          ? path === 'changed' || this.#called.has(idOf(hold.race.name, details.ordinal))
-          : this.hasReached(hold.race)
+          ? hasNumber || this.#called.has(idOf(race.name, race.details.ordinal))
+          : (mayBeNested && hasNumber) || this.hasReached(race)
       if (isOver) since = now
-      else if (until <= now) {
-        this.#path = 'changed'
-        expired.push(hold.race)
-      } else {
+      else if (until > now) {
         this.held = { since, until }
         return true
+      } else if (!mayBeNested) {
+        this.#path = 'changed'
+        expired.push(race)
       }
       this.#holds.remove(hold)
     }
