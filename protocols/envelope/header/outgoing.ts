@@ -32,6 +32,8 @@ export interface Extra {
   retryAt?: number | undefined
   /** A replicated job has overtaken others to reach its parked handler. A worker without that handler returns it. */
   kept?: boolean | undefined
+  /** A worker has died with a replicated job since its last stored step. */
+  crashed?: boolean | undefined
   /** The tenant of a replicated job. */
   tenant?: string | undefined
   /** Merged with the extensions of the attribute set. */

@@ -723,8 +723,10 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     }
     const { retryAt, draft, row } = send
     const kept = (send.kept !== undefined && !this.keepers.wakers.has(row)) || undefined
-    if (retryAt !== draft!.extra?.retryAt || kept !== draft!.extra?.kept)
-      draft!.extra = { ...draft!.extra, retryAt, kept }
+    const { extra } = draft!
+    const crashed = send.setbacks?.charges.crashes ? extra?.steps : undefined
+    if (retryAt !== extra?.retryAt || kept !== extra?.kept || crashed !== extra?.crashed)
+      draft!.extra = { ...extra, retryAt, kept, crashed }
   }
 
   /** If no worker can hold its failed calls, the job waits for the rest of its retry delay. */

@@ -245,6 +245,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
     return (this.#current.message as WireMessage).extra?.retryAt ?? 0
   }
 
+  /** A worker has died with the job since its last stored step. */
+  get hasCrashed(): boolean {
+    return this.message.extra?.crashed === true
+  }
+
   get hasWaited(): boolean {
     return this.message.extra?.wakes !== undefined
   }

@@ -14,8 +14,9 @@ import type { Turns } from './turns.ts'
 import type { Undo } from './undo.ts'
 import type { WaitFlow } from './wait-flow.ts'
 
-/** The longest delays of a replayed error: the usual one, and that of an error which occurred during a handover. */
+/** The longest delays of a replayed error: the usual one, the one after a crash, and that of an error during a handover. */
 const ERROR_DELAY_MS = 1_000
+const CRASH_DELAY_MS = 10_000
 const HEAD_START_MS = 10_000
 const MAX_SLOW_REPLAYS = 3
 
@@ -330,12 +331,20 @@ export class Admission {
 
   /**
    * The handler may await other I/O before it attaches its `catch`, and an earlier rejection would end the process. So
-   * a lone error keeps some of its duration. Once the job is suspected of crashing workers, every error keeps all of it.
+   * a lone error keeps some of its duration, and after a crash so does one that came before the outcomes of all open
+   * calls. Any other delay could let a timer of another branch expire. Once the job is suspected of crashing workers,
+   * every error keeps all of it.
    */
-  #delayOf({ scope, beganAt }: Call, { details, ms }: Entry): number {
+  #delayOf(call: Call, { details, ms, position }: Entry): number {
+    const { scope, beganAt } = call
     const { facts, now } = this.#run
     if (details.kind !== 'error' || !facts.adapter.isInProcess) return 0
-    const limit = facts.suspect ? TIMER_LEAD_MS : scope.open.size + scope.waits.size > 1 ? 0 : ERROR_DELAY_MS
+    const isLater = (other: Call): boolean =>
+      other === call || (other.outcome ? other.outcome.position > position : other.awaits === 'event')
+    let limit = scope.open.size + scope.waits.size > 1 ? 0 : ERROR_DELAY_MS
+    if (facts.suspect) limit = TIMER_LEAD_MS
+    else if (facts.hasCrashed && scope.open.values().every(isLater) && scope.waits.values().every(isLater))
+      limit = CRASH_DELAY_MS
     return beganAt + Math.min(ms, limit) - now
   }
 }

@@ -68,6 +68,7 @@ export interface RunFacts {
   }
   readonly slot: { readonly maxDuration: number | undefined } | undefined
   readonly suspect: boolean
+  readonly hasCrashed: boolean
   readonly hasMoved: boolean
   readonly hasWaited: boolean
   readonly isLeaving: boolean
