@@ -42,7 +42,7 @@ export class Ending {
     this.#late = late
   }
 
-  /** Whether a step is under way. A late one counts if the job needs a retry, which could overlap with its undo. */
+  /** Whether a step is in progress. A late one counts if the job needs a retry, which could overlap with its undo. */
   get hasActiveSteps(): boolean {
     const run = this.#run
     return run.calls.active > 0 || (this.#late.isBusy && this.#retry !== undefined)
