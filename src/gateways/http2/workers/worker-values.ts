@@ -51,7 +51,7 @@ function isBetween(error: unknown, causes: readonly unknown[]): error is Record<
   if (!isPlainObject(error) || (error['cause'] ?? error['errors']) === undefined) return false
   const isSame = ({ message, cause, errors }: AggregateError): boolean =>
     (cause ?? errors) !== undefined && String(error['message']).includes(message)
-  return !(causes as AggregateError[]).some(isSame)
+  return !causes.some((thrown) => isSame(Object(thrown)))
 }
 
 /** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */
