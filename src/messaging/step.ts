@@ -294,7 +294,7 @@ export interface StepRunner {
 
 /** A member of the handler option `errors`. Its constructor is never called, and may be private. */
 export interface ErrorClass {
-  readonly prototype: Error
+  readonly prototype: object
 }
 
 /** The slot of a handler that runs a replicated job. */

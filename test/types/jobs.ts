@@ -290,6 +290,5 @@ export const errorClasses: HandlerOptions[] = [
   { errors: ['RateLimitError'] },
   // @ts-expect-error An instance is no class.
   { errors: [new Error()] },
-  // @ts-expect-error The class does not extend Error.
-  { errors: [Date] }
+  { errors: [class Refusal {}] }
 ]

@@ -21,9 +21,9 @@ export function borrows({ borrow = false }: HandlerOptions): boolean {
 
 /** Throws `ERR_CONFIG`. */
 export function errorClassesOf({ errors = [] }: HandlerOptions): readonly ErrorClass[] {
-  const isErrorClass = (one: unknown): boolean => typeof one === 'function' && 'message' in (one.prototype ?? {})
+  const isErrorClass = (one: unknown): boolean => typeof one === 'function' && typeof one.prototype === 'object'
   if (Array.isArray(errors) && errors.every(isErrorClass)) return [...errors]
-  throw invalidOption('errors', 'an array of classes that extend Error, such as [OpenAI.RateLimitError]')
+  throw invalidOption('errors', 'an array of error classes, such as [OpenAI.RateLimitError]')
 }
 
 /** Returns the handler's concurrency, and rejects unknown handler options. */

@@ -39,7 +39,7 @@ interface Marker {
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
   /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
-  readonly brands?: readonly string[]
+  readonly brands?: readonly string[] | null
 }
 
 /** Subclasses come before their base classes. */
@@ -79,18 +79,28 @@ export function encodeStepError(error: unknown, classes: readonly ErrorClass[] =
   }
 }
 
-/** How a replay restores the classes of errors. */
-interface ClassRecovery {
+/** A replayed error, and what its handler has done with the classes that could not be restored. */
+class ClassRecovery implements RestoredError {
   readonly classes: readonly ErrorClass[]
+  readonly error: unknown
   lostClass: string | undefined
-  isExamined: boolean
   lostField?: string
+  isTested = false
+  constructorReads = 0
+
+  constructor(value: Value, classes: readonly ErrorClass[]) {
+    this.classes = classes
+    this.error = restoreWith(this, readDataCopy(value.data, 0, value.code))
+  }
+
+  get isExamined(): boolean {
+    return this.isTested || this.constructorReads > 0
+  }
 }
 
 /** Like `decodeStepError`, for a handler that has listed these classes. */
 export function restoreStepError(value: Value, classes: readonly ErrorClass[]): RestoredError {
-  const recovery: ClassRecovery = { classes, lostClass: undefined, isExamined: false }
-  return Object.assign(recovery, { error: restoreWith(recovery, readDataCopy(value.data, 0, value.code)) })
+  return new ClassRecovery(value, classes)
 }
 
 /** Returns a new copy of the thrown value. Throws `ERR_MALFORMED` if `value` is not valid data. */
@@ -156,7 +166,7 @@ class Pruner {
     if (isSet(value)) return new Set(this.#copyItems(value, chars))
     if (isMap(value)) return new Map(this.#copyItems(value, chars).filter(Array.isArray) as [unknown, unknown][])
     if (containerOf(value) === 'Object') return this.#copyFields(value, Object.keys(value), chars)
-    return this.#copyInstance(value, chars)
+    return this.#withClass(this.#copyInstance(value, chars), value, chars)
   }
 
   /** Other instances are left out, because clients and sockets hold credentials. */
@@ -175,31 +185,45 @@ class Pruner {
     return isThrown ? this.#copyFields(value, [...ERROR_FIELDS, ...Object.keys(value)], chars) : OMITTED
   }
 
+  /** Adds the class of a thrown value that is no `Error`. With `brands: null`, 0.4.0 restores only its fields. */
+  #withClass(copy: unknown, value: object, chars: number): unknown {
+    if (this.#outer.length > 1 || !(typeof copy === 'object' && copy !== null && Object.getPrototypeOf(copy) === null))
+      return copy
+    return { ...copy, [MARKER]: { ...this.#classOf(value, 'Object', chars), brands: null } }
+  }
+
+  #classOf(value: object, type: string, chars: number): Fields {
+    const subclass = this.#cut(String(propertyOf(value.constructor, 'name') ?? type), chars / 2)
+    const prototype = Object.getPrototypeOf(value)
+    const namesakes = namedLike(lineOf(prototype), this.#classes)
+    return {
+      type,
+      subclass,
+      ...(namesakes.length > 0 && { namesake: namesakes.indexOf(prototype) }),
+      ...(subclass !== type && { bases: this.#copyItems(lineOf(prototype).slice(1), chars) })
+    }
+  }
+
   #copyError(error: Error, chars: number): Fields {
     const own = Object.keys(error)
     const fields = this.#copyFields(error, [...ERROR_FIELDS, ...own, ...hiddenFieldsOf(error)], chars)
     const [type = 'Error'] = CLASSES.entries().find(([, base]) => error instanceof base) ?? []
     const enumerable = new Set(own.map((key) => key.toWellFormed()))
     const hidden = Object.keys(fields).filter((key) => !enumerable.has(key))
-    const subclass = this.#cut(String(propertyOf(error.constructor, 'name') ?? type), chars / 2)
+
     const omitted = Object.getOwnPropertyNames(error).filter(
       (key) => !(key in fields) && key !== MARKER && propertyOf(error, key)
     )
-    const prototype = Object.getPrototypeOf(error)
-    const namesakes = namedLike(lineOf(prototype), this.#classes)
     const brands = Object.getOwnPropertySymbols(error)
       .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
       .flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
     return {
       ...fields,
       [MARKER]: {
-        type,
-        subclass,
+        ...this.#classOf(error, type, chars),
         hidden,
         brands: this.#copyItems(brands, chars),
-        ...(omitted.length > 0 && { omitted: this.#copyItems(omitted, chars) }),
-        ...(namesakes.length > 0 && { namesake: namesakes.indexOf(prototype) }),
-        ...(subclass !== type && { bases: this.#copyItems(lineOf(prototype).slice(1), chars) })
+        ...(omitted.length > 0 && { omitted: this.#copyItems(omitted, chars) })
       }
     }
   }
@@ -273,8 +297,8 @@ function lineOf(prototype: object | null): string[] {
   const names: string[] = []
   for (let at = prototype; at !== null && names.length < MAX_LEVELS; at = Object.getPrototypeOf(at)) {
     const name = String(propertyOf(at.constructor, 'name'))
-    if (name === 'Error' || CLASSES.get(name)?.prototype === at) break
-    if (Object.hasOwn(at, 'constructor')) names.push(name)
+    if (name === 'Error' || name === 'Object' || CLASSES.get(name)?.prototype === at) break
+    if (Object.hasOwn(at, 'constructor') && !isProxy(at)) names.push(name)
   }
   return names
 }
@@ -287,8 +311,8 @@ function namedLike(line: readonly string[], classes: readonly ErrorClass[] = [],
 
 /** An error whose own class is not listed gets a stand-in for it, below its nearest listed or built-in class. */
 function prototypeOf({ type, subclass = type, bases, namesake }: Marker, recovery: ClassRecovery | undefined): object {
-  const builtIn: object = (CLASSES.get(type) ?? Error).prototype
-  if (subclass === type) return builtIn
+  const builtIn = (type === 'Object' ? Object : (CLASSES.get(type) ?? Error)) as ErrorConstructor
+  if (subclass === type) return builtIn.prototype
   const line = [subclass, ...(bases ?? [])].slice(0, MAX_LEVELS)
   const listed = line.map((_, from) => {
     const matches = namedLike(line.slice(from), recovery?.classes, bases ? MAX_LEVELS : 1)
@@ -297,26 +321,40 @@ function prototypeOf({ type, subclass = type, bases, namesake }: Marker, recover
   })
   if (listed[0] !== undefined) return listed[0]
   const nearest = listed.findIndex((prototype) => prototype !== undefined)
-  const base = listed[nearest] ?? builtIn
+  const base = listed[nearest] ?? builtIn.prototype
   const getPrototypeOf = (): object => {
-    recovery!.isExamined = true
+    recovery!.isTested = true
     return base
   }
   const standIn = (parent: object, value: string): object =>
-    Object.setPrototypeOf(
-      Object.defineProperty(class extends ((CLASSES.get(type) ?? Error) as ErrorConstructor) {}, 'name', { value })
-        .prototype,
-      parent
-    )
+    Object.setPrototypeOf(Object.defineProperty(class extends builtIn {}, 'name', { value }).prototype, parent)
   if (recovery !== undefined) recovery.lostClass ??= subclass
   // `instanceof` walks the chain of prototypes, and so passes this proxy.
   const watched = recovery === undefined ? base : new Proxy(Object.create(base), { getPrototypeOf })
-  return line.slice(0, nearest < 0 ? undefined : nearest).reduceRight(standIn, watched)
+  const prototype = line.slice(0, nearest < 0 ? undefined : nearest).reduceRight(standIn, watched)
+  return recovery === undefined ? prototype : watchConstructor(prototype, recovery)
+}
+
+/** Code that reads `constructor` for anything but its name, which is restored, may be comparing it with a class. */
+function watchConstructor(prototype: object, recovery: ClassRecovery): object {
+  const counted = (target: object, watched: string, change: number): object =>
+    new Proxy(target, {
+      get(_, key, receiver) {
+        if (key === watched) recovery.constructorReads = Math.max(0, recovery.constructorReads + change)
+        return Reflect.get(target, key, receiver)
+      }
+    })
+  const value = counted(prototype.constructor, 'name', -1)
+  return counted(
+    Object.create(prototype, { constructor: { value, writable: true, configurable: true } }),
+    'constructor',
+    1
+  )
 }
 
 /** Reading the field may decide a branch. Zod's `instanceof` reads one. */
 function watchOmitted(error: Error, key: string, recovery: ClassRecovery): void {
-  const get = (): void => void Object.assign(recovery, { isExamined: true, lostField: key })
+  const get = (): void => void Object.assign(recovery, { isTested: true, lostField: key })
   const set = (value: unknown): unknown =>
     Object.defineProperty(error, key, { value, writable: true, enumerable: true })
   if (key in error || ERROR_FIELDS.includes(key)) return
@@ -325,7 +363,8 @@ function watchOmitted(error: Error, key: string, recovery: ClassRecovery): void 
 }
 
 function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | undefined): unknown {
-  const { type, hidden = [], brands = [] } = marker
+  const { type, hidden = [], brands } = marker
+  if (type === 'Object') return recovery ? Object.setPrototypeOf(fields, prototypeOf(marker, recovery)) : fields
   if (type === 'Buffer') return fields['bytes'] instanceof Uint8Array ? Buffer.from(fields['bytes']) : fields
   if (type === 'Headers') return new Headers(fields as Record<string, string>)
   if (type === 'Response') return new Response(null, fields)
@@ -339,6 +378,6 @@ function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | un
     Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })
   }
   if (recovery !== undefined) for (const key of marker.omitted ?? []) watchOmitted(error, key, recovery)
-  for (const brand of brands) Reflect.set(error, Symbol.for(brand), true)
+  for (const brand of brands ?? []) Reflect.set(error, Symbol.for(brand), true)
   return error
 }

@@ -86,6 +86,41 @@ describe('instanceof on a replayed error whose class is not listed', () => {
   }
 })
 
+describe('other tests of the class of a replayed error', () => {
+  class Refusal {
+    reason = 'busy'
+  }
+  const tests = {
+    'constructor ===': [rateLimit(), (error) => error.constructor === OpenAI.RateLimitError],
+    'instanceof a class that is no Error': [new Refusal(), (error) => error instanceof Refusal && error.reason]
+  } as const
+  for (const [name, [thrown, test]] of Object.entries(tests)) {
+    it(`fail a replay behind ${name}, until the class is listed`, async () => {
+      await using kit = await guessMesh({ replays: true })
+      const handler = async (ctx, { step }) => {
+        const draft = await ctx
+          .step('ask', () => Promise.reject(thrown))
+          .catch((error) => step(test(error) ? 'small' : 'apology'))
+        await ctx.sleep('nap', 3_000)
+        return draft
+      }
+      await kit.start(handler)
+      await assert.rejects(kit.result(), { code: 'ERR_REPLAY_DIVERGED', message: new RegExp(thrown.constructor.name) })
+      await kit.deploy(handler, { errors: [thrown.constructor] })
+      await kit.jobs.retry('worker', 'job')
+      assert.deepEqual([await kit.result(), kit.calls], ['small', ['small']])
+    })
+  }
+
+  it('raise no event for constructor.name', async () => {
+    await using kit = await guessMesh({ replays: true })
+    await kit.start(editor(kit, (error) => error.constructor.name))
+    await kit.parked()
+    await kit.notify('go')
+    assert.deepEqual([await kit.result(), kit.eventsOf('job-error-class-lost')], ['publish RateLimitError', []])
+  })
+})
+
 describe('a field that a stored error lacks', () => {
   const errors = {
     _zod: [() => z.string().parse(1), (error) => error instanceof z.ZodError],
@@ -172,7 +207,7 @@ describe('the handler option errors', () => {
 
   it('rejects anything but an array of error classes', async () => {
     await using kit = await guessMesh()
-    for (const errors of [Error, null, ['Error'], [undefined], [new Error()], [Date], [() => {}]])
+    for (const errors of [Error, null, ['Error'], [undefined], [new Error()],  [() => {}]])
       await assert.rejects(
         kit.deploy(() => {}, { errors }),
         { code: 'ERR_CONFIG', message: /errors/ }
