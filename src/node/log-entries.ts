@@ -157,6 +157,11 @@ export function messageOf(event: NodeEvent): string {
         `job-error-class-lost: job ${event.id} of agent "${event.agent}" has replayed the error of "${event.step}", ` +
         `which is no complete ${event.className}. List that class in the handler option "errors", or test the error's name.`
       )
+    case 'job-replay-changed':
+      return (
+        `job-replay-changed: the replay of job ${event.id} of agent "${event.agent}" did not call "${event.step}" where it ` +
+        'had before. Unless its code has changed, a timer or I/O outside steps has decided that. Move that code into a step.'
+      )
     case 'job-replay-stalled':
       return (
         `job-replay-stalled: the replay of job ${event.id} of agent "${event.agent}" has waited for its stored call ` +

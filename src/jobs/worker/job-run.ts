@@ -557,7 +557,9 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
 
   /** The parts of a turn are its outcome, so only a turn fails for a part that cannot be kept. */
   addPart(value: unknown): void {
-    if ((this.phase === 'ended' && !this.isParked) || this.dropped) return
+    // The replay of a discarded handler reports the part.
+ if (this.phase === 'ended' && !this.isParked) return void this.handlerActed()
+ if (this.dropped) return
     try {
       const part = encodeValue(value, 'progress', this.#host.messageBytes)
       this.#progressBytes += part.data.length + this.id.length + PART_OVERHEAD

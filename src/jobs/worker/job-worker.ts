@@ -47,6 +47,12 @@ import { resumedMessage } from './resumed-message.ts'
 import { runEnvironment } from './run-environment.ts'
 import { SettlingRuns } from './settling-runs.ts'
 
+/** These may concern a job's result. The others concern the handler's code, and are emitted once. */
+const WARNINGS_PER_JOB: readonly RunWarning['kind'][] = [
+  'job-child-mismatch',
+  'job-replay-changed',
+  'job-replay-stalled'
+]
 export interface JobWorkerComponents {
   readonly clock: Clock
   readonly random: Random
@@ -496,7 +502,7 @@ export class JobWorker implements RunHost {
   warn({ agent, id, message: { type } }: JobRun, warning: RunWarning): void {
     const key = `${warning.kind} ${'reason' in warning ? warning.reason : ''} ${agent} ${type}`
     if (this.#warned.has(key)) return
-    if (warning.kind !== 'job-child-mismatch' && warning.kind !== 'job-replay-stalled') this.#warned.add(key)
+    if (!WARNINGS_PER_JOB.includes(warning.kind)) this.#warned.add(key)
     this.#components.emit({ ...warning, agent, id } as JobEvent)
   }
 

@@ -77,17 +77,19 @@ describe('a handler that goes on after its job has parked', () => {
     assert.equal(await kit.result(), 'saved')
   })
 
-  inEach(ALL, 'reports the progress of a step before its wait ends', async (kit) => {
-    const show = (ctx) => kit.io(4_000).then(() => ctx.step('show', () => ctx.progress('link')))
-    await kit.start((ctx) => Promise.all([ctx.waitFor('go'), show(ctx)]))
-    await kit.pass(2_000)
-    const seen = async () => {
-      for await (const update of kit.jobs.watch('worker', 'job')) if (update.kind === 'progress') return
-    }
-    await kit.mesh.run(seen())
-    await kit.notify('go')
-    assert.deepEqual(await kit.progress(), ['link'])
-  })
+  for (const where of ['in a step', 'outside steps'])
+    inEach(ALL, `reports progress ${where} before its wait ends`, async (kit) => {
+      const show = (ctx) =>
+        where === 'in a step' ? ctx.step('show', () => ctx.progress('link')) : ctx.progress('link')
+      await kit.start((ctx) => Promise.all([ctx.waitFor('go'), kit.io(4_000).then(() => show(ctx))]))
+      await kit.pass(2_000)
+      const seen = async () => {
+        for await (const update of kit.jobs.watch('worker', 'job')) if (update.kind === 'progress') return
+      }
+      await kit.mesh.run(seen())
+      await kit.notify('go')
+      assert.deepEqual(await kit.progress(), ['link'])
+    })
 
   inEach(KEPT, 'loses and repeats none of a stream of progress', async (kit) => {
     await kit.start((ctx) => {

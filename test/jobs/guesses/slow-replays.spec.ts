@@ -102,6 +102,56 @@ describe('a replay that is 30 s slower', () => {
   })
 })
 
+describe('job-replay-changed', () => {
+  async function skipped(kit: GuessMesh, write) {
+    await kit.start(async (ctx, { step }) => {
+      if ((await write(step, ctx)) !== 'gave up') await ctx.waitFor('go')
+    })
+    await kit.pass(8_000)
+    await kit.notify('go')
+    await kit.result()
+    return kit.eventsOf('job-replay-changed').map(({ id, step }) => `${id} ${step.replace('outer/', '')}`)
+  }
+
+  const fallbacks = {
+    'another step': (step) => step('small'),
+    'a constant': () => 'template',
+    'a return': () => 'gave up'
+  }
+  for (const [name, fallback] of Object.entries(fallbacks)) {
+    inEach(REPLAYED, `reports a timer that now beats a connection, and leads to ${name}`, async (kit) => {
+      const write = async (step) =>
+        (await kit.within(
+          connect(kit).then(() => step('large')),
+          3_000
+        )) ?? fallback(step)
+      assert.equal((await skipped(kit, write))[0], 'job large')
+    })
+  }
+
+  inEach(REPLAYED, 'reports a connection that now beats its timer', async (kit) => {
+    const write = (step) =>
+      kit.within(
+        kit.io(kit.runs() === 1 ? 600_000 : 5).then(() => step('large')),
+        80
+      )
+    assert.equal((await skipped(kit, write))[0], 'job wait for go')
+  })
+
+  inEach(REPLAYED, 'is not raised by a replay that is only slower', async (kit) => {
+    const write = async (step, ctx) => {
+      await connect(kit)
+      await Promise.all([
+        step('slow', { ms: 900 }),
+        ctx.step('both', () => step('a')),
+        connect(kit).then(() => step('b'))
+      ])
+      await ctx.race([ctx.sleep('deadline', 3_000), connect(kit).then(() => step('large'))])
+    }
+    assert.deepEqual(await skipped(kit, write), [])
+  })
+})
+
 describe('changed code beside a stored race', () => {
   async function change(kit: GuessMesh, handler) {
     await kit.start(hedged(kit))

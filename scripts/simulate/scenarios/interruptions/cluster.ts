@@ -24,7 +24,11 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
     () => this.world.time.now
   )
   /** The ids of the jobs for which a worker has raised these events. */
-  readonly warned = { 'job-replay-stalled': new Set<string>(), 'job-result-dropped': new Set<string>() }
+  readonly warned = {
+    'job-replay-changed': new Set<string>(),
+    'job-replay-stalled': new Set<string>(),
+    'job-result-dropped': new Set<string>()
+  }
   readonly voters: number[]
   client!: { readonly node: Node; readonly front: Agent }
 
@@ -54,7 +58,12 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
 
   async #watch(node: Node): Promise<void> {
     for await (const event of node.events()) {
-      if (event.kind !== 'job-replay-stalled' && event.kind !== 'job-result-dropped') continue
+      if (
+        event.kind !== 'job-replay-stalled' &&
+        event.kind !== 'job-replay-changed' &&
+        event.kind !== 'job-result-dropped'
+      )
+        continue
       this.note(`${event.kind} for ${event.id}`)
       this.warned[event.kind].add(event.id)
     }

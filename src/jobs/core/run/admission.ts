@@ -158,9 +158,7 @@ export class Admission {
       return undefined
     const race = scope.order.leftPath(run.now)
     if (race === undefined || !call.dependsOnTiming || run.facts.adapter.callsByName) return undefined
-    if (!journal.isUndo && journal.missedWaits().some(({ position }) => position > race.position)) return race
-    run.warn({ kind: 'job-replay-stalled', step: race.name })
-    return undefined
+    return !journal.isUndo && journal.missedWaits().some(({ position }) => position > race.position) ? race : undefined
   }
 
   /** The awaited call has come, so the code has not changed. The next replay may be quicker, with its connections open. */
@@ -230,7 +228,8 @@ export class Admission {
     // A step that was undone must take effect again, so it and its nested calls get new keys.
     if (generation > 0) spec.path += `@${generation}`
     call.idempotencyKey = generation > 0 ? run.keyOf(spec.path) : key
-    journal.called(key)
+    journal.called(key, spec.name)
+    this.#compareLater(call)
     if (this.#followsLostClass(call)) recorder.note(`after ${key}`, call, { seen: call.seen })
     call.follows = undefined
     if (run.calls.size > 1) run.post({ kind: 'calls-changed' })
@@ -248,6 +247,24 @@ export class Admission {
     else if (outcome.details.lateMs > 0 && !run.facts.adapter.callsByName)
       run.await(call, 'head-start', Math.min(outcome.details.lateMs, HEAD_START_MS))
     else this.#replay(call, outcome, false)
+  }
+
+  /** The call that the journal has next may still be made in this iteration. A stored race already fixes the order. */
+  #compareLater(call: Call): void {
+    const { scope, spec, round, ordinal, isOrphan } = call
+    if (scope.seen >= this.#run.journal.loaded || scope.comparedRound === round || isOrphan) return
+    scope.comparedRound = round
+    if (!scope.order.hasRace(spec.name, ordinal) && this.#skippedBy(call)) this.#run.defer({ kind: 'compare', call })
+  }
+
+  compare(call: Call): void {
+    this.#run.warnOfChange(this.#skippedBy(call))
+  }
+
+  /** The stored call in whose place this one has come. The call of a race may have come later in the first place. */
+  #skippedBy({ scope, seen }: Call): Entry | undefined {
+    const next = this.#run.journal.missedNext(seen, scope.name)
+    return next?.details.kind === 'race' && next.details.ordinal >= scope.order.calls ? undefined : next
   }
 
   /** Such a call is noted before it runs, so that a replay which misses it is noticed even if it has no outcome yet. */

@@ -225,6 +225,8 @@ export class Scope extends ScopeHistory {
 
   /** The call with the latest outcome, until the caller makes its next call. */
   last: Call | undefined
+  /** The last round of its order whose calls were compared with the journal. */
+  comparedRound = -1
 
   constructor(name: string, now: number) {
     super()

@@ -114,10 +114,8 @@ export class Ending {
   /** Calls from before the handler's last wait may be the losers of a race, and are dropped. Later calls finish. */
   #dropLosers(): void {
     const run = this.#run
-    const { order } = run.calls.root
-    const overdue = order.leftPath(run.now)
-    if (overdue !== undefined && !run.facts.adapter.callsByName)
-      run.warn({ kind: 'job-replay-stalled', step: overdue.name })
+    const { order, seen } = run.calls.root
+    run.warnOfChange(run.journal.missedNext(seen, ''))
     for (const call of run.calls.all())
       if (call.outer ? call.outer.standing === 'lost' : call.round !== order.round) this.drop(call)
   }

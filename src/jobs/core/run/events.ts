@@ -46,7 +46,12 @@ export interface LateCall {
 
 export type RunWarning =
   | {
-      readonly kind: 'job-step-ambiguous' | 'job-child-mismatch' | 'job-replay-stalled' | 'job-step-final'
+      readonly kind:
+        | 'job-step-ambiguous'
+        | 'job-child-mismatch'
+        | 'job-replay-changed'
+        | 'job-replay-stalled'
+        | 'job-step-final'
       readonly step: string
     }
   | { readonly kind: 'job-step-retried'; readonly step: string; readonly later: string }
@@ -91,7 +96,7 @@ export type RunEvent =
   | { kind: 'taken-over'; parts: readonly Part[]; isReplayed: boolean }
   | { kind: 'began-at'; position: number }
   // From the machine itself: at once, deferred or as a timer.
-  | { kind: 'admit' | 'child-due'; call: Call }
+  | { kind: 'admit' | 'compare' | 'child-due'; call: Call }
   | { kind: 'continue'; call: Call; awaited: Call['awaits'] }
   | { kind: 'release' | 'hold-expired' | 'iteration-ended'; order: Order<Call> }
   | { kind: 'turn'; turn: Turn<Call> }

@@ -87,8 +87,11 @@ export class Journal {
   /** The calls that earlier attempts made after an error, by their `seen`, and by that and their name. */
   readonly #followers = new Map<number, Entry[]>()
   readonly #earlierKeys = new Map<string, string>()
-  /** The keys of this attempt's calls. */
+  /** By the name of each outer step: the positions between which earlier attempts stored its nested calls. */
+  readonly #spans = new Map<string, readonly [first: number, end: number]>()
+  /** The keys and names of this attempt's calls. */
   readonly #called = new Set<string>()
+  readonly #names = new Set<string>()
 
   constructor(isUndo: boolean, encode: (entry: StoredStep) => Uint8Array) {
     this.isUndo = isUndo
@@ -154,6 +157,9 @@ export class Journal {
     if (!isNew && details.seen > 0 && details.kind !== 'race') append(this.#followers, details.seen, entry)
     if (!isNew && key.startsWith('after '))
       append(this.#followers, details.seen, { ...entry, key: key.replace('after ', '') })
+    if (!isNew)
+      for (const outer of outersOf(name))
+        this.#spans.set(outer, [this.#spans.get(outer)?.[0] ?? position, position + 1])
     if (isChild && details.digest.length > 0) this.#indexChild({ ...entry, key: key.replace('child ', '') })
     return entry
   }
@@ -184,8 +190,10 @@ export class Journal {
     this.refusal ??= reason
   }
 
-  called(key: string): void {
-    if (this.loaded > 0) this.#called.add(key)
+  called(key: string, name: string): void {
+    if (this.loaded === 0) return
+    this.#called.add(key)
+    this.#names.add(name)
   }
 
   // ---- reading -----------------------------------------------------------------------------------------------------
@@ -291,6 +299,26 @@ export class Journal {
 
   // ---- what this attempt has not reached ---------------------------------------------------------------------------
 
+  /**
+   * The first entry from this position on that the calls of this attempt do not explain, up to the next outcome. Only
+   * those within the step `outer` count, unless that is empty.
+   */
+  missedNext(from: number, outer: string): Entry | undefined {
+    const prefix = outer && `${outer}/`
+    const [first, end] = outer === '' ? [0, this.loaded] : (this.#spans.get(outer) ?? [0, 0])
+    for (let position = Math.max(from, first); position < end; position++) {
+      const entry = this.#entries[position]
+      if (entry === undefined || entry.name === '' || entry.key.includes(' ') || isUndoStep(entry.details)) continue
+      const { name, isRetried, details } = entry
+      if (!name.startsWith(prefix)) continue
+      if (details.kind === 'timer' || details.kind === 'race') {
+        if (!isWithin(name, this.#names, prefix.length) && (details.kind === 'timer' || !isRetried)) return entry
+      } else if (isWithin(name, this.#names, prefix.length)) return undefined
+      else if (!isRetried) return entry
+    }
+    return undefined
+  }
+
   /** A call that an earlier attempt made right after this error, and that this attempt has not made. */
   missedFollower({ position, isRetried }: Entry): Entry | undefined {
     // A raced call may belong to a parallel branch, which a retry has changed since.
@@ -317,9 +345,7 @@ export class Journal {
     const outer = new Set(
       this.outcomes().flatMap(({ name, isReached, position }) => (isReached && position < limit ? [name] : []))
     )
-    const isNested = (name: string): boolean =>
-      outer.has(name) || name.matchAll(/\//g).some(({ index }) => outer.has(name.slice(0, index)))
-    return entries.filter(({ name }) => !isNested(name))
+    return entries.filter(({ name }) => !isWithin(name, outer))
   }
 
   /** How far the attempt has got. If it `isResumed`, the calls that it has made at another gateway are unknown. */
@@ -328,6 +354,15 @@ export class Journal {
     const values = this.outcomes().reduce((count, entry) => count + Number(isValue(entry)), 0)
     return isResumed ? values : values - this.missedValues(this.loaded).length
   }
+}
+
+/** Whether the call has one of these names, or is nested in a step that has one of at least `minLength` characters. */
+function isWithin(name: string, names: ReadonlySet<string>, minLength = 0): boolean {
+  return names.has(name) || outersOf(name).some((outer) => outer.length >= minLength && names.has(outer))
+}
+
+function outersOf(name: string): string[] {
+  return name.includes('/') ? Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index)) : []
 }
 
 function isValue({ details, isRetried }: Entry): boolean {

@@ -131,6 +131,13 @@ export class RunMachine {
     return run.calls.size > 0 || run.state === 'finishing' || this.#undo.handlerEnd !== undefined
   }
 
+  /** Whatever a replay does from here on comes from a parallel branch, which may not have got that far before. */
+  get #isBackAtWait(): boolean {
+    const { waits, journal, calls } = this.run
+    if (waits.isBusy || !waits.wanted().some(({ call }) => call.spec.interest?.isBlocking)) return false
+    return journal.missedNext(calls.root.seen, '') === undefined && journal.missedWaits().length === 0
+  }
+
   #apply(event: RunEvent): unknown {
     const { run, residency, ending } = this
     switch (event.kind) {
@@ -139,6 +146,8 @@ export class RunMachine {
         return this.#admission.onCalled(event.call)
       case 'admit':
         return this.#admission.admit(event.call)
+      case 'compare':
+        return this.#admission.compare(event.call)
       case 'continue':
         return event.call.awaits === event.awaited && this.#continue(event.call)
       case 'calls-changed':
@@ -340,6 +349,7 @@ export class RunMachine {
     if (!this.#isIdle) return
     if (run.state === 'finishing') this.ending.abort(run.finished)
     else {
+      run.hasAdvanced ||= this.#isBackAtWait
       this.#undo.onIdle()
       this.residency.onIdle(this.#late.isBusy)
     }

@@ -145,8 +145,8 @@ export class Order<Call> {
       else if (until > now) {
         this.held = { since, until }
         return true
-      } else if (!mayBeNested) {
-        this.#path = 'changed'
+      } else {
+        if (!mayBeNested) this.#path = 'changed'
         expired.push(race)
       }
       this.#holds.remove(hold)

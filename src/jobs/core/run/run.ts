@@ -4,7 +4,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { type Abort, type Awaited, type Call, CallTree } from './calls.ts'
 import type { RunEffect, RunEvent, RunWarning } from './events.ts'
 import { Finality } from './finality.ts'
-import { Journal } from './journal.ts'
+import { type Entry, Journal } from './journal.ts'
 import type { RunEnvironment, RunFacts } from './ports.ts'
 import { Waits } from './waits.ts'
 
@@ -46,11 +46,12 @@ export class Run {
   origin = ''
   /** Each step asks the leader before it runs, even without an estimate. */
   mustAsk = false
-  /** The handler has had an outcome that no earlier attempt had. */
+  /** The handler has got as far as the earlier attempts, so its progress is new. */
   hasAdvanced = false
   /** The errors that a retry would meet again. */
   readonly finalErrors: Set<unknown> = new Set()
   #timers: Set<object> | undefined
+  #hasChanged = false
 
   constructor(facts: RunFacts, env: RunEnvironment, now: number) {
     this.facts = facts
@@ -198,6 +199,16 @@ export class Run {
 
   warn(warning: RunWarning): void {
     this.emit({ kind: 'warn', warning })
+  }
+
+  /**
+   * Reports the first stored call that the replay has not made in its place. The run goes on, because a decision outside
+   * steps looks exactly like a deployment that has added, renamed or reordered steps.
+   */
+  warnOfChange(skipped: Entry | undefined): void {
+    if (skipped === undefined || this.#hasChanged || this.journal.isUndo || this.facts.adapter.callsByName) return
+    this.#hasChanged = true
+    this.warn({ kind: 'job-replay-changed', step: skipped.name })
   }
 
   /** Call when the run parks or ends. A lost class may have changed a value without changing a call. */
