@@ -69,6 +69,24 @@ describe('the steps of jobs over HTTP', function () {
     })
   })
 
+  it('report a replay that goes on without an overlapping step [slow]', async () => {
+    const stalled = (async () => {
+      for await (const event of http.node.events())
+        if (event.kind === 'job-replay-stalled' && event.agent === agent) return event
+    })()
+    await submit()
+    const first = await pull()
+    await first.accept('step?name=large&errors=true')
+    await first.run('small', 'quick')
+    await first.accept('store?name=large', 'late')
+    await first.accept('postpone', { delay: 1 })
+
+    const second = await pull()
+    assert.deepEqual(await second.replay('large'), { status: 200, body: 'late' })
+    await second.accept('reply')
+    assert.partialDeepStrictEqual(await stalled, { id: 'job', step: 'small' })
+  })
+
   it('run a failed step again after a postponement, or a failure that names no step', async () => {
     await submit()
     for (const end of ['postpone', 'fail', 'reply']) {

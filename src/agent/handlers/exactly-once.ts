@@ -196,7 +196,7 @@ class Run extends HandlerCalls implements Context {
   }
 
   progress(value: unknown): void {
-    if (!this.#finished) this.#context.progress(value)
+    if (this.#acts()) this.#context.progress(value)
   }
 
   protected get steps(): Steps {
@@ -209,7 +209,7 @@ class Run extends HandlerCalls implements Context {
   }
 
   async #complete(changes: readonly StateChange[], options: CommitOptions | undefined): Promise<void> {
-    if (this.#finished)
+    if (!this.#acts())
       throw new MeshError(
         'ERR_SETTLED',
         'Cannot commit after the handler has returned. Await `ctx.commit()` inside the handler.'

@@ -78,18 +78,22 @@ describe('a handler that goes on after its job has parked', () => {
   })
 
   for (const where of ['in a step', 'outside steps'])
-    inEach(ALL, `reports progress ${where} before its wait ends`, async (kit) => {
-      const show = (ctx) =>
-        where === 'in a step' ? ctx.step('show', () => ctx.progress('link')) : ctx.progress('link')
-      await kit.start((ctx) => Promise.all([ctx.waitFor('go'), kit.io(4_000).then(() => show(ctx))]))
-      await kit.pass(2_000)
-      const seen = async () => {
-        for await (const update of kit.jobs.watch('worker', 'job')) if (update.kind === 'progress') return
+    inEach(
+      { ...ALL, 'discarded, exactly-once [slow]': { replays: true, delivery: 'exactly-once' } },
+      `reports progress ${where} before its wait ends`,
+      async (kit) => {
+        const show = (ctx) =>
+          where === 'in a step' ? ctx.step('show', () => ctx.progress('link')) : ctx.progress('link')
+        await kit.start((ctx) => Promise.all([ctx.waitFor('go'), kit.io(4_000).then(() => show(ctx))]))
+        await kit.pass(2_000)
+        const seen = async () => {
+          for await (const update of kit.jobs.watch('worker', 'job')) if (update.kind === 'progress') return
+        }
+        await kit.mesh.run(seen())
+        await kit.notify('go')
+        assert.deepEqual(await kit.progress(), ['link'])
       }
-      await kit.mesh.run(seen())
-      await kit.notify('go')
-      assert.deepEqual(await kit.progress(), ['link'])
-    })
+    )
 
   inEach(KEPT, 'loses and repeats none of a stream of progress', async (kit) => {
     await kit.start((ctx) => {
