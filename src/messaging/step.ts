@@ -237,7 +237,12 @@ export interface ChildCall {
   readonly type: string | undefined
   readonly data: unknown
   /** Resolves once the voters have the child. One that had failed by the time `failedBy` runs again. */
-  submit(context: StepContext, parent: Parent | undefined, failedBy: number | undefined): Promise<SubmittedChild>
+  submit(
+    data: unknown,
+    context: StepContext,
+    parent: Parent | undefined,
+    failedBy: number | undefined
+  ): Promise<SubmittedChild>
 }
 
 export interface SubmittedChild {

@@ -158,14 +158,14 @@ export class Steps {
     if (type !== undefined) rest.type = type
     const step = this.#next(name, facts)
     const priority = rest.priority ?? (job && message.routing?.priority)
-    const submit: ChildCall['submit'] = async ({ idempotencyKey, signal: own }, parent, failedBy) => {
+    const submit: ChildCall['submit'] = async (copy, { idempotencyKey, signal: own }, parent, failedBy) => {
       const id = step.childId(message.id, idempotencyKey)
       const signal = given === undefined ? own : AbortSignal.any([own, given])
       // A job outlasts an outage of the voters, and a request does not.
       const bounds = { signal, timeout: parent && Number.POSITIVE_INFINITY }
       const family = { ...(priority && { priority }), [PARENT]: parent, [RERUN_FAILED_BY]: failedBy }
       const receipt = await host
-        .send(agent, data, { ...rest, ...bounds, ...family, id, durable: 'replicated' })
+        .send(agent, copy, { ...rest, ...bounds, ...family, id, durable: 'replicated' })
         .catch(markAndRethrow)
       const result = (): Promise<unknown> =>
         host.jobResult(agent, id, { signal, timeout: timeout ?? bounds.timeout }).catch((error: unknown) => {
@@ -238,7 +238,7 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
       do await pause(clock, Math.max(0, Math.min(end - clock.monotonic(), MAX_TIMER_MS)), ended)
       while (end - clock.monotonic() >= 1)
     },
-    child: async (step, { submit }) => (await submit(contextOf(step), undefined, failedBy)).result()
+    child: async (step, { data, submit }) => (await submit(data, contextOf(step), undefined, failedBy)).result()
   }
 }
 

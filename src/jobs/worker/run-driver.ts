@@ -2,6 +2,7 @@
 
 import { AsyncResource } from 'node:async_hooks'
 import { getEventListeners } from 'node:events'
+import { readDataCopy } from '../../../protocols/envelope/header/read-data.ts'
 import {
   MeshError,
   propertyOf,
@@ -18,7 +19,8 @@ import type {
   Part,
   StepsReply,
   StoredNotification,
-  StoredStep
+  StoredStep,
+  Value
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { ATTEMPT_OVER, INTERRUPTED } from '../../agent/work-item.ts'
@@ -90,6 +92,8 @@ class LiveCall extends Call {
   readonly caller: AsyncResource = new AsyncResource('PhoenixCall')
   work: ((context: StepContext) => unknown) | undefined
   child: ChildCall | undefined
+  /** The child's data as it was at the call. */
+  data: Value | undefined
   check: WaitCall['check']
   /** A wait's option `signal`. */
   signal: AbortSignal | undefined
@@ -156,7 +160,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   }
 
   child(step: Step, child: ChildCall): Promise<unknown> {
-    return this.#call(Object.assign(new LiveCall(step, 'child'), { child, digest: digestOfChild(child) }))
+    return this.#call(Object.assign(new LiveCall(step, 'child'), { child }, snapshotOf(child)))
   }
 
   wait(step: Step, { names, time, check, signal }: WaitCall): Promise<unknown> {
@@ -502,7 +506,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     let result: Result
     await NOW
     try {
-      const child = await call.child!.submit(call.context, { agent, id, sequence: this.#sequence, attempt }, failedBy)
+      const data = call.data ? readDataCopy(call.data.data, 0, call.data.code) : call.child!.data
+      call.data = undefined
+      const child = await call.child!.submit(
+        data,
+        call.context,
+        { agent, id, sequence: this.#sequence, attempt },
+        failedBy
+      )
       const value = child.result()
       this.send({ kind: 'submitted', call, finishedAt: child.finishedAt, hasOtherData: child.hasOtherData })
       result = { value: await value }
@@ -592,12 +603,16 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   }
 }
 
-/** Empty for data that cannot be sent. */
-function digestOfChild({ agent, type, data }: ChildCall): Uint8Array {
+/** Data that cannot be sent has no copy. Its submission reports that. */
+function snapshotOf({ agent, type, data: given }: ChildCall): { data?: Value; digest: Uint8Array } {
   try {
-    const canonical = canonicalData(encodeValue(data, 'job', Number.POSITIVE_INFINITY))
-    return digestOf(Buffer.concat([Buffer.from(JSON.stringify([agent, type, canonical.code])), canonical.data]))
+    const data = encodeValue(given, 'job', Number.POSITIVE_INFINITY)
+    const canonical = canonicalData(data)
+    return {
+      data,
+      digest: digestOf(Buffer.concat([Buffer.from(JSON.stringify([agent, type, canonical.code])), canonical.data]))
+    }
   } catch {
-    return EMPTY
+    return { digest: EMPTY }
   }
 }
