@@ -35,7 +35,7 @@ import { Keepers } from './keepers.ts'
 import { KeyAffinity } from './key-affinity.ts'
 import { StartGate } from './start-gate.ts'
 import type { Term } from './term.ts'
-import { undoOf, withFailure } from './undo-log.ts'
+import { hasDiverged, NOT_UNDONE, undoOf, withFailure } from './undo-log.ts'
 import { Bypass } from './window.ts'
 import type { WorkerRoster } from './worker-roster.ts'
 
@@ -167,7 +167,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     // A claimed job may wait for its worker for days, so it must not keep later jobs out of the window.
     if (send.bound === undefined) (send.window = window).enter(send.bytes)
     this.#runner.add(send)
-    this.ready(send)
+    if (hasDiverged(send.undo)) this.fail(send, NOT_UNDONE)
+    else this.ready(send)
   }
 
   /** Takes over an attempt that another leader, or a lost link, has left with a worker. Returns the job's new send. */

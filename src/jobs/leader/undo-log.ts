@@ -1,6 +1,6 @@
 /** The state of a job's undo, as the leader writes it. */
 
-import type { RemoteErrorShape } from '../../../protocols/errors.ts'
+import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
 import { MAX_UNDO_FAILURES } from '../../../protocols/replicated-jobs/constants.ts'
 import type { StateUpdate, Undo, WireRecord } from '../../../protocols/replicated-jobs/messages.ts'
 import type { JobTable } from '../core/job-table.ts'
@@ -8,6 +8,17 @@ import { Status } from '../core/rows.ts'
 
 /** Each update repeats the failures, so their texts are short. The job's history has the whole errors. */
 const FAILURE_CHARS = 500
+
+export const NOT_UNDONE: MeshError = new MeshError(
+  'ERR_REPLAY_DIVERGED',
+  'No step was undone, because the job cannot be replayed. Correct its handler, and then retry the job.'
+)
+
+/** The replay of such an undo would diverge too, and reverse only some of the steps that a retry needs. */
+export function hasDiverged(undo: Undo | undefined): boolean {
+  const error = undo?.outcome === 'failed' ? undo.error : undefined
+  return error?.code === 'ERR_REPLAY_DIVERGED' && !error.thrown && error.child === undefined
+}
 
 /** The job's undo. It has no update of its own until its first attempt starts. */
 export function undoOf({ undoing }: JobTable, row: number, update: StateUpdate | undefined): Undo | undefined {
