@@ -34,11 +34,14 @@ interface Marker {
   readonly bases?: readonly string[]
   /** The index of its class among the listed ones that have all those names, or -1. Absent if none has them. */
   readonly namesake?: number
-  /** The own fields of an error that were not stored. */
+  /** The fields and methods that were not stored. */
   readonly omitted?: readonly string[]
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
-  /** The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. */
+  /**
+   * The registered symbols that were `true`. Libraries such as the AI SDK recognise their errors by them. It is null for
+   * the type `Object`, which makes 0.4.0 restore only the fields.
+   */
   readonly brands?: readonly string[] | null
 }
 
@@ -64,6 +67,7 @@ const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'ok', 'headers']
 const ERROR_FIELDS = ['name', 'code', 'message', 'stack', 'cause', 'errors', 'status', 'statusCode', 'response']
 /** Clients keep credentials in these copies of the request. */
 const OMITTED_FIELDS = ['config', 'request', 'requestBodyValues', MARKER]
+const GENERIC_TO_STRING = [Error.prototype.toString, Object.prototype.toString]
 const OMITTED: unique symbol = Symbol('omitted')
 
 type Fields = Record<string, unknown>
@@ -166,6 +170,8 @@ class Pruner {
     if (isSet(value)) return new Set(this.#copyItems(value, chars))
     if (isMap(value)) return new Map(this.#copyItems(value, chars).filter(Array.isArray) as [unknown, unknown][])
     if (containerOf(value) === 'Object') return this.#copyFields(value, Object.keys(value), chars)
+    if (this.#classes.some(({ prototype }) => Object.prototype.isPrototypeOf.call(prototype, value)))
+      return this.#copyError(value, chars, 'Object')
     return this.#withClass(this.#copyInstance(value, chars), value, chars)
   }
 
@@ -185,45 +191,47 @@ class Pruner {
     return isThrown ? this.#copyFields(value, [...ERROR_FIELDS, ...Object.keys(value)], chars) : OMITTED
   }
 
-  /** Adds the class of a thrown value that is no `Error`. With `brands: null`, 0.4.0 restores only its fields. */
+  /** Notes what the plain copy of an instance lacks. */
   #withClass(copy: unknown, value: object, chars: number): unknown {
-    if (this.#outer.length > 1 || !(typeof copy === 'object' && copy !== null && Object.getPrototypeOf(copy) === null))
-      return copy
-    return { ...copy, [MARKER]: { ...this.#classOf(value, 'Object', chars), brands: null } }
+    if (typeof copy !== 'object' || copy === null || Object.getPrototypeOf(copy) !== null) return copy
+    return { ...copy, [MARKER]: { ...this.#classOf(value, copy, 'Object', chars), brands: null } }
   }
 
-  #classOf(value: object, type: string, chars: number): Fields {
+  #classOf(value: object, fields: object, type: string, chars: number): Fields {
+    const own = Object.getOwnPropertyNames(value).filter((key) => key !== MARKER && propertyOf(value, key))
+    const builtIn: object = (CLASSES.get(type) ?? Object).prototype
+    const inherited = inheritedMembers(value)
+      .keys()
+      .filter((key) => (key === 'toString' ? value.toString !== builtIn.toString : !(key in builtIn)))
+    const omitted = [...own, ...inherited].filter((key) => !(key in fields))
     const subclass = this.#cut(String(propertyOf(value.constructor, 'name') ?? type), chars / 2)
     const prototype = Object.getPrototypeOf(value)
     const namesakes = namedLike(lineOf(prototype), this.#classes)
     return {
       type,
       subclass,
+      ...(omitted.length > 0 && { omitted: this.#copyItems(omitted, chars) }),
       ...(namesakes.length > 0 && { namesake: namesakes.indexOf(prototype) }),
       ...(subclass !== type && { bases: this.#copyItems(lineOf(prototype).slice(1), chars) })
     }
   }
 
-  #copyError(error: Error, chars: number): Fields {
+  #copyError(error: object, chars: number, otherwise = 'Error'): Fields {
     const own = Object.keys(error)
     const fields = this.#copyFields(error, [...ERROR_FIELDS, ...own, ...hiddenFieldsOf(error)], chars)
-    const [type = 'Error'] = CLASSES.entries().find(([, base]) => error instanceof base) ?? []
+    const [type = otherwise] = CLASSES.entries().find(([, base]) => error instanceof base) ?? []
     const enumerable = new Set(own.map((key) => key.toWellFormed()))
     const hidden = Object.keys(fields).filter((key) => !enumerable.has(key))
 
-    const omitted = Object.getOwnPropertyNames(error).filter(
-      (key) => !(key in fields) && key !== MARKER && propertyOf(error, key)
-    )
     const brands = Object.getOwnPropertySymbols(error)
       .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
       .flatMap((symbol) => Symbol.keyFor(symbol) ?? [])
     return {
       ...fields,
       [MARKER]: {
-        ...this.#classOf(error, type, chars),
+        ...this.#classOf(error, fields, type, chars),
         hidden,
-        brands: this.#copyItems(brands, chars),
-        ...(omitted.length > 0 && { omitted: this.#copyItems(omitted, chars) })
+        brands: type === 'Object' ? null : this.#copyItems(brands, chars)
       }
     }
   }
@@ -258,7 +266,7 @@ class Pruner {
 /**
  * The getters and own fields that hold a primitive or a list. Clients hide other objects because they hold credentials.
  */
-function hiddenFieldsOf(error: Error): string[] {
+function hiddenFieldsOf(error: object): string[] {
   const getters = inheritedMembers(error)
     .entries()
     .flatMap(([key, { get }]) => (get === undefined ? [] : [key]))
@@ -354,17 +362,22 @@ function watchConstructor(prototype: object, recovery: ClassRecovery): object {
 
 /** Reading the field may decide a branch. Zod's `instanceof` reads one. */
 function watchOmitted(error: Error, key: string, recovery: ClassRecovery): void {
-  const get = (): void => void Object.assign(recovery, { isTested: true, lostField: key })
+  const generic = key === 'toString' ? GENERIC_TO_STRING.find((method) => method === error.toString) : undefined
+  const get = (): unknown => {
+    Object.assign(recovery, { isTested: true, lostField: key })
+    return generic
+  }
   const set = (value: unknown): unknown =>
     Object.defineProperty(error, key, { value, writable: true, enumerable: true })
-  if (key in error || ERROR_FIELDS.includes(key)) return
+  // `JSON.stringify()` reads `toJSON`, which is no test.
+  if ((key in error && !generic) || ERROR_FIELDS.includes(key) || key === 'toJSON') return
   recovery.lostClass ??= error.constructor.name
   Object.defineProperty(error, key, { get, set, configurable: true })
 }
 
 function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | undefined): unknown {
   const { type, hidden = [], brands } = marker
-  if (type === 'Object') return recovery ? Object.setPrototypeOf(fields, prototypeOf(marker, recovery)) : fields
+  if (type === 'Object' && recovery === undefined) return fields
   if (type === 'Buffer') return fields['bytes'] instanceof Uint8Array ? Buffer.from(fields['bytes']) : fields
   if (type === 'Headers') return new Headers(fields as Record<string, string>)
   if (type === 'Response') return new Response(null, fields)
@@ -372,7 +385,7 @@ function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | un
   const error: Error =
     type === 'DOMException'
       ? new DOMException(String(fields['message']), String(fields['name']))
-      : Object.setPrototypeOf(new Error(), prototypeOf(marker, recovery))
+      : Object.setPrototypeOf(type === 'Object' ? {} : new Error(), prototypeOf(marker, recovery))
   delete error.stack
   for (const [key, value] of Object.entries(fields)) {
     Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })

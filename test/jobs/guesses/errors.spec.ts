@@ -47,6 +47,25 @@ describe('instanceof on a replayed error whose class is not listed', () => {
     })
   }
 
+  inEach(REPLAYED, 'undoes nothing, so that retry() pays for nothing again', async (kit) => {
+    const handler = async (ctx) => {
+      const book = (item) => ctx.step(item, () => kit.pay(item), { undo: () => kit.pay(`release ${item}`) })
+      await book('flight')
+      await ctx
+        .step('hotel', () => Promise.reject(rateLimit()))
+        .catch((error) => (isLimit(error) ? book('hostel') : Promise.reject(error)))
+      await ctx.sleep('nap', 60_000)
+    }
+    await kit.start(handler)
+    await kit.pass(3_000)
+    await assert.rejects(kit.result(), { code: 'ERR_REPLAY_DIVERGED', message: /"errors"/ })
+    assert.match(kit.eventsOf('job-undo-failed')[0].message, /No step was undone/)
+    await kit.deploy(handler, { errors: [OpenAI.RateLimitError] })
+    await kit.jobs.retry('worker', 'job')
+    await kit.result()
+    assert.deepEqual(kit.calls, ['flight', 'hostel'])
+  })
+
   inEach(REPLAYED, 'is reported if both branches make the same calls', async (kit) => {
     await kit.start(editor(kit, (error) => (isLimit(error) ? 'template' : 'nothing')))
     await kit.pass(3_000)
@@ -90,8 +109,18 @@ describe('other tests of the class of a replayed error', () => {
   class Refusal {
     reason = 'busy'
   }
+  class ApiError extends Error {
+    isBusy() {
+      return true
+    }
+    override toString() {
+      return 'busy'
+    }
+  }
   const tests = {
     'constructor ===': [rateLimit(), (error) => error.constructor === OpenAI.RateLimitError],
+    'toString()': [new ApiError(), (error) => String(error) === 'busy'],
+    'a method': [new ApiError(), (error) => error.isBusy?.()],
     'instanceof a class that is no Error': [new Refusal(), (error) => error instanceof Refusal && error.reason]
   } as const
   for (const [name, [thrown, test]] of Object.entries(tests)) {
@@ -122,7 +151,16 @@ describe('other tests of the class of a replayed error', () => {
 })
 
 describe('a field that a stored error lacks', () => {
+  class Incoming {
+    statusCode = 429
+    headers = {}
+    body = 'busy'
+  }
   const errors = {
+    body: [
+      () => Promise.reject(Object.assign(new Error('refused'), { response: new Incoming() })),
+      ({ response }) => response.body
+    ],
     _zod: [() => z.string().parse(1), (error) => error instanceof z.ZodError],
     request: [() => Promise.reject(Object.assign(new Error('no answer'), { request: {} })), ({ request }) => request]
   } as const
@@ -205,9 +243,25 @@ describe('the handler option errors', () => {
     assert.deepEqual(await examined([QuotaError], new QuotaError(), (error) => error.describe()), twice('3 left'))
   })
 
+  it('restores the fields and getters of a class that is no Error, also in a cause', async () => {
+    class Refusal {
+      status = 429
+      headers = {}
+      readonly #reason = 'busy'
+      get reason() {
+        return this.#reason
+      }
+    }
+    const examine = ({ cause }) => [cause instanceof Refusal, cause instanceof Error, cause.reason]
+    assert.deepEqual(
+      await examined([Refusal], new Error('no', { cause: new Refusal() }), examine),
+      twice([true, false, 'busy'])
+    )
+  })
+
   it('rejects anything but an array of error classes', async () => {
     await using kit = await guessMesh()
-    for (const errors of [Error, null, ['Error'], [undefined], [new Error()],  [() => {}]])
+    for (const errors of [Error, null, ['Error'], [undefined], [new Error()], [() => {}]])
       await assert.rejects(
         kit.deploy(() => {}, { errors }),
         { code: 'ERR_CONFIG', message: /errors/ }
