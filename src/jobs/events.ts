@@ -23,7 +23,7 @@ export type JobEvent =
   | { kind: 'job-child-mismatch'; agent: string; id: string; step: string }
   /** Raised on the worker, once for each handler, when retries get no further and keep an error from before a wait. */
   | { kind: 'job-step-final'; agent: string; id: string; step: string }
-  /** Raised on the worker, once for each handler, when it has examined a replayed error whose class it does not list. */
+  /** Raised on the worker when a handler has examined a replayed error whose class it does not list. */
   | { kind: 'job-error-class-lost'; agent: string; id: string; step: string; className: string }
   /** Raised on the worker when a replay makes another call, or returns, where the job had made the call `step`. */
   | { kind: 'job-replay-changed'; agent: string; id: string; step: string }

@@ -155,18 +155,18 @@ export function messageOf(event: NodeEvent): string {
     case 'job-error-class-lost':
       return (
         `job-error-class-lost: job ${event.id} of agent "${event.agent}" has replayed the error of "${event.step}", ` +
-        `which is no complete ${event.className}. List that class in the handler option "errors", or test the error's name.`
+        `which lacks the class ${event.className} or some of its fields. List that class in the handler option "errors", or test the error's name.`
       )
     case 'job-replay-changed':
       return (
         `job-replay-changed: the replay of job ${event.id} of agent "${event.agent}" did not call "${event.step}" where it ` +
-        'had before. Unless its code has changed, a timer or I/O outside steps has decided that. Move that code into a step.'
+        'had before. Its code has changed, or timers or I/O outside steps affect the order or choice of its calls.'
       )
     case 'job-replay-stalled':
       return (
         `job-replay-stalled: the replay of job ${event.id} of agent "${event.agent}" has waited for its stored call ` +
-        `"${event.step}", and goes on without it. A race may get another winner. Its code has changed, or was slow ` +
-        'outside its steps.'
+        `"${event.step}", and goes on without it. A race may get another winner. Its code has changed, was slow ` +
+        'outside its steps, or has a limiter around them.'
       )
     case 'job-parking-unsafe':
       return `job-parking-unsafe: job ${event.id} of agent "${event.agent}" ${PARKING_PROBLEMS[event.reason]}`

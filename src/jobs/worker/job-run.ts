@@ -184,6 +184,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   readonly #continues: boolean
   /** The parts of this attempt that repeat those of stored steps. */
   #repeatedParts = 0
+  #partsOutsideSteps = 0
   #stranded: PromiseWithResolvers<never> | undefined
   #stored: PromiseWithResolvers<void> | undefined
   /** Whether the job has succeeded, once the leader has answered the end of the attempt. */
@@ -558,8 +559,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   /** The parts of a turn are its outcome, so only a turn fails for a part that cannot be kept. */
   addPart(value: unknown): void {
     // The replay of a discarded handler reports the part.
- if (this.phase === 'ended' && !this.isParked) return void this.handlerActed()
- if (this.dropped) return
+    if (this.phase === 'ended' && !this.isParked) return void this.handlerActed()
+    if (this.dropped) return
     try {
       const part = encodeValue(value, 'progress', this.#host.messageBytes)
       this.#progressBytes += part.data.length + this.id.length + PART_OVERHEAD
@@ -568,7 +569,8 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
           'ERR_LIMIT',
           `The output of task "${this.id}" exceeds its limit of ${formatSize(MAX_PROGRESS_BYTES)}.`
         )
-      const labelled = this.isTurn ? part : (this.steps?.label(part) ?? part)
+      const labelled: Part = this.isTurn ? part : (this.steps?.label(part) ?? part)
+      if (labelled.step === undefined) this.#addedOutsideSteps()
       if (this.#isReplayed(labelled)) return
       if (!this.isParked) this.#pushPart(labelled)
       else if (this.#held!.length < MAX_HELD_PARTS) this.#hold(() => this.#pushPart(labelled))
@@ -577,6 +579,11 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
       if (this.isTurn) throw error
       this.dropPart(this.firstPart + this.parts.length, error)
     }
+  }
+
+  #addedOutsideSteps(): void {
+    const count = ++this.#partsOutsideSteps
+    this.steps?.send({ kind: 'handler-progress', count })
   }
 
   /** Whether the handler is repeating code that has stored this part before. */

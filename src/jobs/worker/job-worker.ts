@@ -50,6 +50,7 @@ import { SettlingRuns } from './settling-runs.ts'
 /** These may concern a job's result. The others concern the handler's code, and are emitted once. */
 const WARNINGS_PER_JOB: readonly RunWarning['kind'][] = [
   'job-child-mismatch',
+  'job-error-class-lost',
   'job-replay-changed',
   'job-replay-stalled'
 ]

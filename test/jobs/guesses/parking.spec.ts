@@ -95,6 +95,15 @@ describe('a handler that goes on after its job has parked', () => {
       }
     )
 
+  inEach(ALL, 'does not repeat progress beside its wait', async (kit) => {
+    await kit.start((ctx) => Promise.all([ctx.waitFor('go'), kit.io(50).then(() => ctx.progress('link'))]))
+    for (let i = 0; i < 3; i++) await kit.pass(3_000)
+    await kit.mesh.advance(3_000)
+    assert.deepEqual((await kit.record()).progress, 'link')
+    await kit.cancel()
+    assert.deepEqual(await kit.progress(), ['link'])
+  })
+
   inEach(KEPT, 'loses and repeats none of a stream of progress', async (kit) => {
     await kit.start((ctx) => {
       const stream = async () => {

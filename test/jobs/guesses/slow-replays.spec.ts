@@ -138,6 +138,16 @@ describe('job-replay-changed', () => {
     assert.equal((await skipped(kit, write))[0], 'job wait for go')
   })
 
+  inEach(REPLAYED, 'is not raised after a retry has repaired one item of a batch', async (kit) => {
+    kit.failures.b = 1
+    const write = async (step) => {
+      const errors: unknown[] = []
+      for (const item of ['a', 'b', 'c']) await step(item).catch((error) => errors.push(error))
+      if (errors.length > 0) throw new AggregateError(errors)
+    }
+    assert.deepEqual(await skipped(kit, write), [])
+  })
+
   inEach(REPLAYED, 'is not raised by a replay that is only slower', async (kit) => {
     const write = async (step, ctx) => {
       await connect(kit)
@@ -165,6 +175,39 @@ describe('changed code beside a stored race', () => {
     await using kit = await guessMesh()
     assert.deepEqual([await change(kit, hedged(kit, 'mini')), kit.calls], ['mini', ['large', 'small', 'mini']])
     assert.deepEqual((await kit.record()).unreachedSteps, ['small'])
+  })
+
+  for (const names of [['review', 'audit', 'log'], ['audit', 'review'], ['renamed']]) {
+    it(`keeps a deadline that has lost from beating the steps ${names.join(', ')}`, async () => {
+      await using kit = await guessMesh()
+      const version =
+        (steps: string[]) =>
+        async (ctx, { step }) => {
+          const review = async () => {
+            for (const name of steps) await step(name, { ms: 300 })
+            return 'publish'
+          }
+          const verdict = await step((await ctx.race([review(), ctx.sleep('deadline', 2_000)])) ?? 'archive')
+          await ctx.waitFor('go')
+          return verdict
+        }
+      await kit.start(version(['review']))
+      await kit.pass(5_000)
+      await kit.deploy(version(names))
+      await kit.pass(5_000)
+      await kit.deploy()
+      await kit.notify('go')
+      assert.deepEqual([await kit.result(), kit.calls.includes('archive')], ['publish', false])
+    })
+  }
+
+  it('still stops a long step after the later wait was removed', async () => {
+    await using kit = await guessMesh()
+    await kit.start((ctx) => ctx.race([ctx.waitFor('stop'), ctx.waitFor('go')]))
+    await kit.parked()
+    await kit.deploy((ctx, { step }) => ctx.race([ctx.waitFor('stop'), step('ask', { ms: 100_000 })]))
+    await kit.notify('stop')
+    assert.partialDeepStrictEqual(await kit.result(), { name: 'stop' })
   })
 
   it('runs a step that is added before the race, and keeps the winner', async () => {
@@ -237,6 +280,15 @@ describe('children that share a name', () => {
         ['a', 'b']
       ]
     )
+  })
+
+  it('get their data as it was at the call', async () => {
+    await using kit = await guessMesh()
+    const data = {}
+    await kit.start((ctx) =>
+      Promise.all(PEOPLE.map((item) => ctx.child('greet', 'service', Object.assign(data, { item }), { type: 'pay' })))
+    )
+    assert.deepEqual(await kit.result(), PEOPLE)
   })
 
   inEach(REPLAYED, 'stay separate jobs if their data is equal', async (kit) => {

@@ -262,7 +262,9 @@ export class Admission {
   }
 
   /** The stored call in whose place this one has come. The call of a race may have come later in the first place. */
-  #skippedBy({ scope, seen }: Call): Entry | undefined {
+  #skippedBy({ scope, seen, key }: Call): Entry | undefined {
+    // A retry or a deployment has put a later outcome before this call, which says nothing about what follows that one.
+    if ((this.#run.journal.outcomeOf(key)?.position ?? seen) < seen) return undefined
     const next = this.#run.journal.missedNext(seen, scope.name)
     return next?.details.kind === 'race' && next.details.ordinal >= scope.order.calls ? undefined : next
   }

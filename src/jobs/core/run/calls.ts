@@ -126,6 +126,8 @@ export class Call {
   /** Its progress so far and the size of that, or undefined once there is too much to store. */
   parts: StepDetails['parts'][number][] | undefined = []
   partBytes = 0
+  /** The number of parts that its function has reported outside nested steps. */
+  ownParts = 0
   /** How often its function has failed, and when it is called again in ms since 1970, or 0. */
   failures = 0
   retryAt = 0
@@ -207,7 +209,7 @@ export class Call {
     for (let at = this.outer; at !== undefined && discarded.size > 0; at = at.outer)
       at.parts = at.parts?.filter((part) => !discarded.has(part))
     this.parts = []
-    this.partBytes = this.ownMs = 0
+    this.partBytes = this.ownParts = this.ownMs = 0
   }
 }
 

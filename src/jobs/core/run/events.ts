@@ -64,6 +64,8 @@ export type RunEvent =
   // From the handler.
   | { kind: 'called' | 'interest-changed'; call: Call }
   | { kind: 'progress'; call: Call; part: Part }
+  /** The handler has reported this many parts outside steps. */
+  | { kind: 'handler-progress'; count: number }
   | { kind: 'produced'; call: Call; result: Result }
   | { kind: 'wait-dropped'; call: Call; error: unknown }
   | { kind: 'expired'; call: Call; error: MeshError }

@@ -48,6 +48,8 @@ export type NoteKey =
   | `undone ${string}`
   /** The outcome at this position has won the race with the note's `ordinal`. */
   | `won ${number}`
+  /** The outer step with this key, or the handler, had reported `ordinal` parts of its own when the job parked. */
+  | `parts ${string}`
   /** A replay was too slow for the race at this position. */
   | `slow ${number}`
 

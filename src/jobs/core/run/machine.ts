@@ -10,6 +10,7 @@ import type { RunEffect, RunEvent } from './events.ts'
 import { Execution } from './execution.ts'
 import { LateValues } from './late-values.ts'
 import type { Turn } from './order.ts'
+import { ParallelProgress } from './parallel-progress.ts'
 import type { RunEnvironment, RunFacts } from './ports.ts'
 import { Recorder } from './recorder.ts'
 import { PARKED, Residency } from './residency.ts'
@@ -47,6 +48,7 @@ export class RunMachine {
   readonly run: Run
   readonly residency: Residency
   readonly ending: Ending
+  readonly #progress: ParallelProgress
   readonly #turns: Turns
   readonly #recorder: Recorder
   readonly #delivery: Delivery
@@ -60,9 +62,11 @@ export class RunMachine {
 
   constructor(facts: RunFacts, env: RunEnvironment, now: number) {
     const run = (this.run = new Run(facts, env, now))
-    const residency = (this.residency = new Residency(run))
-    const turns = (this.#turns = new Turns(run, residency))
     const recorder = (this.#recorder = new Recorder(run))
+    const progress = (this.#progress = new ParallelProgress(run, recorder))
+    const residency = (this.residency = new Residency(run, progress))
+    const turns = (this.#turns = new Turns(run, residency))
+
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
     const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery))
     const late = (this.#late = new LateValues(run, recorder))
@@ -111,6 +115,8 @@ export class RunMachine {
       if (this.#held.length > 0 && !this.#isSuspended) for (const held of this.#held.splice(0)) run.post(held)
     }
 
+    if (run.needsReview && this.#waitFlow.isHeld && event.kind !== 'check-waits' && run.state !== 'ended')
+      this.#waitFlow.review()
     if (run.needsReview && !this.#isIdleCheckDue && this.#isIdle) {
       this.#isIdleCheckDue = true
       run.defer({ kind: 'check-idle' })
@@ -129,13 +135,6 @@ export class RunMachine {
     if (run.state === 'ended' || this.residency.state === 'parked' || this.ending.hasActiveSteps || this.#turns.isBusy)
       return false
     return run.calls.size > 0 || run.state === 'finishing' || this.#undo.handlerEnd !== undefined
-  }
-
-  /** Whatever a replay does from here on comes from a parallel branch, which may not have got that far before. */
-  get #isBackAtWait(): boolean {
-    const { waits, journal, calls } = this.run
-    if (waits.isBusy || !waits.wanted().some(({ call }) => call.spec.interest?.isBlocking)) return false
-    return journal.missedNext(calls.root.seen, '') === undefined && journal.missedWaits().length === 0
   }
 
   #apply(event: RunEvent): unknown {
@@ -157,7 +156,10 @@ export class RunMachine {
       case 'invited':
         return this.#execution.onInvited(event.key)
       case 'progress':
+        this.#progress.onPart(event.call, ++event.call.ownParts)
         return this.#recorder.keepPart(event.call, event.part)
+      case 'handler-progress':
+        return this.#progress.onPart(undefined, event.count)
       case 'submitted':
         return this.#execution.onSubmitted(event.call, event.finishedAt, event.hasOtherData)
       case 'child-due':
@@ -349,7 +351,6 @@ export class RunMachine {
     if (!this.#isIdle) return
     if (run.state === 'finishing') this.ending.abort(run.finished)
     else {
-      run.hasAdvanced ||= this.#isBackAtWait
       this.#undo.onIdle()
       this.residency.onIdle(this.#late.isBusy)
     }

@@ -3,6 +3,7 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { ReportedSteps } from '../../../../protocols/replicated-jobs/messages.ts'
 import type { Call } from './calls.ts'
+import type { ParallelProgress } from './parallel-progress.ts'
 import type { Run } from './run.ts'
 import type { Wakers } from './waits.ts'
 
@@ -42,10 +43,12 @@ export class Residency {
   /** A concurrency limit applies to the job. */
   isLimited = false
   readonly #run: Run
+  readonly #progress: ParallelProgress
   /** Set while the run counts among the worker's waiting ones. */
   #idle: { readonly bytes: number; readonly since: number } | undefined
 
-  constructor(run: Run) {
+  constructor(run: Run, progress: ParallelProgress) {
+    this.#progress = progress
     this.#run = run
   }
 
@@ -157,6 +160,7 @@ export class Residency {
         ? []
         : journal.missedValues().slice(-MAX_NAMED_STEPS)
     if (missed.length > 0) run.warn({ kind: 'job-steps-unreached', steps: missed.map(({ name }) => name) })
+    this.#progress.onParking()
     if (facts.mayKeep) {
       this.clear()
       this.state = 'parked'

@@ -51,7 +51,7 @@ export class Run {
   /** The errors that a retry would meet again. */
   readonly finalErrors: Set<unknown> = new Set()
   #timers: Set<object> | undefined
-  #hasChanged = false
+  #warned: Set<RunWarning['kind']> | undefined
 
   constructor(facts: RunFacts, env: RunEnvironment, now: number) {
     this.facts = facts
@@ -206,15 +206,19 @@ export class Run {
    * steps looks exactly like a deployment that has added, renamed or reordered steps.
    */
   warnOfChange(skipped: Entry | undefined): void {
-    if (skipped === undefined || this.#hasChanged || this.journal.isUndo || this.facts.adapter.callsByName) return
-    this.#hasChanged = true
-    this.warn({ kind: 'job-replay-changed', step: skipped.name })
+    if (skipped === undefined || this.journal.isUndo || this.facts.adapter.callsByName) return
+    this.#warnOnce({ kind: 'job-replay-changed', step: skipped.name })
   }
 
   /** Call when the run parks or ends. A lost class may have changed a value without changing a call. */
   warnOfLostClass(): void {
     const { examined } = this.finality
-    if (examined !== undefined) this.warn({ kind: 'job-error-class-lost', ...examined })
+    if (examined !== undefined) this.#warnOnce({ kind: 'job-error-class-lost', ...examined })
+  }
+
+  #warnOnce(warning: RunWarning): void {
+    if (!this.#warned?.has(warning.kind)) this.warn(warning)
+    ;(this.#warned ??= new Set()).add(warning.kind)
   }
 
   /** Tells the user why the results of these steps are lost. */

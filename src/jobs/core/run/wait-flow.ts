@@ -5,6 +5,7 @@ import type { InboxReply, StoredNotification } from '../../../../protocols/repli
 import type { Call } from './calls.ts'
 import type { Delivery } from './delivery.ts'
 import type { Checked } from './events.ts'
+import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
 import type { Turns } from './turns.ts'
@@ -20,11 +21,15 @@ const MAX_UNCERTAINTY_MS = 250
  * Invariant: a deadline ends a wait only once every earlier notification is known.
  */
 export class WaitFlow {
+  /** A wait that is due is held back until the calls change. */
+  isHeld = false
   readonly #run: Run
   readonly #turns: Turns
   readonly #recorder: Recorder
   readonly #delivery: Delivery
   readonly #checked = new Map<StoredNotification | undefined, Checked>()
+  /** In monotonic ms. */
+  readonly #catchUpEnd: number
   #isRereading = false
   /** The leader's time comes from the inbox, and no longer from the load of the journal. */
   #hasReadClock = false
@@ -34,6 +39,7 @@ export class WaitFlow {
     this.#turns = turns
     this.#recorder = recorder
     this.#delivery = delivery
+    this.#catchUpEnd = run.now + PATIENCE_MS
   }
 
   /** Begins a wait that has no stored outcome. An earlier attempt may have fixed its deadline. */
@@ -106,6 +112,7 @@ export class WaitFlow {
   advance(turnOf?: Call): void {
     const run = this.#run
     const { waits } = run
+    this.isHeld = false
     const wanted = waits.wanted().filter(({ call }) => call.kind === 'wait')
     const event = waits.nextEvent(wanted.filter(({ call }) => !run.isFrozen(call)))
     const frozen = waits.nextEvent(wanted.filter(({ call }) => run.isFrozen(call)))
@@ -122,6 +129,7 @@ export class WaitFlow {
         if (call.finishedAt! <= firstAt) run.post({ kind: 'child-due', call })
       if (due === undefined) this.#becomeIdle(event?.at)
       else if (!this.#mayEndAt(due.at)) this.#becomeIdle()
+      else if ((this.isHeld = this.#mayHaveLost(due.waiter.call))) this.#becomeIdle(this.#catchUpEnd + waits.offset)
       else if (due.waiter.call === turnOf) run.emit({ kind: 'claim', event: due })
       else this.#turns.ready(due.waiter.call.scope.order.add(due.waiter.call, 'wait', Number.MAX_SAFE_INTEGER))
     }
@@ -185,6 +193,17 @@ export class WaitFlow {
     const mayBeFirst = ({ kind, outcome, finishedAt }: Call): boolean =>
       kind === 'child' && outcome === undefined && finishedAt !== 0 && (finishedAt ?? time) <= time
     return this.#run.finishing === undefined && !this.#run.calls.all().some(mayBeFirst)
+  }
+
+  /**
+   * The job had gone on to a later wait without this one. If it lost a race, it must not win now only because a
+   * deployment has given the winner a new call. That may also have removed the later wait, so this has a time limit.
+   */
+  #mayHaveLost({ needs }: Call): boolean {
+    const { calls, journal, now, facts } = this.#run
+    if (needs >= journal.loaded || now >= this.#catchUpEnd || facts.adapter.callsByName) return false
+    if (calls.active === 0 && !calls.someAwait('child')) return false
+    return journal.missedWaits().some((timer) => timer.position > needs && journal.isNew(timer))
   }
 
   #becomeIdle(until = NEVER): void {
