@@ -5,6 +5,7 @@ import { Admission, MAX_UNREAD, NEVER, UpdateResult } from '../../protocols/repl
 import { type Amounts, type Limit, ON_KEY } from '../../protocols/replicated-jobs/limits.ts'
 import { type Command, type Parent, type SubmittedJob, UPDATE_KINDS } from '../../protocols/replicated-jobs/messages.ts'
 import { fingerprint, keyFingerprint } from '../../src/jobs/core/id-index.ts'
+import { InheritedKeys } from '../../src/jobs/core/inherited-keys.ts'
 import { JobTable } from '../../src/jobs/core/job-table.ts'
 import { NONE, Status } from '../../src/jobs/core/rows.ts'
 import { decodeTable, encodeTable } from '../../src/jobs/replica/table-snapshot.ts'
@@ -515,6 +516,38 @@ describe('JobTable', () => {
     const items = reports.map(([worker, position]) => ({ ...update(table, '1', 'step', position), worker }))
     assert.deepEqual([...table.apply({ time: 0, limits: upgraded, items }, 2)], [1, 1, 0, 0, 1, 0])
     assert.deepEqual(table.steps.get(table.find('worker', '1'))!.items, [0, 4])
+  })
+
+  it('tells a new leader under which keys an aborted step may execute', () => {
+    const table = new JobTable()
+    const roomy = { ...limits, backlog: 1e6, backlogBytes: 1e9, finishedBytes: 1e9, retention: 1e9 }
+    let index = 0
+    const apply = (time: number, items: Command['items']) => table.apply({ time, limits: roomy, items }, ++index)
+    const submit = (time: number, id: string, key = id) => apply(time, [submission(id, 0, key)])
+    const end = (time: number, id: string) => apply(time, [update(table, id, 'cancelled')])
+    const keys = ['old', 'recent', 'open', 'later']
+    const covered = (by: InheritedKeys) => keys.filter((key) => by.covers(table.find('worker', `after ${key}`)))
+    for (const key of keys.slice(0, 3)) submit(0, key)
+    end(0, 'old')
+    end(700_000, 'recent')
+    const inherited = new InheritedKeys(table, 1e6)
+    submit(1e6, 'later')
+    for (const key of keys) submit(1e6, `after ${key}`, key)
+    for (const key of ['open', 'later']) {
+      end(1e6, key)
+      inherited.changed(table.find('worker', key))
+    }
+    assert.deepEqual(covered(inherited), ['recent', 'open'])
+
+    const many = Array.from({ length: 70_000 }, (_, i) => `job-${i}`)
+    apply(1e6, [submission('plain'), ...many.map((id) => submission(id))])
+    apply(
+      1e6,
+      many.map((id) => update(table, id, 'cancelled'))
+    )
+    const overflowed = new InheritedKeys(table, 1e6)
+    assert.deepEqual(covered(overflowed), keys)
+    assert.equal(overflowed.covers(table.find('worker', 'plain')), false)
   })
 
   it('keeps the fingerprint that stored snapshots depend on', () => {

@@ -1,4 +1,4 @@
-/** Mutants of steps, children and pauses. Each triggers another check of the scenario `job-steps`. */
+/** Mutants of steps, children and pauses. Each triggers another check of its scenario. */
 
 import type { Mutant } from './types.ts'
 
@@ -54,5 +54,13 @@ export const jobSteps: readonly Mutant[] = [
     file: 'src/jobs/leader/pause-calls.ts',
     find: 'RECALL_MS = 1_500',
     replace: 'RECALL_MS = 0'
+  },
+  {
+    ...STEPS,
+    scenario: 'parked-jobs',
+    name: "a new leader starts a key's next job before the workers have reported",
+    file: 'src/jobs/leader/feeder.ts',
+    find: 'this.#inherited?.covers(row)',
+    replace: 'false'
   }
 ]

@@ -4,7 +4,7 @@
  */
 
 import { JOBS_GROUP } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Receiver } from '../../../src/index.ts'
+import type { Agent, Receiver } from '../../../src/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import { Violation } from '../violation.ts'
 import { MEMBERS } from './paged-groups/hosts.ts'
@@ -22,7 +22,7 @@ const RATE_LIMITED = { status: 429, headers: { 'retry-after': '3000' } }
 
 class Cluster extends SimulatedHosts<object> {
   overlap: Violation | undefined
-  readonly #writes = new Set<{ id: string; isAlive(): boolean }>()
+  readonly #writes = new Set<{ id: string; host: number; isAlive(): boolean }>()
 
   constructor(sim: SimulationRun) {
     super(sim, { group: JOBS_GROUP, hasDisk: (host) => host in MEMBERS })
@@ -32,7 +32,7 @@ class Cluster extends SimulatedHosts<object> {
     if (host === CLIENT) return
     const sleep = (ms: number) => new Promise<void>((resolve) => running.slot.clock.after(ms, resolve))
     const write = async (id: string, ms: number): Promise<void> => {
-      const own = { id, isAlive: () => this.running.get(host) === running }
+      const own = { id, host, isAlive: () => this.running.get(host) === running }
       const other = this.#writes.values().find((one) => one.id !== id && one.isAlive())
       if (other) this.overlap ??= new Violation("a key's steps never overlap", { began: id, during: other.id })
       this.note(`${running.name} writes ${id} for ${ms} ms`)
@@ -49,6 +49,10 @@ class Cluster extends SimulatedHosts<object> {
       write: ({ id, data }, ctx) => Promise.race([ctx.step('write', () => write(id, data)), ctx.sleep('limit', 500)])
     }
     await running.node.agent('worker', { receive })
+  }
+
+  hostWriting(id: string): number | undefined {
+    return this.#writes.values().find((one) => one.id === id)?.host
   }
 
   get client(): RunningHost<object> {
@@ -88,6 +92,33 @@ class Nemesis extends VoterNemesis {
       await cluster.heal()
       await this.recovered()
     }
+    await this.#finish()
+    await this.#electDuringStep(front)
+    await this.#finish()
+    if (cluster.overlap !== undefined) throw cluster.overlap
+  }
+
+  /** The key's next job reaches a new leader before the report of the worker with the aborted step. */
+  async #electDuringStep(front: Agent): Promise<void> {
+    const cluster = this.#cluster
+    const options = { ...PATIENT, type: 'write', key: 'document', durable: 'replicated' } as const
+    await cluster.run(front.send('worker', 20_000, { ...options, id: 'aborted' }))
+    await this.#finish()
+    const host = cluster.hostWriting('aborted')
+    const leader = await this.leader()
+    if (host !== undefined) cluster.pause(host)
+    await this.restart(leader)
+    const sent = front.send('worker', 100, { ...options, id: 'next' })
+    await cluster.wait(cluster.chance.between(500, 3_500))
+    await cluster.heal()
+    await cluster.run(sent)
+    this.jobs += 2
+    this.faults++
+  }
+
+  async #finish(): Promise<void> {
+    const cluster = this.#cluster
+    const { node } = cluster.client
     await cluster.until('every job succeeds when the faults end', async () => {
       await cluster.wait(1_000)
       const records = await cluster.run(Array.fromAsync(node.jobs.list(PATIENT)))
@@ -95,7 +126,6 @@ class Nemesis extends VoterNemesis {
       cluster.note(`open: ${open.map(({ id, state }) => `${id} ${state}`)}`)
       return open.length === 0
     })
-    if (cluster.overlap !== undefined) throw cluster.overlap
   }
 
   protected disturb(ms: number): Promise<void> {

@@ -3,6 +3,7 @@
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import { Wakeup } from '../../base/wakeup.ts'
+import { InheritedKeys } from '../core/inherited-keys.ts'
 import type { Flow } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import type { FlowQueue } from '../core/scheduler.ts'
@@ -31,6 +32,8 @@ export class Feeder {
   readonly #wakeup: Wakeup
   /** The limited flows that have more jobs than their windows have grown to. */
   readonly #growing = new Set<Window>()
+  /** Undefined once the workers of earlier leaders have reported. */
+  #inherited: InheritedKeys | undefined
   #due = new Set<Window>()
   #isScheduled = false
   #stopped = false
@@ -41,6 +44,8 @@ export class Feeder {
     const wakeAt = (): number => Math.ceil(scheduler.places.wakeAt - clock.now() + clock.monotonic())
     this.#wakeup = new Wakeup(clock, wakeAt, this.#fillDue)
     scheduler.places.onFreed = this.#schedule
+    // A group of version 1 has no steps.
+    if (state.version > 1 && roster.silent.size > 0) this.#inherited = new InheritedKeys(state.table, clock.now())
     for (const flow of flows.values()) {
       const mayBeSent = roster.awaits(flow.agent) ? flow.reach : 0
       let position = 0
@@ -48,11 +53,20 @@ export class Feeder {
         const window = this.queued(flow, row)
         const isRunning = rows.status[row] === Status.running
         if (position++ >= mayBeSent && !isRunning) continue
-        ;(window.held ??= []).push(row)
-        scheduler.skip(row)
+        this.#hold(window, row)
         if (isRunning) scheduler.places.hold(row, false)
       }
     }
+  }
+
+  /** Skips the job until the workers of its agent have reported, or a lease has passed. */
+  #hold(window: Window, row: number): void {
+    ;(window.held ??= []).push(row)
+    this.#components.scheduler.skip(row)
+  }
+
+  changed(row: number): void {
+    this.#inherited?.changed(row)
   }
 
   queued(flow: Flow, row: number, resumes = false, hasQuota = false): Window {
@@ -81,6 +95,7 @@ export class Feeder {
     const now = this.#components.clock.monotonic()
     const { roster, scheduler, dispatcher } = this.#components
     let loaded: Map<Occupancy | undefined, JobSend[]> | undefined
+    if (roster.silent.size === 0) this.#inherited = undefined
     for (const window of this.#windows.values()) {
       const { queue, held } = window
       if (held !== undefined && !roster.awaits(queue.flow.agent)) {
@@ -193,7 +208,11 @@ export class Feeder {
 
   /** Returns false if the window now waits for the job's pages. */
   #take(window: Window, row: number, occupancy: Occupancy): boolean {
-    const { state, scheduler, dispatcher } = this.#components
+    const { state, scheduler, dispatcher, roster } = this.#components
+    if (this.#inherited?.covers(row) && roster.awaits(window.queue.flow.agent)) {
+      this.#hold(window, row)
+      return true
+    }
     scheduler.take(row)
     const stored = state.peek(row)
     if (stored === undefined) void this.#wait(window, this.#load(window, row, occupancy))

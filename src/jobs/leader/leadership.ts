@@ -290,6 +290,7 @@ export class Leadership implements TableObserver {
     const { inboxes, rows } = this.#state.table
     const count = inboxes.size > 0 && rows.status[row] === Status.succeeded && inboxes.get(row)?.unread.size
     this.queries.changed(row)
+    this.#feeder.changed(row)
     this.#term.quotas.changed(row)
     this.#term.parked.changed(row)
     if (!count) return

@@ -51,7 +51,7 @@ export class Window implements Occupancy {
   bytes = 0
   /** Undefined until the flow is first contended. */
   size: number | undefined
-  /** The jobs that an earlier leader has started, or may have sent to a worker that has not reported. */
+  /** The jobs that an earlier leader has started, or that wait for a worker's first report to this one. */
   held: number[] | undefined
   /** The jobs that could not be read, and when they are tried again. */
   unreadable: number[] = []

@@ -5,7 +5,7 @@ import { parkingMesh } from './kit.ts'
 const KEYED = { key: 'document', maxRetries: 0, retryFor: 0 }
 
 /** The step of the job `old` ignores its signal, and takes `ms`. */
-async function started(end: string, ms = 20_000, voters = 1) {
+async function started(end: string, ms = 20_000, voters = 1, sendsNext = true) {
   const kit = await parkingMesh({ voters })
   const writes: string[] = []
   const handler = ({ id }, ctx) => {
@@ -17,10 +17,11 @@ async function started(end: string, ms = 20_000, voters = 1) {
   await kit.hostAll(handler, { concurrency: 4, ...(end === 'maxDuration' && { maxDuration: 2_000 }) })
   await kit.send('old', KEYED)
   await kit.mesh.advance(1_000)
-  await kit.send('new', { ...KEYED, ...(end === 'restart' && { onKey: 'restart' }) })
+  if (sendsNext) await kit.send('new', { ...KEYED, ...(end === 'restart' && { onKey: 'restart' }) })
   if (end === 'cancel') await kit.jobs.cancel('worker', 'old')
   await kit.mesh.advance(3_000)
-  return { ...kit, writes }
+  const { worker } = await kit.record('old')
+  return { ...kit, writes, worker: kit.mesh.nodes.findIndex(({ peerId }) => String(peerId) === worker) }
 }
 
 describe("a key's next job [slow]", function () {
@@ -38,13 +39,32 @@ describe("a key's next job [slow]", function () {
     }
   }
 
+  for (const end of ['cancel', 'timeout', 'race']) {
+    it(`waits for a step that was aborted by ${end}, if its worker is slow to report to a new leader`, async () => {
+      await using kit = await started(end, 20_000, 1, false)
+      kit.mesh.partition([kit.worker], [0, 1, 2, 3].toSpliced(kit.worker, 1))
+      await kit.replaceLeader()
+      await kit.send('new', KEYED)
+      await kit.mesh.advance(3_000)
+      kit.mesh.heal()
+      await kit.result('new')
+      assert.deepEqual(kit.writes, ['old', 'new'])
+    })
+  }
+
+  it('waits for a lease if that worker has died with the leader, and holds up no other job', async () => {
+    await using kit = await started('cancel', 900_000, 1, false)
+    kit.mesh.crash(kit.worker)
+    await kit.replaceLeader()
+    await Promise.all([kit.send('new', KEYED), kit.send('other', { key: 'other' }), kit.send('plain')])
+    await kit.mesh.advance(1_000)
+    assert.deepEqual(kit.writes.toSorted(), ['other', 'plain'])
+    await kit.result('new', 4_500)
+  })
+
   it('starts when the worker of that step has died', async () => {
     await using kit = await started('cancel', 900_000)
-    const { worker } = await kit.record('old')
-    kit.mesh.crash(
-      kit.mesh.nodes.findIndex(({ peerId }) => String(peerId) === worker),
-      { silent: true }
-    )
+    kit.mesh.crash(kit.worker, { silent: true })
     await kit.result('new', 15_000)
   })
 
