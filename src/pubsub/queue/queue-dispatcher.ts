@@ -183,7 +183,8 @@ export class QueueDispatcher implements WaySender<string> {
   }
 
   unlinked(peer: string): void {
-    for (const { queue } of this.#entries.get(peer)?.values() ?? []) this.#touch(this.#group(queue)).unlinked(peer)
+    const now = this.#c.clock.monotonic()
+    for (const group of this.#groups.values()) if (group.unlinked(peer, now)) this.#touch(group)
   }
 
   /** A link has room again. */

@@ -466,3 +466,27 @@ describe('large publications of a queue group', () => {
     assert.deepEqual([members.flatMap(({ finished }) => finished).length, events('undelivered')], [6, []])
   })
 })
+
+describe('an idle member of a queue group', () => {
+  it("gets a publication at once that has crossed another member's stop", async () => {
+    await using mesh = await createMesh({ nodes: 3, latency: [5, 5] })
+    const members = [await join(mesh, 1), await join(mesh, 2)]
+    await publish(mesh, range(4))
+    await mesh.advance(1_000)
+    await publish(mesh, [new Uint8Array(2 * MIB), new Uint8Array(2 * MIB)])
+    await mesh.nodes[2]!.stop({ timeout: 200 })
+    await mesh.advance(500)
+    assert.equal(members.flatMap(({ finished }) => finished).length, 6)
+  })
+
+  it("gets other retries while a publication's last one is delayed", async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    const { started } = await join(mesh, 1, ({ data }) => data === 'good' || fail())
+    const runs = (data: string) => started.filter((one) => one === data).length
+    await publish(mesh, ['good', 'first'])
+    while (runs('first') < 3) await mesh.advance(10)
+    await publish(mesh, ['second'])
+    await mesh.advance(2_000)
+    assert.deepEqual([runs('first'), runs('second')], [3, 3])
+  })
+})

@@ -80,6 +80,8 @@ interface MemberState extends QueueMember {
   lostAt: number | undefined
   /** Its node is reconnecting. The group collects for it, and it keeps the assignments that cannot move. */
   isAbsent?: boolean
+  /** It has left by itself. */
+  hasLeft?: boolean
 }
 
 /** A pattern that has lost its last member. */
@@ -407,6 +409,7 @@ export class QueueGroup implements Consumer {
     const collects = delivery === 'at-least-once'
     this.awaitedUntil = now + this.#limits.retention
     member.isAbsent = isAbsent
+    member.hasLeft = !failed
     member.removeAt = isAbsent ? NEVER : failed ? now : now + LAST_REPORT_MS
     member.lostAt = failed && collects ? now : undefined
     this.#identities.leave(worker, now, (gone) => {
@@ -488,14 +491,18 @@ export class QueueGroup implements Consumer {
     }
   }
 
-  /** A link to the peer closed, so assignments and reports may have been lost. */
-  unlinked(peer: string): void {
-    for (const member of this.#members.values()) {
-      if (member.peer !== peer) continue
+  /** A link to the peer closed, so assignments and reports may have been lost. Returns whether it has members. */
+  unlinked(peer: string, now: number): boolean {
+    const members = [...this.#members.values().filter((member) => member.peer === peer)]
+    for (const member of members) {
       member.credit = 0
       // An unanswered probe is repeated by the timer, so that a peer that refuses connections is not dialled in a loop.
       if (member.confirmedRound === member.round) member.probeAt = 0
+      // Reports travel on that link, so the last one of a member that has left cannot arrive any more.
+      if (member.hasLeft && member.inFlight.size > 0 && this.#unread.of(member.key).length === 0)
+        this.#remove(member, now)
     }
+    return members.length > 0
   }
 
   report(peer: string, report: QueueReport, now: number): void {
@@ -739,6 +746,7 @@ export class QueueGroup implements Consumer {
     const newFirst = member.judge.hasStreak && !isEjected
     const messages: AssignedMessage[] = []
     const maxBytes = this.#ports.batchBytes?.(member.peer) ?? MAX_BATCH_BYTES
+    const delayed: WorkItem[] = []
     let size = 0
     while (messages.length < limit) {
       const item =
@@ -747,11 +755,9 @@ export class QueueGroup implements Consumer {
         (isEjected ? undefined : this.#backlog.take(member.pattern))
       if (item === undefined) break
       const isLast = item.charges?.isLast(this.#limits.maxRetries) === true
-      const wait = isLast ? item.failedAt + member.judge.lastRetryDelay - now : 0
-      if (wait > 0) {
-        this.#enqueue(item, 'front', now)
-        this.#ports.dispatchAfter(wait)
-        break
+      if (isLast && now < item.failedAt + member.judge.lastRetryDelay) {
+        delayed.push(item)
+        continue
       }
       size += item.bytes.length
       const isolated = isolate && item.unbatched
@@ -761,6 +767,11 @@ export class QueueGroup implements Consumer {
       }
       messages.push(this.#assign(member, item, now))
       if (isolated) break
+    }
+    if (delayed.length > 0) {
+      const failedAt = delayed.reduce((first, item) => Math.min(first, item.failedAt), now)
+      this.#requeue(delayed, now)
+      this.#ports.dispatchAfter(failedAt + member.judge.lastRetryDelay - now)
     }
     if (messages.length === 1) member.inFlight.get(messages[0]!.tag)!.alone = true
     return messages
