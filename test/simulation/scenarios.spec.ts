@@ -49,7 +49,11 @@ describe('the simulation', () => {
   for (const [seed, behaviour] of [
     [95_029, 'sends a request past two killed workers to a third'],
     [95_042, "moves a message promptly from a worker that dies after the sender's outage"],
-    [97_229, 'gives a lost worker its minute once the pool has other workers again']
+    [97_229, 'gives a lost worker its minute once the pool has other workers again'],
+    [98_050, 'keeps a job that every worker has failed for one that has finished jobs'],
+    [99_182, "delays a publication's last retry while other publications fail"],
+    [95_292, 'gives a failing queue group only probes'],
+    [98_444, "moves a publication promptly that has crossed its member's stop"]
   ] as const) {
     it(`${behaviour} [slow]`, () => holds(scenarios.find(({ name }) => name === 'job-engine')!, seed))
   }

@@ -4,7 +4,7 @@ import type { NodeEvent } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { SENDER } from './cluster.ts'
-import { AGENT, type Handler, hasEnded, type Job, type Run, TRANSIT_MS, type Worker } from './model.ts'
+import { AGENT, type Handler, hasEnded, type Job, QUEUE, type Run, TRANSIT_MS, type Worker } from './model.ts'
 
 /** How long the sender may take to learn of a new handler and to connect to its worker. */
 const ANNOUNCE_MS = 1_000
@@ -34,6 +34,8 @@ export class History {
   lastHostAt = -Infinity
   /** The last `jobs-waiting` event with the reason `worker-lost`. */
   lossReportedAt = -Infinity
+  /** By type, when the sender last reported its pool as failing. */
+  readonly failingAt = new Map<string, number>()
   readonly #sim: SimulationRun
   readonly #mesh: Mesh
   readonly #plan: string
@@ -125,6 +127,7 @@ export class History {
     this.note(`event ${[kind, ...fields].filter((field) => field !== undefined).join(' ')}`)
     if (kind === 'agent-down' && worker !== undefined) worker.lastLeftAt = this.now
     if (kind === 'jobs-waiting' && reason === 'worker-lost') this.lossReportedAt = this.now
+    if (reason === 'failing') this.failingAt.set(type ?? QUEUE, this.now)
     for (const handler of worker?.handlers ?? []) {
       if (type !== undefined && type !== handler.type) continue
       if (kind === 'circuit-opened' || kind === 'circuit-closed') handler.circuitOpen = kind === 'circuit-opened'

@@ -18,8 +18,10 @@ import {
 const IDLE_GRACE_MS = 1_000
 /** Above the default backoff before the last retry. */
 const RETRY_BACKOFF_MS = 1_000
-/** The last retry of a durable job may wait this long for other jobs to show an outage. */
+/** The last retry of a durable job or a publication may wait this long for other jobs to show an outage. */
 const LAST_RETRY_MS = 3_000
+/** The time between the probes of a failing pool. The pool has also failed for this long when it is reported. */
+const PROBE_INTERVAL_MS = 1_000
 /** How late a time limit may end a job. The sender first has to notice that its workers are gone. */
 const LATENESS_MS = 15_000
 /** The default of `limits.resumeTimeout`. */
@@ -30,7 +32,8 @@ export function checkWaits(history: History): void {
   for (const job of open) {
     history.must(history.now <= latestEnd(history, job), 'a job ends when its time limit has passed', job)
     const cutoff = history.now - IDLE_GRACE_MS
-    if (Math.max(readyAt(job), history.unsettledUntil) > cutoff || awaitsLostWorker(history, job)) continue
+    if (Math.max(readyAt(history, job), history.unsettledUntil) > cutoff || awaitsLostWorker(history, job)) continue
+    if (heldUntil(history, job) > cutoff) continue
     const idle = idleHandlerFor(history, job, cutoff)
     if (idle === undefined || open.some((other) => other.type === job.type && runsAlone(other))) continue
     history.must(false, 'no worker is idle beside a job that it could take', job, {
@@ -47,6 +50,16 @@ function awaitsLostWorker(history: History, job: Job): boolean {
     .some(({ endedAt }) => history.now < endedAt + RESUME_TIMEOUT_MS + LATENESS_MS)
 }
 
+/** A failing pool runs one probe at a time, until one succeeds. */
+function heldUntil(history: History, job: Job): number {
+  const reportedAt = history.failingAt.get(job.type)
+  if (reportedAt === undefined || !(isDurable(job) || job.path === 'queue' || job.path === 'pipeline')) return -Infinity
+  const successes = history.jobs
+    .flatMap((other) => (other.type === job.type ? runsThat(other, 'completed') : []))
+    .filter(({ startedAt }) => startedAt >= reportedAt - PROBE_INTERVAL_MS)
+  return Math.min(history.lastProgressAt(job.type) + PROBE_INTERVAL_MS, ...successes.map(({ endedAt }) => endedAt))
+}
+
 function latestEnd(history: History, job: Job): number {
   if (isRequest(job)) return job.submittedAt + job.lifetime! + IDLE_GRACE_MS
   if (isDurable(job) || job.path === 'queue' || job.key !== undefined) return Infinity
@@ -56,14 +69,19 @@ function latestEnd(history: History, job: Job): number {
 }
 
 /** From when the job needs a worker. Infinite if it has one, or has had its last. */
-function readyAt(job: Job): number {
+function readyAt(history: History, job: Job): number {
   const last = job.runs.at(-1)
   if (last === undefined) return job.submittedAt
   if (runsThat(job, 'running').length + runsThat(job, 'completed').length > 0) return Infinity
   if (last.state === 'postponed') return last.endedAt + job.postponeBy
   if (last.state !== 'failed') return last.endedAt
-  const isLastRetry = isDurable(job) && runsThat(job, 'failed').length >= MAX_RETRIES
-  return last.endedAt + RETRY_BACKOFF_MS + (isLastRetry ? LAST_RETRY_MS : 0)
+  return last.endedAt + (awaitsEvidence(history, job) ? LAST_RETRY_MS : RETRY_BACKOFF_MS)
+}
+
+/** A pool suspects an outage only from its second failed job on. */
+function awaitsEvidence(history: History, job: Job): boolean {
+  if (!(isDurable(job) || job.path === 'queue') || runsThat(job, 'failed').length < MAX_RETRIES) return false
+  return history.jobs.some((other) => other !== job && other.type === job.type && runsThat(other, 'failed').length > 0)
 }
 
 function idleHandlerFor(history: History, job: Job, cutoff: number): Handler | undefined {
@@ -78,7 +96,15 @@ function idleHandlerFor(history: History, job: Job, cutoff: number): Handler | u
     return candidates.every(isIdle) && hasLedKeySince(history, job, cutoff) ? handlers[0] : undefined
   }
   const untried = candidates.filter(({ worker }) => !hasFailedOn(job, worker))
-  return (untried.length > 0 ? untried : handlers).find((one) => isIdle(one) && keepsCausalOrder(history, job, one))
+  const preferred = untried.length > 0 ? untried : provenAmong(history, candidates)
+  return preferred.find((one) => isIdle(one) && keepsCausalOrder(history, job, one))
+}
+
+/** A job that every worker has failed waits for one that has finished a job, because the others may be broken. */
+function provenAmong(history: History, handlers: Handler[]): Handler[] {
+  const completed = history.jobs.flatMap((job) => runsThat(job, 'completed'))
+  const proven = handlers.filter((one) => completed.some(({ handler }) => handler === one))
+  return proven.length > 0 ? proven : handlers
 }
 
 function recentlyEnded(history: History, job: Job, cutoff: number): Handler[] {
