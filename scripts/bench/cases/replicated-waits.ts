@@ -39,8 +39,8 @@ export const replicatedWaits: readonly Case[] = [
   notification('notify-running', 2),
   // A parked job must also be dispatched again.
   notification('notify-parked', 3),
-  // The worker keeps about 4,000 handlers within an estimated 256 MiB, which is five times its empty heap.
-  cost('worker-heap', 'MB', 'worker heap', { atMost: 6 }),
+  // The worker keeps about 4,000 handlers, however many jobs wait.
+  cost('worker-heap', 'MB', 'worker heap', { atMost: 3 }),
   cost('voter-heap', 'MB', 'voter heap'),
   cost('voter-memory', 'MB', 'voter resident'),
   cost('worker-cpu', 'ms per s', 'worker CPU', { atMost: 1.25 }),
