@@ -244,6 +244,14 @@ export function propertyOf(value: unknown, key: PropertyKey): unknown {
   }
 }
 
+/** The key of the errors that an error wraps, if its `cause` or `errors` has only descriptions of them. It is not stored. */
+export const ORIGINALS: unique symbol = Symbol('originals')
+
+export function originalsOf(error: unknown): unknown[] {
+  const originals = propertyOf(error, ORIGINALS)
+  return originals instanceof Set ? [...originals] : []
+}
+
 function textOf(value: unknown): string | undefined {
   if (typeof value === 'string') return value.toWellFormed()
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : undefined

@@ -4,7 +4,7 @@
  */
 
 import { fieldAt, headerOf, retryAfterOf, statusOf } from '../../protocols/error-fields.ts'
-import { propertyOf, type RetryAdvice, type RetryOptions } from '../../protocols/errors.ts'
+import { originalsOf, propertyOf, type RetryAdvice, type RetryOptions } from '../../protocols/errors.ts'
 
 /** Bounds the search through the causes of an error. */
 const MAX_ERRORS = 4_096
@@ -146,7 +146,8 @@ function causesOf(error: object, limit: number): unknown[] {
   if (cause !== undefined && cause !== null) return [cause]
   const errors = propertyOf(error, 'errors')
   try {
-    return Array.isArray(errors) ? Array.from({ length: Math.min(errors.length, limit) }, (_, at) => errors[at]) : []
+    const members = Array.isArray(errors) && errors.length > 0 ? errors : originalsOf(error)
+    return Array.from({ length: Math.min(members.length, limit) }, (_, at) => members[at])
   } catch {
     // A proxy or a getter threw.
     return []

@@ -74,6 +74,33 @@ describe('the route commands', function () {
     assert.equal(await result(), 'done')
   })
 
+  const busy = { message: 'busy', status: 503, cause: { message: 'socket' } }
+  for (const [what, thrown, wrapping, isTransient] of [
+    ['a null cause', busy, { cause: null }, true],
+    ['the null cause of that step', { ...busy, cause: null }, { cause: { ...busy, cause: null } }, true],
+    ['a shortened cause', busy, { cause: { message: 'bu' } }, true],
+    ['a permanent wrapper', busy, { cause: { message: 'still busy', retryable: false, cause: busy } }, false],
+    ['a wrapper without a cause', busy, { cause: { message: 'no', retryable: false, cause: null } }, false],
+    ['a group', busy, { cause: null, errors: [busy] }, true],
+    ["a group with the worker's own error", busy, { errors: [busy, { message: 'bug' }] }, false]
+  ] as const) {
+    it(`retries the step that an error wraps, and classifies it with ${what} [slow]`, async () => {
+      const ask = { op: 'step', call: 1, name: 'ask' }
+      const first = await begin()
+      await first.next(ask)
+      await first.next({ op: 'throw', frame: '1.0', error: thrown })
+      await first.next({ op: 'step', call: 2, after: 1, name: 'log' })
+      await first.next({ op: 'return', frame: '2.0' })
+      await first.next({ op: 'throw', after: 2, error: { message: 'failed', ...wrapping }, causes: [1] })
+      const second = await begin()
+      const [attempt] = (await gateway.node.jobs.get(agent, 'job'))!.history!
+      assert.deepEqual([attempt!.step, attempt!.transient === true], ['ask', isTransient])
+      assert.partialDeepStrictEqual(await second.next(ask), [{ kind: 'run', call: 1 }])
+      await second.next({ op: 'return', frame: '1.0' })
+      await second.next({ op: 'return', after: 1 })
+    })
+  }
+
   it('needs a pull with commands=true', async () => {
     const { id } = await pull('')
     const { status, body } = await gateway.post(`/jobs/${id}/commands`, { first: 0, commands: [] })

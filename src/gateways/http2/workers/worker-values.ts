@@ -1,7 +1,7 @@
 /** Converts data and errors between a worker's JSON and the values that a handler on a node would have. */
 
 import { MAX_DEPTH } from '../../../../protocols/envelope/values/kinds.ts'
-import { propertyOf, toRemoteShape } from '../../../../protocols/errors.ts'
+import { ORIGINALS, propertyOf, toRemoteShape } from '../../../../protocols/errors.ts'
 import type { DataMembers } from '../../../../protocols/http2/commands.ts'
 import { type PARAMETERS, parseTime, type Query } from '../../../../protocols/http2/query.ts'
 import type { ChildOptions } from '../../../agent/types.ts'
@@ -32,37 +32,38 @@ export function membersOf(error: unknown, outer: readonly unknown[] = []): objec
   return { ...error, name, message, code, status, child, ...causes }
 }
 
-/** The error that a worker has described. `causes` are the errors of calls that it wraps. */
-export function describedError(members: Record<string, unknown>, causes: readonly unknown[], depth = 0): Error {
-  const isGroup = causes.length > 1 || Array.isArray(members['errors'])
-  const { cause } = members
-  const direct = isGroup ? { cause: undefined, errors: causes } : { cause: causes[0] }
-  const wrapped =
-    causes.length > 0 &&
-    (depth < MAX_DEPTH && isBetween(cause, causes) ? { cause: describedError(cause, causes, depth + 1) } : direct)
-  const { name, message } = members
+/**
+ * The error that a worker has described. `causes` are the errors of calls that it wraps. A description does not say which
+ * of its parts stand for them, so none is replaced. They follow its innermost cause, because it may have been cut.
+ */
+export function describedError(members: Record<string, unknown>, causes: readonly unknown[]): Error {
+  const { name, message, cause, errors } = members
   const stack = `${typeof name === 'string' ? name : 'Error'}: ${message}`
-  const fields = { stack, ...(withLowerCaseHeaders(members) as object), ...wrapped }
+  const fields = { stack, ...(withLowerCaseHeaders(members) as object) }
+  if (causes.length > 0) {
+    const isDescribed = isPlainObject(cause) || (Array.isArray(errors) && errors.some(isPlainObject))
+    const isGroup = causes.length > 1 || Array.isArray(errors)
+    if (isDescribed) Object.assign(innermostOf(fields), { cause: undefined, [ORIGINALS]: new Set(causes) })
+    else Object.assign(fields, isGroup ? { cause: undefined, errors: causes } : { cause: causes[0] })
+  }
   return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields))
 }
 
-/** Whether this is an error of the worker's own that wraps those of its calls. */
-function isBetween(error: unknown, causes: readonly unknown[]): error is Record<string, unknown> {
-  if (!isPlainObject(error) || (error['cause'] ?? error['errors']) === undefined) return false
-  const isSame = ({ message, cause, errors }: AggregateError): boolean =>
-    (cause ?? errors) !== undefined && String(error['message']).includes(message)
-  return !causes.some((thrown) => isSame(Object(thrown)))
+function innermostOf(error: Record<string, unknown>, depth = 0): object {
+  const { cause } = error
+  return depth < MAX_DEPTH && isPlainObject(cause) ? innermostOf(cause, depth + 1) : error
 }
 
 /** A worker's JSON spells header names as the server did. The errors that JavaScript clients throw need no change. */
 export function withLowerCaseHeaders(error: unknown, depth = 0): unknown {
   if (!isPlainObject(error) || depth > MAX_DEPTH) return error
-  const { headers, response, cause } = error
+  const { headers, response, cause, errors } = error
   const lowered = isPlainObject(headers)
     ? Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]))
     : headers
   const inner = (one: unknown): unknown => withLowerCaseHeaders(one, depth + 1)
-  return { ...error, headers: lowered, response: inner(response), cause: inner(cause) }
+  const group = Array.isArray(errors) && { errors: errors.map(inner) }
+  return { ...error, headers: lowered, response: inner(response), cause: inner(cause), ...group }
 }
 
 function isPlainObject(value: unknown): value is Record<string, unknown> {

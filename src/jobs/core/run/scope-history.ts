@@ -1,6 +1,6 @@
 /** What one caller, the handler or an outer step, has seen of its calls. A retry is planned from it. */
 
-import { propertyOf } from '../../../../protocols/errors.ts'
+import { originalsOf, propertyOf } from '../../../../protocols/errors.ts'
 import { planRetry, type RetryPlan, type SeenCall, seriesOf } from '../retry-plan.ts'
 import { type Entry, hexOf, type Journal } from './journal.ts'
 
@@ -200,7 +200,7 @@ function causesOf(error: unknown): Set<unknown> {
   const causes = new Set([error])
   for (const cause of causes) {
     const errors = propertyOf(cause, 'errors')
-    for (const next of [propertyOf(cause, 'cause'), ...(Array.isArray(errors) ? errors : [])])
+    for (const next of [...originalsOf(cause), propertyOf(cause, 'cause'), ...(Array.isArray(errors) ? errors : [])])
       if (next !== undefined && causes.size < MAX_CAUSES) causes.add(next)
   }
   return causes
