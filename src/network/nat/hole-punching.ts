@@ -9,16 +9,19 @@ import { transportOf } from '../dialing/transports.ts'
 import type { NatComponents } from './components.ts'
 import { dial } from './dial.ts'
 import { DCUTR, NatStream, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
-import type { ObservedAddresses } from './observed-addresses.ts'
+import { type ObservedAddress, type ObservedAddresses, withNewPort } from './observed-addresses.ts'
 import { Pinhole } from './pinhole.ts'
 
-/** Per attempt. Covers TCP's SYN retransmissions at 1, 3 and 7 s. */
+/** Per attempt. Covers the exchange of addresses, the dial and the handshake. */
 const TIMEOUT_MS = 8_000
 
 /**
- * Both ends dial simultaneously from ports that their NATs have already mapped. `DirectUpgrades` decides when.
+ * Both ends dial simultaneously from ports whose public addresses they know. `DirectUpgrades` decides when.
  *
- * libp2p's DCUtR service is not used: it dials from new, unmapped ports, and its dial queue drops `initiator`.
+ * A failed TCP attempt can leave a closing socket or a stale NAT entry, which blocks its pair of ports for a minute or
+ * more. Retries therefore use a new port where possible. It is enough if one end does so.
+ *
+ * libp2p's DCUtR service is not used: it dials from other ports than it announces, and its dial queue drops `initiator`.
  */
 export class HolePunching {
   readonly #components: NatComponents
@@ -28,6 +31,8 @@ export class HolePunching {
   readonly #busy = new Set<string>()
   /** Peers with an upgrade in progress that they started. */
   readonly #asking = new Set<string>()
+  /** The relayed connections that have carried an attempt. */
+  readonly #tried = new WeakSet<Connection>()
 
   constructor(components: NatComponents, observed: ObservedAddresses) {
     this.#components = components
@@ -69,7 +74,7 @@ export class HolePunching {
     const signal = this.#deadline()
     const stream = await relayed.newStream(DCUTR, { signal, runOnLimitedConnection: true })
     const exchange = new NatStream(stream, signal)
-    const tcp = this.#observed.last('tcp')
+    const tcp = this.#nextTcpAddress(relayed)
     const pinhole = await Pinhole.create(this.#components, this.#observed.last())
     try {
       const begun = performance.now()
@@ -106,7 +111,7 @@ export class HolePunching {
     const exchange = new NatStream(stream, signal)
     try {
       const { addresses } = expect(Punch.connect, readPunch(await exchange.read()))
-      const tcp = this.#observed.last('tcp')
+      const tcp = this.#nextTcpAddress(relayed)
       const own = [tcp?.address, this.#observed.last('quic')?.address].filter((address) => address !== undefined)
       await exchange.write(punchFields(Punch.connect, own))
       expect(Punch.sync, readPunch(await exchange.read()))
@@ -122,6 +127,14 @@ export class HolePunching {
     } finally {
       this.#asking.delete(peer)
     }
+  }
+
+  #nextTcpAddress(relayed: Connection): ObservedAddress | undefined {
+    const observed = this.#observed.last('tcp')
+    if (observed === undefined) return undefined
+    if (this.#tried.has(relayed)) return withNewPort(observed) ?? observed
+    this.#tried.add(relayed)
+    return observed
   }
 
   /** Resolves with the first that succeeds, or when all have failed. */

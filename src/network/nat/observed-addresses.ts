@@ -1,11 +1,15 @@
 /** Tracks this host's public addresses, as peers observe them on outbound connections. */
 
+import { randomInt } from 'node:crypto'
 import { isPrivate } from '@libp2p/utils'
-import type { Multiaddr } from '@multiformats/multiaddr'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import type { ConnectionTransport } from '../../base/ports.ts'
 import { transportOf } from '../dialing/transports.ts'
 import { localPortOf } from '../patches/internals.ts'
 import type { NatComponents } from './components.ts'
+
+/** Ephemeral on Linux, macOS and Windows. A port that is in use costs one attempt. */
+const NEW_PORTS = { from: 49_152, below: 61_000 }
 
 export interface ObservedAddress {
   /** Public, without a PeerId. */
@@ -33,6 +37,14 @@ export class ObservedAddresses {
   last(transport?: 'tcp' | 'quic'): ObservedAddress | undefined {
     return [...this.#seen.values()].findLast((seen) => transport === undefined || seen.transport === transport)
   }
+}
+
+/** Predicts the public address of a random local TCP port. Undefined unless the NAT has preserved the observed port. */
+export function withNewPort(observed: ObservedAddress): ObservedAddress | undefined {
+  const [ip, tcp] = observed.address.getComponents()
+  if (ip === undefined || Number(tcp?.value) !== observed.port) return undefined
+  const port = randomInt(NEW_PORTS.from, NEW_PORTS.below)
+  return { ...observed, address: multiaddr(`/${ip.name}/${ip.value}/tcp/${port}`), port }
 }
 
 /** A peer can report any multiaddr as the one that it observes, such as a name. */
