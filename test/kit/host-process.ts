@@ -89,6 +89,8 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
+    // A test that has failed no longer awaits its calls. Their rejections would hide its error.
+    for (const { promise } of this.#calls.values()) promise.catch(() => {})
     return this.kill()
   }
 
