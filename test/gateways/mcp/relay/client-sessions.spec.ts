@@ -76,7 +76,7 @@ describe("a hosted MCP server with sessions: 'per-client' [slow]", () => {
     const twin = await connect(scope, other, 'ada', true, id)
     assert.equal((await twin.call('state')).pid, pid)
     await transportOf(ada).terminateSession()
-    assert.equal((await twin.call('state')).code, 'ERR_SESSION_EXPIRED')
+    await assert.rejects(twin.call('state'), { code: 'ERR_SESSION_EXPIRED' })
     assert.deepEqual(
       ended.map(({ caller, reason }) => `${caller} ${reason}`),
       ['client:eve closed', 'client:ada closed']
@@ -87,7 +87,7 @@ describe("a hosted MCP server with sessions: 'per-client' [slow]", () => {
     await startHost({ maxSessions: 2 })
     const codes: unknown[] = []
     for (const name of ['ada', 'ada', 'ada', 'bob', 'bob', 'eve'])
-      codes.push((await (await connect(scope, seed, name)).call('state')).code)
+      codes.push((await (await connect(scope, seed, name)).call('state').catch((error) => error)).code)
     assert.deepEqual(codes, [undefined, undefined, 'ERR_OVERLOADED', undefined, 'ERR_OVERLOADED', 'ERR_OVERLOADED'])
   })
 

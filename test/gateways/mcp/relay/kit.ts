@@ -12,6 +12,7 @@ export interface User {
   /** The messages of the questions that this client was asked. */
   readonly asked: string[]
   beforeAnswer(): unknown
+  /** An error result rejects with its text, `code` and `retryable`. */
   // biome-ignore lint/suspicious/noExplicitAny: a tool's JSON
   call(tool: string, args?: Record<string, unknown>, signal?: AbortSignal): Promise<any>
 }
@@ -33,7 +34,9 @@ export async function connect(
     beforeAnswer() {},
     async call(tool, args = {}, signal = new AbortController().signal) {
       const result = await client.callTool({ name: `s_${tool}`, arguments: args }, { signal, timeout: 120_000 })
-      return result.structuredContent ?? result._meta?.['phoenix-mesh/error']
+      if (!result.isError) return result.structuredContent
+      const error = new Error(`The call of "${tool}" by ${name} failed: ${JSON.stringify(result.content)}`)
+      throw Object.assign(error, result._meta?.['phoenix-mesh/error'])
     }
   }
   client.setRequestHandler('roots/list', () => ({ roots: [{ uri: `file:///${name}` }] }))

@@ -74,7 +74,7 @@ describe("a hosted MCP server with sessions: 'per-caller' [slow]", () => {
     const hosts = await Promise.all([startHost({ maxSessions: 1 }), startHost({ maxSessions: 1 })])
     const [ada, bob, eve] = await Promise.all(['ada', 'bob', 'eve'].map((name) => connect(scope, gateway, name)))
     for (const user of [ada!, bob!]) assert.equal((await user.call('set', { value: 1 })).value, 1)
-    assert.deepEqual(await eve!.call('state'), { code: 'ERR_OVERLOADED', retryable: true })
+    await assert.rejects(eve!.call('state'), { code: 'ERR_OVERLOADED', retryable: true })
     const { pid } = await ada!.call('state')
     await startHost()
     await Promise.all(hosts.map((host) => host.stop()))
@@ -89,7 +89,7 @@ describe("a hosted MCP server with sessions: 'per-caller' [slow]", () => {
     await bob.call('set', { value: 'kept' })
     await ada.call('set', { value: 'gone' })
     await until('the idle session', () => ended.length > 0)
-    assert.equal((await ada.call('crash')).code, 'ERR_LINK_CLOSED')
+    await assert.rejects(ada.call('crash'), { code: 'ERR_LINK_CLOSED' })
     assert.deepEqual([(await ada.call('state')).value, (await bob.call('state')).value], [null, 'kept'])
     assert.deepEqual(
       ended.slice(0, 2).map(({ caller, reason }) => `${caller} ${reason}`),
