@@ -277,7 +277,21 @@ export function withRethrows(body: Expression): Expression {
       }
     return part.kind === 'sequence' ? { ...part, items: part.items.map(rewrite) } : part
   }
-  return JSON.parse(JSON.stringify(body), (key, part) => (key === 'busy' || key === 'other' ? rewrite(part) : part))
+  return withoutCaughtOnce(
+    JSON.parse(JSON.stringify(body), (key, part) => (key === 'busy' || key === 'other' ? rewrite(part) : part)),
+    false
+  )
+}
+
+/** A single throw that the handler catches ends no attempt, and would make its result depend on the number of visits. */
+function withoutCaughtOnce(part: Expression, isCaught: boolean): Expression {
+  const inner = (item: Expression, catches = false): Expression => withoutCaughtOnce(item, isCaught || catches)
+  if (part.kind === 'once') return isCaught && part.body.kind === 'throw' ? { kind: 'constant', value: 'ready' } : part
+  if (part.kind === 'catch')
+    return { ...part, body: inner(part.body, true), busy: inner(part.busy), other: inner(part.other) }
+  if ('items' in part)
+    return { ...part, items: part.items.map((item) => inner(item, part.kind === 'allSettled' && !part.throws)) }
+  return 'body' in part ? { ...part, body: inner(part.body, part.kind === 'loop') } : part
 }
 
 /**

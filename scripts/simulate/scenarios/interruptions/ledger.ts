@@ -242,6 +242,8 @@ export class Attempt implements Observer {
   readonly #asksBefore = new Map<string, number>()
   /** The same by identity, because a call may get its outcome after its outer step has repeated it. */
   readonly #asksAt = new WeakMap<Call, number>()
+  /** `#asks` before each outer step failed. Until its retry begins, its nested calls belong to the failed try. */
+  readonly #failedOuters = new Map<string, number>()
   readonly #paid = new Set<string>()
   readonly #numbering = new Numbering()
   readonly #signal: AbortSignal | undefined
@@ -273,8 +275,12 @@ export class Attempt implements Observer {
     if (!this.#isLive) return
     this.#ledger.note(`${this.process} calls ${path} as ${name}`)
     this.#factsBefore.set(path, this.#facts.length)
-    this.#asksBefore.set(path, this.#asks)
-    this.#asksAt.set(call, this.#asks)
+    const failed = this.#failedOuters
+      .entries()
+      .flatMap(([outer, asks]) => (isWithin(path, `${outer}.body`) ? [asks] : []))
+    const asks = Math.min(this.#asks, ...failed)
+    this.#asksBefore.set(path, asks)
+    this.#asksAt.set(call, asks)
   }
 
   delayOf(path: string, maxMs: number): number {
@@ -374,6 +380,7 @@ export class Attempt implements Observer {
 
   entered(call: Call): void {
     this.#numbering.entered(call)
+    this.#failedOuters.delete(call.path)
   }
 
   isFirstVisit(path: string): boolean {
@@ -390,6 +397,7 @@ export class Attempt implements Observer {
     if (!this.#isLive && reportsEnd) return
     thrown.set(path, [...(thrown.get(path) ?? []), fieldsOf(error)])
     if (!hasRetries || this.isLost) return
+    this.#failedOuters.set(path, this.#asks)
     this.#asks = ++this.job.asks
     this.#ledger.note(`${this.process} fails the outer step ${path}`)
     this.#ledger.onEvent?.(this, true)
