@@ -175,8 +175,7 @@ export class Residency {
   #mayPark(isCrowded: boolean): boolean {
     const run = this.#run
     const { facts, waits, calls } = run
-    const isAtRest = (call: Call): boolean =>
-      waits.get(call)?.mayPark || (call.isBlocked && call.state !== 'waiting' && call.awaits !== 'turn')
+    const isAtRest = (call: Call): boolean => waits.get(call)?.mayPark || (call.isBlocked && call.isRunning)
     if (waits.isBusy || !facts.mayRestart || run.journal.isUndo || !calls.all().every(isAtRest) || run.hasOwnWork())
       return false
     const wanted = waits.wanted()
