@@ -492,7 +492,10 @@ export const STEP_DETAILS = b.struct({
   retried: b.list(b.count),
   /** The errors among them whose calls the next attempt is certain to make. */
   wanted: b.list(b.count),
-  /** For a `race`: the number of calls that the caller had begun before. */
+  /**
+   * For a `race`: the number of calls that the caller had begun before. For an outcome that overlaps another: the number
+   * of entries since its call began.
+   */
   ordinal: b.count,
   /** For an `error` during a handover: how many ms after the handover had begun to hold back calls. */
   lateMs: b.count,

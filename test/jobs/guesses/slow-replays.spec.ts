@@ -102,6 +102,50 @@ describe('a replay that is 30 s slower', () => {
   })
 })
 
+describe('a replay that must open a connection which was cached at first', () => {
+  const rivals = {
+    'a deadline': [30_000, (ctx) => ctx.sleep('deadline', 2_000)],
+    'a step': [30_000, (_, step) => step('far', { ms: 900 })],
+    'another helper': [3_000, async (_, step) => await step('far', { ms: 900 })]
+  } as const
+  for (const [name, [ms, rival]] of Object.entries(rivals)) {
+    inEach(REPLAYED, `keeps a helper as the winner against ${name}`, async (kit) => {
+      await kit.start(async (ctx, { step }) => {
+        const near = async () => {
+          if (kit.runs() > 1) await kit.io(ms)
+          return step('near', { ms: 100 })
+        }
+        const draft = await ctx.race([near(), rival(ctx, step)])
+        await ctx.waitFor('go')
+        return draft
+      })
+      await kit.pass(5_000)
+      await kit.notify('go')
+      assert.deepEqual([await kit.result(), kit.eventsOf('job-replay-stalled')], ['near', []])
+    })
+  }
+
+  for (const [names, stalls] of [
+    [['renamed', 'slow'], 0],
+    [['slow'], 1]
+  ] as const) {
+    it(`is told from a deployment that leaves ${names.join(' and ')} of two parallel steps`, async () => {
+      await using kit = await guessMesh({ replays: true })
+      const version =
+        (steps) =>
+        async (ctx, { step }) => {
+          const values = await Promise.all(steps.map((name) => step(name, { ms: name === 'slow' ? 500 : 10 })))
+          for (const nap of ['first', 'second']) await ctx.sleep(nap, 20_000)
+          return values
+        }
+      await kit.start(version(['quick', 'slow']))
+      await kit.parked()
+      await kit.deploy(version(names))
+      assert.deepEqual([await kit.result(), kit.eventsOf('job-replay-stalled').length], [names, stalls])
+    })
+  }
+})
+
 describe('job-replay-changed', () => {
   async function skipped(kit: GuessMesh, write) {
     await kit.start(async (ctx, { step }) => {

@@ -229,6 +229,7 @@ export class Admission {
     if (generation > 0) spec.path += `@${generation}`
     call.idempotencyKey = generation > 0 ? run.keyOf(spec.path) : key
     journal.called(key, spec.name)
+    call.firstPosition = journal.end
     this.#compareLater(call)
     if (this.#followsLostClass(call)) recorder.note(`after ${key}`, call, { seen: call.seen })
     call.follows = undefined
@@ -279,11 +280,15 @@ export class Admission {
 
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
-    const { calls, finality } = this.#run
+    const { calls, finality, journal } = this.#run
     if (calls.someAwait('hold')) {
       const slow = this.#suspects
         .entries()
-        .find(([{ awaits, scope }, race]) => awaits === 'hold' && scope.order.hasReached(race))
+        .find(
+          ([{ awaits, scope }, race]) =>
+            awaits === 'hold' &&
+            (race.details.kind === 'race' ? scope.order.hasReached(race) : journal.isCalled(race, scope.name))
+        )
       if (slow !== undefined) {
         this.#suspects.clear()
         this.#onSlowReplay(...slow)

@@ -108,6 +108,8 @@ export class Call {
   round = 0
   stage: Stage | undefined
   beganAt = 0
+  /** The end of the journal when it was looked up. */
+  firstPosition = 0
   /** A timer or other I/O may have triggered it, so a replay could make it in another order. */
   dependsOnTiming = false
   /** Set if it may have beaten an open call: how long a replay may need to get here. */
@@ -224,6 +226,8 @@ export class Scope extends ScopeHistory {
   /** When its caller began or made its first call, and when the call with its latest outcome began. */
   beganAt: number
   lastBeganAt = 0
+  /** The highest position among the outcomes of its calls. */
+  lastPosition = -1
 
   /** The call with the latest outcome, until the caller makes its next call. */
   last: Call | undefined

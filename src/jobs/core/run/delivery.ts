@@ -26,6 +26,7 @@ export class Delivery {
   /** Gives the outcome its place in the order. Later outcomes wait until `ready` follows. */
   queue(call: Call, outcome: Entry, isLatest = false): void {
     call.outcome = outcome
+    call.scope.lastPosition = Math.max(call.scope.lastPosition, outcome.position)
     if (call.spec.forgetsErrors) return
     const turn = call.scope.order.add(call, 'outcome', outcome.position, isLatest)
     turn.isFree =
@@ -116,7 +117,8 @@ export class Delivery {
     const { journal } = this.#run
     const { position, details, isRepeat } = call.outcome!
     const isNoted = journal.notes(`won ${position}`).length > 0
-    if (!journal.hasRaces || journal.isUndo || isNoted || (details.kind === 'error' && isRepeat)) return
+    const mayBeHeld = journal.hasRaces || details.ordinal > 0
+    if (!mayBeHeld || journal.isUndo || isNoted || (details.kind === 'error' && isRepeat)) return
     for (const ordinal of races) this.#recorder.note(`won ${position}`, call, { ordinal })
   }
 

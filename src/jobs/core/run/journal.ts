@@ -50,6 +50,8 @@ export type NoteKey =
   | `won ${number}`
   /** The outer step with this key, or the handler, had reported `ordinal` parts of its own when the job parked. */
   | `parts ${string}`
+  /** A replay has given up a stored call, for which it would have waited this many ms. */
+  | `skipped ${number}`
   /** A replay was too slow for the race at this position. */
   | `slow ${number}`
 
@@ -306,19 +308,37 @@ export class Journal {
    * those within the step `outer` count, unless that is empty.
    */
   missedNext(from: number, outer: string): Entry | undefined {
-    const prefix = outer && `${outer}/`
-    const [first, end] = outer === '' ? [0, this.loaded] : (this.#spans.get(outer) ?? [0, 0])
-    for (let position = Math.max(from, first); position < end; position++) {
-      const entry = this.#entries[position]
-      if (entry === undefined || entry.name === '' || entry.key.includes(' ') || isUndoStep(entry.details)) continue
-      const { name, isRetried, details } = entry
-      if (!name.startsWith(prefix)) continue
-      if (details.kind === 'timer' || details.kind === 'race') {
-        if (!isWithin(name, this.#names, prefix.length) && (details.kind === 'timer' || !isRetried)) return entry
-      } else if (isWithin(name, this.#names, prefix.length)) return undefined
-      else if (!isRetried) return entry
+    if (from >= this.loaded) return undefined
+    for (const entry of this.#stored(from, this.loaded, outer)) {
+      if (!this.isCalled(entry, outer)) {
+        if (counts(entry)) return entry
+      } else if (isOutcome(entry)) break
     }
     return undefined
+  }
+
+  /** Like `missedNext`, for all outcomes between two positions, and optionally the starts of waits. */
+  missedBetween(from: number, to: number, outer: string, withTimers: boolean): Entry | undefined {
+    const isWanted = (entry: Entry): boolean => isOutcome(entry) || (withTimers && entry.details.kind === 'timer')
+    return this.#stored(from, to, outer).find(
+      (entry) => isWanted(entry) && counts(entry) && !this.isCalled(entry, outer)
+    )
+  }
+
+  /** Whether this attempt has made the entry's call, or has called a step around it within the step `outer`. */
+  isCalled({ name }: Entry, outer: string): boolean {
+    return isWithin(name, this.#names, outer.length + 1)
+  }
+
+  /** The entries of calls that earlier attempts have stored. */
+  *#stored(from: number, to: number, outer: string): Generator<Entry> {
+    const prefix = outer && `${outer}/`
+    const [first, end] = outer === '' ? [0, this.loaded] : (this.#spans.get(outer) ?? [0, 0])
+    for (let position = Math.max(from, first); position < Math.min(to, end); position++) {
+      const entry = this.#entries[position]
+      if (entry === undefined || entry.name === '' || entry.key.includes(' ') || isUndoStep(entry.details)) continue
+      if (entry.name.startsWith(prefix)) yield entry
+    }
   }
 
   /** A call that an earlier attempt made right after this error, and that this attempt has not made. */
@@ -365,6 +385,15 @@ function isWithin(name: string, names: ReadonlySet<string>, minLength = 0): bool
 
 function outersOf(name: string): string[] {
   return name.includes('/') ? Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index)) : []
+}
+
+function isOutcome({ details }: Entry): boolean {
+  return details.kind !== 'timer' && details.kind !== 'race'
+}
+
+/** The deadline of a timer sets its `isRetried`. */
+function counts({ details, isRetried }: Entry): boolean {
+  return details.kind === 'timer' || !isRetried
 }
 
 function isValue({ details, isRetried }: Entry): boolean {

@@ -10,6 +10,7 @@ import type { RunEffect, RunEvent } from './events.ts'
 import { Execution } from './execution.ts'
 import { LateValues } from './late-values.ts'
 import type { Turn } from './order.ts'
+import { Overlaps } from './overlaps.ts'
 import { ParallelProgress } from './parallel-progress.ts'
 import type { RunEnvironment, RunFacts } from './ports.ts'
 import { Recorder } from './recorder.ts'
@@ -65,7 +66,7 @@ export class RunMachine {
     const recorder = (this.#recorder = new Recorder(run))
     const progress = (this.#progress = new ParallelProgress(run, recorder))
     const residency = (this.residency = new Residency(run, progress))
-    const turns = (this.#turns = new Turns(run, residency))
+    const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder)))
 
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
     const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery))

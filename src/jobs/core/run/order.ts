@@ -23,6 +23,12 @@ export interface Turn<Call> extends Due {
   isFree: boolean
 }
 
+/** A stored call without a race, and how long a turn waits for it. */
+export interface AwaitedCall {
+  readonly entry: Entry
+  readonly ms: number
+}
+
 /** Holds back the turns from the position `at` on, until the call of a stored race begins. */
 interface Hold extends Due {
   readonly race: Entry
@@ -46,7 +52,7 @@ export class Order<Call> {
   /** A turn was taken in this iteration. */
   hasTurn = false
   /** Set while a hold keeps back the next turn, in monotonic ms. */
-  held: { readonly since: number; readonly until: number } | undefined
+  held: { readonly entry: Entry; readonly since: number; readonly until: number } | undefined
   readonly #turns = new DeadlineHeap<Turn<Call>>()
   readonly #holds = new DeadlineHeap<Hold>()
   /** By `idOf`: the calls whose races are stored, and those that this attempt has made. */
@@ -75,11 +81,12 @@ export class Order<Call> {
     this.round++
   }
 
-  /** The caller has done something that no earlier attempt has stored. Returns the race of a hold that is overdue. */
+  /** The caller has done something that no earlier attempt has stored. Returns the entry of a hold that is overdue. */
   leftPath(now: number): Entry | undefined {
-    const race = this.#holds.first?.race
     if (this.#path === 'same') this.#path = 'doubtful'
-    return this.held && race && now > this.held.since + race.ms + OVERDUE_MS ? race : undefined
+    if (this.held === undefined) return undefined
+    const { entry, since } = this.held
+    return now > since + (entry.details.kind === 'race' ? entry.ms : 0) + OVERDUE_MS ? entry : undefined
   }
 
   hold(race: Entry, mayBeNested: boolean): void {
@@ -121,10 +128,24 @@ export class Order<Call> {
     this.#turns.remove(turn)
   }
 
-  /** The turn that may be taken now. The races of the holds that it gives up are added to `expired`. */
-  next(now: number, expired: Entry[]): Turn<Call> | undefined {
+  /** The turn that may be taken now. The entries of the holds that it gives up are added to `expired`. */
+  next(
+    now: number,
+    expired: Entry[],
+    overlaps: { awaitedBy(turn: Turn<Call>): AwaitedCall | undefined }
+  ): Turn<Call> | undefined {
     const next = this.#turns.first
-    return next?.isReady && (next.isFree || !this.#isHeld(next, now, expired)) ? next : undefined
+    const before = this.held
+    if (!next?.isReady || (!next.isFree && this.#isHeld(next, now, expired))) return undefined
+    if (this.held?.entry.details.kind !== 'race') this.held = undefined
+    const awaited = this.#path === 'changed' ? undefined : overlaps.awaitedBy(next)
+    if (awaited === undefined) return next
+    const { entry, ms } = awaited
+    const since = before?.entry === entry ? before.since : now
+    this.held = since + ms > now ? { entry, since, until: since + ms } : undefined
+    if (this.held !== undefined) return undefined
+    expired.push(entry)
+    return next
   }
 
   /** A call that has the number of the awaited one may be its replacement, and so shortens the hold. */
@@ -143,7 +164,7 @@ export class Order<Call> {
           : (mayBeNested && hasNumber) || this.hasReached(race)
       if (isOver) since = now
       else if (until > now) {
-        this.held = { since, until }
+        this.held = { entry: race, since, until }
         return true
       } else {
         if (!mayBeNested) this.#path = 'changed'

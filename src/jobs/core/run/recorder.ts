@@ -94,8 +94,13 @@ export class Recorder {
       const hasUndo = spec.undo !== undefined
       const retried = spec.undoes ?? NO_DETAILS.retried
       const usage = call.meter?.returned()
+      const ordinal = this.#overlapOf(call)
       const isPlain =
-        !digest && !hasUndo && !usage && byteTypes === '' && seen + parts.length + retried.length + notification === 0
+        !digest &&
+        !hasUndo &&
+        !usage &&
+        byteTypes === '' &&
+        seen + ordinal + parts.length + retried.length + notification === 0
       const details: StepDetails | undefined = isPlain
         ? undefined
         : {
@@ -103,6 +108,7 @@ export class Recorder {
             ...(digest && { digest }),
             kind,
             seen,
+            ordinal,
             byteTypes,
             parts,
             retried,
@@ -131,7 +137,7 @@ export class Recorder {
       retried,
       wanted
     }
-    const timing = { lateMs: run.lateMsOf(call), failures, dueAt: retryAt }
+    const timing = { lateMs: run.lateMsOf(call), failures, dueAt: retryAt, ordinal: this.#overlapOf(call) }
     const parts = this.#partsOf(call, value)
     const usage = call.meter?.threw(error, run.env.wallTime())
     const details = { ...NO_DETAILS, kind: 'error', seen, parts, digest, usage, ...timing, ...failure } as const
@@ -144,7 +150,7 @@ export class Recorder {
 
   /** Stores a late error again, behind the outcomes that this attempt has had meanwhile. */
   errorAgain(call: Call, entry: Entry): Entry {
-    const details = { ...entry.details, lateMs: this.#run.lateMsOf(call), usage: undefined }
+    const details = { ...entry.details, ordinal: 0, lateMs: this.#run.lateMsOf(call), usage: undefined }
     return Object.assign(this.#decide({ ...entry, details }) ?? entry, { isReached: false })
   }
 
@@ -197,6 +203,14 @@ export class Recorder {
       finality.finalBelow(scope.name, (key) => pending.has(key)),
       cause
     )
+  }
+
+  /** The number of entries since the call began, or 0 if its caller has got no other outcome among them. */
+  #overlapOf({ kind, key, scope, firstPosition }: Call): number {
+    const { journal } = this.#run
+    const start = kind === 'step' || journal.outcomeOf(key) ? undefined : (journal.timerOf(key) ?? journal.childOf(key))
+    const began = start?.position ?? firstPosition
+    return scope.lastPosition < began ? 0 : journal.end - began
   }
 
   #partsOf({ spec, parts, partBytes }: Call, { data }: Value): StepDetails['parts'] {

@@ -3,15 +3,18 @@
 import type { Call } from './calls.ts'
 import type { Entry } from './journal.ts'
 import type { Order, Turn } from './order.ts'
+import type { Overlaps } from './overlaps.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
 
 export class Turns {
   readonly #run: Run
   readonly #residency: Residency
+  readonly #overlaps: Overlaps
   readonly #busy = new Set<Order<Call>>()
 
-  constructor(run: Run, residency: Residency) {
+  constructor(run: Run, residency: Residency, overlaps: Overlaps) {
+    this.#overlaps = overlaps
     this.#run = run
     this.#residency = residency
   }
@@ -53,7 +56,8 @@ export class Turns {
   release(order: Order<Call>): void {
     const run = this.#run
     const expired: Entry[] = []
-    const turn = order.next(run.now, expired)
+    const turn = order.next(run.now, expired, this.#overlaps)
+    if (expired.some(({ details }) => details.kind !== 'race')) this.#overlaps.giveUp(turn!.call)
     order.round++
     order.hasTurn = false
     for (const { name } of expired) run.warn({ kind: 'job-replay-stalled', step: name })
