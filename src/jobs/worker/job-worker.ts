@@ -238,7 +238,16 @@ export class JobWorker implements RunHost {
   /** Resolves with the node that holds the portable run now, or with undefined if the run is over. */
   async takeOver({ instance, isWanted, isReplayed, ...call }: Takeover): Promise<string | undefined> {
     const { client, registry, clock } = this.#components
-    const reply = await client.call<TakeoverReply | undefined>({ op: 'takeover', ...call }, { isWanted })
+    const ask = (from: string | undefined): Promise<TakeoverReply | undefined> =>
+      client.call({ op: 'takeover', ...call, from }, { isWanted })
+    let reply = await ask(call.from)
+    const own = reply?.run && this.#runs.get(runKey(call.agent, call.id, reply.run.time))
+    // The leader cannot tell two runs on one node apart, so the first must store nothing once the second has loaded.
+    if (own instanceof JobRun && own.phase === 'running') {
+      this.#drop(own)
+      await this.#reporter.whenAnswered()
+      reply = await ask(reply!.holder)
+    }
     if (reply?.run === undefined) return reply?.holder
     const { agent, id } = call
     const { time } = reply.run

@@ -46,6 +46,7 @@ export interface ReporterComponents<R extends ReportedRun> {
 
 /** One call to the leader. */
 interface Report<R> {
+  delivered?: Promise<void>
   readonly isLarge: boolean
   readonly maxBytes: number
   readonly runs: Map<R, RunReport>
@@ -148,6 +149,11 @@ export class Reporter<R extends ReportedRun> {
     })
   }
 
+  /** Resolves once the reports that are in flight now have been answered, or have failed. */
+  async whenAnswered(): Promise<void> {
+    await Promise.all([this.#small?.delivered, this.#large?.delivered])
+  }
+
   #schedule(): void {
     if (this.#scheduled || this.#stopped) return
     this.#scheduled = true
@@ -161,11 +167,11 @@ export class Reporter<R extends ReportedRun> {
     if (this.#stopped) return
     if (this.#large === undefined && this.#takesLarge) {
       this.#large = this.#takeLarge()
-      if (this.#large !== undefined) void this.#deliver(this.#large)
+      if (this.#large !== undefined) this.#large.delivered = this.#deliver(this.#large)
     }
     if (this.#small === undefined) {
       this.#small = this.#takeSmall()
-      if (this.#small !== undefined) void this.#deliver(this.#small)
+      if (this.#small !== undefined) this.#small.delivered = this.#deliver(this.#small)
     }
   }
 
