@@ -46,6 +46,8 @@ interface Pull {
   readonly exchange: HttpExchange
   readonly leaseMs: number
   readonly confirms: boolean
+  /** In monotonic ms. */
+  readonly arrivedAt: number
   readonly timer: Timer
 }
 
@@ -134,7 +136,13 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
   /** Answers with an assignment, or with 204 after `waitMs`. */
   pull(exchange: HttpExchange, leaseMs: number, waitMs: number, confirms: boolean): void {
     const end = (): void => this.#end(pull)
-    const pull: Pull = { exchange, leaseMs, confirms, timer: this.clock.after(waitMs, end) }
+    const pull: Pull = {
+      exchange,
+      leaseMs,
+      confirms,
+      arrivedAt: this.clock.monotonic(),
+      timer: this.clock.after(waitMs, end)
+    }
     exchange.onGone = end
     this.#pulls.add(pull)
     this.#leaseMs = leaseMs
@@ -278,6 +286,8 @@ export class WorkerPool implements ExternalSlots, AssignmentHost {
     const [oldest] = this.#pulls
     this.#rotation = oldest && this.clock.after(ROTATION_MS, this.#rotate)
     if (oldest === undefined || this.#unassigned.size > 0) return
+    // Gateways that rotate in step would end each other's pulls before the work that was offered for them arrives.
+    if (this.clock.monotonic() - oldest.arrivedAt < ROTATION_MS / 2) return
     if (Iterator.from(agents(this.#options.spec.agent)).some((other) => other.peer !== peer)) this.#end(oldest)
   }
 
