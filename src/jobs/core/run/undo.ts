@@ -62,7 +62,8 @@ export class Undo {
   outcomeOf(latest: Entry | undefined): Entry | undefined {
     const { horizon } = this.#run.journal
     let entry = latest
-    while (entry !== undefined && (entry.position > horizon || entry.details.dueAt > 0)) entry = entry.previous
+    while (entry !== undefined && ((entry.position > horizon && !isCopy(entry)) || entry.details.dueAt > 0))
+      entry = entry.previous
     if (entry?.details.kind === 'error' && this.#wasRemoved(entry)) {
       if (entry === latest) return undefined
       entry = undefined
@@ -166,6 +167,11 @@ export class Undo {
       this.#run.emit({ kind: 'undo', call, entry, positions: entries.flatMap((one) => one?.position ?? []) })
     }
   }
+}
+
+/** It repeats an error that came during a handover. The handler got that error only here. */
+function isCopy({ previous }: Entry): boolean {
+  return previous !== undefined && !previous.isRetried && previous.details.lateMs > 0
 }
 
 /** The handler's error is the cause, so that a transient one is waited out. */
