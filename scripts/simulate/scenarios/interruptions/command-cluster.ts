@@ -24,7 +24,7 @@ export class CommandCluster extends GatewayCluster<CommandWorker> {
 
   override generate(): Program {
     const program = super.generate()
-    if (this.#maxLatencyMs < SLOW_LATENCY_MS) return program
+    // Any round trip can be slow, because a request may cross the mesh to another gateway.
     return JSON.parse(JSON.stringify(program), (_, part) =>
       part?.kind === 'outer' ? { ...part, body: silenced(part.body, false) } : part
     )
