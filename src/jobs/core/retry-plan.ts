@@ -96,10 +96,11 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
   }
   const retried = errors.filter(runsAgain)
   const first = lowest(retried.map(({ position }) => position))
-  // A race keeps its winner, unless the caller asks for one attempt after another without getting further.
+  // A race keeps its winner, unless the caller asks for one attempt after another without getting further, although
+  // each failed call has run again.
+  const reopensRaces = isStuck && !hasTimedOut && retried.every(({ isRepeat }) => isRepeat)
   const races = calls.filter(
-    ({ kind, seen, position }) =>
-      kind === 'race' && ((isStuck && !hasTimedOut && position >= finalBelow) || seen > first)
+    ({ kind, seen, position }) => kind === 'race' && ((reopensRaces && position >= finalBelow) || seen > first)
   )
   const isFinal = (call: SeenCall): boolean => call.kind === 'error' && call.position < firstOpen && !isRepeated(call)
   const final = isStuck && errors.length === 0 ? calls.findLast(isFinal) : undefined

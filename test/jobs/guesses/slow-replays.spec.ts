@@ -125,6 +125,23 @@ describe('a replay that must open a connection which was cached at first', () =>
     })
   }
 
+  inEach(REPLAYED, 'keeps the first error of Promise.all()', async (kit) => {
+    Object.assign(kit.failures, { near: 1, far: 1 })
+    await kit.start(async (ctx, { step }) => {
+      const ask = async (name, ms) => {
+        if (ms > 0) await kit.io(ms)
+        return step(name).catch(() => Promise.reject(name))
+      }
+      const failed = await Promise.all([ask('near', kit.runs() === 1 ? 0 : 30_000), ask('far', 40)]).catch(String)
+      await kit.io(60)
+      await ctx.waitFor('go')
+      return failed
+    })
+    await kit.pass(5_000)
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'near')
+  })
+
   for (const [names, stalls] of [
     [['renamed', 'slow'], 0],
     [['slow'], 1]
@@ -203,6 +220,22 @@ describe('job-replay-changed', () => {
       await ctx.race([ctx.sleep('deadline', 3_000), connect(kit).then(() => step('large'))])
     }
     assert.deepEqual(await skipped(kit, write), [])
+  })
+})
+
+describe('a retry that has made no progress', () => {
+  it('runs a failed call again before it reopens an earlier race', async () => {
+    await using kit = await guessMesh()
+    Object.assign(kit.failures, { mail: 1, log: 1 })
+    await kit.start(async (_, { step }) => {
+      const draft = (await kit.within(step('large', { ms: 300 }), 100)) ?? (await step('small', { ms: 500 }))
+      const sent = await step('mail').catch(() => undefined)
+      await step('save')
+      await step('log').catch(() => {})
+      if (sent === undefined) throw new Error('not sent')
+      return draft
+    })
+    assert.equal(await kit.result(), 'small')
   })
 })
 

@@ -228,6 +228,8 @@ export class Scope extends ScopeHistory {
   lastBeganAt = 0
   /** The highest position among the outcomes of its calls. */
   lastPosition = -1
+  /** A replay need not wait for any stored error below this position. */
+  errorsUpTo = 0
 
   /** The call with the latest outcome, until the caller makes its next call. */
   last: Call | undefined

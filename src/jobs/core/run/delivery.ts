@@ -117,7 +117,7 @@ export class Delivery {
     const { journal } = this.#run
     const { position, details, isRepeat } = call.outcome!
     const isNoted = journal.notes(`won ${position}`).length > 0
-    const mayBeHeld = journal.hasRaces || details.ordinal > 0
+    const mayBeHeld = journal.hasRaces || details.ordinal > 0 || (details.kind === 'error' && call.scope.hasError)
     if (!mayBeHeld || journal.isUndo || isNoted || (details.kind === 'error' && isRepeat)) return
     for (const ordinal of races) this.#recorder.note(`won ${position}`, call, { ordinal })
   }

@@ -83,6 +83,8 @@ export class Journal {
   readonly #races = new Map<string, Entry[]>()
   readonly #timers = new Map<string, Entry>()
   readonly #notes = new Map<string, Entry[]>()
+  /** The entries that have removed others. */
+  readonly #retries: Entry[] = []
   /** How often each step was undone. */
   readonly #undone = new Map<string, number>()
   /** The first entry of each child, by key and by name and data. */
@@ -144,6 +146,7 @@ export class Journal {
     const isReached = isNew || isUndoStep(details)
     const entry = { key, name, isChild, ms, value, details, position, previous, isRepeat, isRetried, isReached }
     this.#entries[position] = entry
+    if (details.retried.length > 0) this.#retries.push(entry)
     for (const at of details.retried) {
       const retried = this.#entries[at]
       if (retried !== undefined) [retried.isRetried, retried.retriedBy] = [true, retried.retriedBy ?? position]
@@ -317,11 +320,20 @@ export class Journal {
     return undefined
   }
 
-  /** Like `missedNext`, for all outcomes between two positions, and optionally the starts of waits. */
-  missedBetween(from: number, to: number, outer: string, withTimers: boolean): Entry | undefined {
-    const isWanted = (entry: Entry): boolean => isOutcome(entry) || (withTimers && entry.details.kind === 'timer')
-    return this.#stored(from, to, outer).find(
-      (entry) => isWanted(entry) && counts(entry) && !this.isCalled(entry, outer)
+  /** Like `missedNext`, for all outcomes and timers between two positions that a replay is expected to reach. */
+  missedBetween(from: number, to: number, outer: string): IteratorObject<Entry> {
+    const isMissed = (entry: Entry): boolean =>
+      entry.details.kind !== 'race' && counts(entry) && !this.isCalled(entry, outer)
+    return this.#stored(from, to, outer).filter((entry) => isMissed(entry) && !this.#mayBeAbandoned(entry))
+  }
+
+  /** Whether a later retry has removed an error or race before the entry, and so may have taken another path. */
+  #mayBeAbandoned({ name, position }: Entry): boolean {
+    return this.#retries.some(
+      (retry) =>
+        retry.position > position &&
+        name.startsWith(retry.name && `${retry.name}/`) &&
+        retry.details.retried.some((at) => at < position)
     )
   }
 

@@ -1,6 +1,7 @@
 /** Keeps the order of overlapping calls when a replay makes one of them later than the first attempt did. */
 
 import type { Call } from './calls.ts'
+import type { Entry } from './journal.ts'
 import { type AwaitedCall, PATIENCE_MS, type Turn } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
@@ -21,20 +22,39 @@ export class Overlaps {
     this.#recorder = recorder
   }
 
-  /** The stored call that has to begin before this turn. A new call may be its replacement, and so ends the wait. */
-  awaitedBy({ call, purpose, at }: Turn<Call>): AwaitedCall | undefined {
+  /** The stored call that has to begin before this turn. */
+  awaitedBy(turn: Turn<Call>): AwaitedCall | undefined {
     const { journal, facts } = this.#run
-    const { scope, outcome } = call
-    const began = purpose === 'wait' ? call.needs : at - (purpose === 'outcome' ? outcome!.details.ordinal : 0)
-    if (began === at || began >= journal.loaded || journal.isUndo || facts.adapter.callsByName) return undefined
-    if (purpose === 'outcome' && call.kind === 'wait' && call.source === 'new') return undefined
-    const ms = patienceOf(call)
-    const from = Math.max(began, scope.seen, journal.notes(`skipped ${ms}`).at(-1)?.position ?? 0)
-    const entry = journal.missedBetween(from, at, scope.name, purpose === 'wait')
+    if (journal.loaded === 0 || journal.isUndo || facts.adapter.callsByName) return undefined
+    const entry = this.#earlierError(turn) ?? this.#overlapped(turn)
+    return entry && { entry, ms: patienceOf(turn.call) }
+  }
+
+  /** The first error rejects a `Promise.all()`, so errors keep their order even if their calls did not overlap. */
+  #earlierError({ call, purpose, at }: Turn<Call>): Entry | undefined {
+    if (purpose !== 'outcome' || call.outcome!.details.kind !== 'error') return undefined
+    const { scope } = call
+    const error = this.#missed(call, scope.errorsUpTo, at).find(({ details }) => details.kind === 'error')
+    scope.errorsUpTo = Math.max(scope.errorsUpTo, error?.position ?? at)
+    return error
+  }
+
+  /** An open call that the job had not made by then may be a replacement, and so ends the wait. */
+  #overlapped({ call, purpose, at }: Turn<Call>): Entry | undefined {
+    const { scope, outcome, kind, source } = call
+    if (purpose !== 'wait' && (purpose !== 'outcome' || (kind === 'wait' && source === 'new'))) return undefined
+    const began = purpose === 'wait' ? call.needs : at - outcome!.details.ordinal
+    const counts = ({ details }: Entry): boolean => details.kind !== 'timer' || purpose === 'wait'
+    const entry = began < at ? this.#missed(call, Math.max(began, scope.seen), at).find(counts) : undefined
     if (entry === undefined) return undefined
-    if (![...scope.open, ...scope.waits].some((other) => this.#isNew(other))) return { entry, ms }
-    this.giveUp(call)
-    return undefined
+    const isReplacement = (other: Call): boolean => this.#beganAfter(other, Math.min(at, this.#run.journal.loaded - 1))
+    return scope.open.values().some(isReplacement) || scope.waits.values().some(isReplacement) ? undefined : entry
+  }
+
+  #missed(call: Call, from: number, to: number): IteratorObject<Entry> {
+    const { journal } = this.#run
+    const skipped = journal.notes(`skipped ${patienceOf(call)}`).at(-1)?.position ?? 0
+    return journal.missedBetween(Math.max(from, skipped), to, call.scope.name)
   }
 
   /** Neither this run nor a later one waits as long again for the calls that are stored by now. */
@@ -42,16 +62,15 @@ export class Overlaps {
     this.#recorder.note(`skipped ${patienceOf(call)}`, call, {}, false)
   }
 
-  #isNew({ key, awaits, scope, spec, ordinal }: Call): boolean {
+  #beganAfter({ key, awaits, scope, spec, ordinal }: Call, position: number): boolean {
     const { journal } = this.#run
     if (awaits === 'hold' || scope.order.hasRace(spec.name, ordinal)) return false
-    const outcome = journal.outcomeOf(key)
-    const first = journal.timerOf(key) ?? journal.childOf(key) ?? outcome
-    return first === undefined || first.position >= journal.loaded || outcome?.isRetried === true
+    let first = journal.timerOf(key) ?? journal.childOf(key) ?? journal.outcomeOf(key)
+    while (first?.previous !== undefined) first = first.previous
+    return first === undefined || first.position - first.details.ordinal > position
   }
 }
 
-/** An error may race for the rejection of a `Promise.all()`. */
 function patienceOf({ kind, spec, outcome }: Call): number {
   return kind === 'wait' || spec.interest?.isRaced || outcome?.details.kind === 'error'
     ? PATIENCE_MS
