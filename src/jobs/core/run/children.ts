@@ -12,8 +12,10 @@ const MAX_NOTES = 4_096
 
 /**
  * Data may differ in each attempt, for example by a timestamp, so a call whose data is unknown takes the child with its
- * number. A slower branch may still come with that child's data, so the call first waits for it. A job waits in vain
- * only once.
+ * number. A slower branch may still come with that child's data, so the call first waits for it. If none comes, later
+ * calls do not wait.
+ *
+ * Invariant: the voters have a child's note before the child, so a crash cannot leave one whose data is unknown.
  */
 export class Children {
   readonly #run: Run
@@ -81,12 +83,7 @@ export class Children {
     call.key = key
     call.spec.name = stored?.name ?? call.spec.name
     if (isNew && (isDisplaced || journal.noteCount < MAX_NOTES))
-      this.#recorder.note(
-        `child ${key}`,
-        call,
-        { digest: call.digest!, byteTypes: this.#callerOf(call) },
-        isDisplaced || call.spec.overlaps
-      )
+      this.#recorder.note(`child ${key}`, call, { digest: call.digest!, byteTypes: this.#callerOf(call) })
     return 'matched'
   }
 
