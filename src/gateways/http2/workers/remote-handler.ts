@@ -75,6 +75,9 @@ export class RemoteHandler {
   readonly #calls = new Map<number, Call>()
   /** The open waits, each with the function that gives up the handler's interest in it. */
   readonly #waits = new Map<number, { readonly interest: CallInterest; release(): void }>()
+  /** The progress that has not taken effect, in the worker's order, and the frames of the steps that have not. */
+  readonly #parts = new Set<Command>()
+  readonly #callers = new Map<number, string>()
   readonly #dropped = new Set<number>()
   /** Ends the step that is about to be entered with a timeout. */
   #expire: (() => void) | undefined
@@ -108,6 +111,8 @@ export class RemoteHandler {
     for (const command of commands) {
       const frame = this.#frameOf(command.frame)
       frame.commands.add(command)
+      if (command.op === 'progress') this.#parts.add(command)
+      if (command.op === 'step') this.#callers.set(command.call, command.frame)
       this.#advance(frame)
     }
   }
@@ -145,7 +150,29 @@ export class RemoteHandler {
     })
   }
 
+  /** The next gateway skips as many parts as are stored, so they keep their order across frames. */
+  #nextPart(): Command | undefined {
+    for (const part of this.#parts) {
+      if (this.#mayRun(part.frame)) return part
+      this.#parts.delete(part)
+    }
+    return undefined
+  }
+
+  /** False for a frame that this gateway will not call, for example because its outer step is stored. */
+  #mayRun(frame: string): boolean {
+    if (frame === HANDLER_FRAME || this.#frames.get(frame)?.entry !== undefined) return true
+    const id = Number.parseInt(frame, 10)
+    const caller = this.#callers.get(id)
+    if (caller === undefined) return this.#calls.get(id)?.state === 'new'
+    return Number.parseInt(caller, 10) < id && this.#mayRun(caller)
+  }
+
   #advanced(): void {
+    for (let part = this.#nextPart(); part !== undefined; part = this.#nextPart()) {
+      this.#advance(this.#frameOf(part.frame))
+      if (this.#parts.has(part)) break
+    }
     this.#advance(this.#frameOf(HANDLER_FRAME))
     this.#components.advanced()
   }
@@ -177,6 +204,8 @@ export class RemoteHandler {
     for (const command of commands) {
       if (command.after !== undefined && this.#calls.get(command.after)?.state !== 'ended') return
       if (entry.call === undefined && ENDS.has(command.op) && this.#hasCallsToRepeat()) return
+      if (this.#parts.has(command) && this.#nextPart() !== command) return
+      this.#parts.delete(command)
       commands.delete(command)
       try {
         entry.within(() => this.#apply(command, frame))
@@ -227,6 +256,7 @@ export class RemoteHandler {
     const call: Call = { id, hasUndo, outer: frame.entry!.call, state: 'new' }
     let event: WorkerEvent
     this.#calls.set(id, call)
+    this.#callers.delete(id)
     try {
       const timing = command.after !== frame.last ? 'crossed' : command.timed ? 'timed' : undefined
       const value = await this.#begin(command, call, timing)
