@@ -84,3 +84,27 @@ describe('an error that a retry runs again', () => {
     assert.equal(await kit.result(), 'ask')
   })
 })
+
+describe('a wait two steps deep', () => {
+  it('runs no fallback when the outermost step fails beside it and is retried', async () => {
+    await using kit = await guessMesh()
+    kit.failures.mail = 1
+    await kit.start((ctx, { step }) => {
+      const review = () =>
+        ctx.waitFor('go').then(
+          () => 'approved',
+          () => step('archive')
+        )
+      return ctx.step('both', () => Promise.all([ctx.step('review', review), step('mail', { ms: 50 })]), { retries: 1 })
+    })
+    await kit.pass(5_000)
+    await kit.notify('go')
+    assert.deepEqual(
+      [await kit.result(), kit.calls],
+      [
+        ['approved', 'mail'],
+        ['mail', 'mail']
+      ]
+    )
+  })
+})

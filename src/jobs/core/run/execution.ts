@@ -250,14 +250,26 @@ export class Execution {
     if (nested.length > 0) {
       run.await(call, 'nested')
       // A wait may last for days. The next call finds its deadline.
-      for (const other of nested)
-        if (other.awaits === 'event') this.#delivery.abort(other, { kind: 'aborted', error: OUTER_FAILED })
+      for (const other of nested) if (other.awaits === 'event') this.#dropWait(other, call)
       return
     }
     const failed = this.#recorder.error(call, Math.round(run.now - call.startedAt), propertyOf(call.result, 'error'))
     const needsAttempt = failed !== undefined && call.partBytes > 0 && run.mayMove(call)
     call.restart()
     this.#awaitRetry(call, needsAttempt)
+  }
+
+  /** The steps between the wait and the failed one end with it, or they would store their reaction to its abort. */
+  #dropWait(wait: Call, failed: Call): void {
+    const abort = { kind: 'aborted', error: OUTER_FAILED } as const
+    const isAwaited = wait.spec.interest!.isWanted
+    this.#delivery.abort(wait, abort)
+    for (let step = wait.outer!; isAwaited && step !== failed && step.isRunning; step = step.outer!) {
+      this.#run.emit({ kind: 'restart', call: step })
+      this.#run.emit({ kind: 'follow', call: step, isStranded: false })
+      this.#delivery.abort(step, abort)
+      this.#delivery.finish(step, abort)
+    }
   }
 
   #awaitRetry(call: Call, needsAttempt: boolean): void {
