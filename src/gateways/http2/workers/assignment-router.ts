@@ -28,6 +28,8 @@ const MAX_MOVED = 4_096
 const MAX_HOLDERS = 4
 /** How long the holder of a replicated job has to answer, beyond the time for which it may hold the request. */
 const ANSWER_MS = 3_000
+/** How long a new gateway may take to learn of the others. */
+const JOIN_MS = 5_000
 /** The timeout for work that is not a replicated job. Its parts may wait for a slow reader. */
 const MAX_FORWARD_MS = 300_000
 
@@ -51,6 +53,7 @@ export interface AssignmentRouterHost {
 export class AssignmentRouter {
   readonly #components: GatewayComponents
   readonly #host: AssignmentRouterHost
+  readonly #startedAt: number
   readonly #channel: CallChannel<GatewayCall>
   /** The sleeps and waits that this gateway holds for others, by peer and `hold`. */
   readonly #holds = new Map<string, AbortController>()
@@ -61,13 +64,14 @@ export class AssignmentRouter {
   constructor(components: GatewayComponents, host: AssignmentRouterHost) {
     this.#components = components
     this.#host = host
+    this.#startedAt = components.clock.monotonic()
     this.#channel = components.openChannel(WORKER_CALLS, async (peer, call, body) =>
       call.op === 'update' ? this.#serve(peer, call, body) : this.#holds.get(`${peer} ${call.hold}`)?.abort()
     )
   }
 
   async route(id: string, request: WorkerRequest): Promise<WorkerAnswer> {
-    const { peer: self, departures } = this.#components
+    const { peer: self } = this.#components
     const { caller, action } = request
     const key = leaseKeyOf(id, caller)
     const ticket = parseTicket(id)
@@ -81,7 +85,8 @@ export class AssignmentRouter {
     let accepted: WorkerAnswer | undefined
     for (let tried = 0; tried < MAX_HOLDERS; tried++) {
       const answer = await (holder === self ? this.#apply(key, request) : this.#forward(holder, id, ticket, request))
-      if (ticket.job === undefined) return answer ?? (departures.isAbsent(holder) ? gone(HOLDER_GONE) : unreachable())
+      if (ticket.job === undefined)
+        return answer ?? (this.#hasStopped(holder, ticket) ? gone(HOLDER_GONE) : unreachable())
       const mayMove = answer === undefined || answer.status === GONE || (answer.status === 503 && holder !== self)
       // The leader ignores the failure of an assignment that has just moved, and its former holder cannot tell.
       if (answer?.status === 204 && (action === 'fail' || action === 'postpone')) accepted = answer
@@ -93,6 +98,13 @@ export class AssignmentRouter {
       this.#moved.touch(key, (holder = next))
     }
     return unreachable()
+  }
+
+  /** A gateway that is joining or leaving also misses live peers. A worker on the command route repeats its request. */
+  #hasStopped(holder: string, { commands }: JobTicket): boolean {
+    const { clock, departures } = this.#components
+    const isUnsure = this.#host.isLeaving || clock.monotonic() - this.#startedAt < JOIN_MS
+    return departures.isAbsent(holder) && !(commands && isUnsure)
   }
 
   async #apply(key: string, request: WorkerRequest): Promise<WorkerAnswer> {
