@@ -338,26 +338,16 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     const worker = this.#worker
     const call = (effect as { call?: Call }).call as LiveCall
     switch (effect.kind) {
-      case 'defer': {
-        const send = (): unknown => this.send(effect.event)
-        return effect.until === 'microtask'
-          ? NOW.then(send)
-          : worker.clock.endOfIteration(() => attempt.adapter.whenCaughtUp(send))
-      }
+      case 'defer':
+        return this.#defer(effect.until, effect.event)
       case 'set-timer':
-        this.#timers.get(effect.owner)?.cancel()
-        // An earlier effect of the same event may have ended the run.
-        if (this.#ended.signal.aborted) return undefined
-        return this.#timers.set(
-          effect.owner,
-          worker.clock.after(Math.min(effect.ms, MAX_TIMER_MS), () => this.send(effect.event))
-        )
+        return this.#setTimer(effect.owner, effect.ms, effect.event)
       case 'cancel-timer':
         this.#timers.get(effect.owner)?.cancel()
         return this.#timers.delete(effect.owner)
 
       case 'execute':
-        return call.caller.runInAsyncScope(() => this.#execute(call))
+        return call.caller.runInAsyncScope(this.#execute, this, call)
       case 'restart':
         return call.spec.restart()
       case 'open-wait':
@@ -387,26 +377,18 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'check':
         return this.#check(call, effect.notification)
       case 'undo':
-        return call.caller.runInAsyncScope(() => this.#undo(call, effect))
+        return call.caller.runInAsyncScope(this.#undo, this, call, effect)
       case 'undo-late':
-        this.#lateUndos.push((effect.late.call as LiveCall).caller.runInAsyncScope(() => this.#undoLate(effect)))
-        return this.unsettled.follow(this.#lateUndos.at(-1)!, () =>
-          this.send({ kind: 'late-ended', late: effect.late })
-        )
+        return this.#followUndo(effect)
       case 'follow':
         return effect.isStranded ? this.unsettled.delete(call) : this.unsettled.aborted(call)
 
       case 'submit':
-        return call.caller.runInAsyncScope(() => this.#submit(call, effect.failedBy))
+        return call.caller.runInAsyncScope(this.#submit, this, call, effect.failedBy)
       case 'acquire':
         return this.#acquire(call).then((grant) => this.send({ kind: 'grant', call, grant }))
-      case 'read-inbox': {
-        const askedAt = worker.clock.monotonic()
-        return worker.readInbox(attempt, effect.after, this.#ended.signal).then(
-          (reply) => this.send({ kind: 'inbox', reply, askedAt }),
-          (error: unknown) => this.send({ kind: 'inbox-failed', error })
-        )
-      }
+      case 'read-inbox':
+        return this.#readInbox(effect.after)
       case 'report':
         return worker.changed(attempt, effect.isUrgent)
       case 'repeat-part':
@@ -417,7 +399,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
         attempt.adapter.idle()
         return attempt.slot?.release()
       case 'reclaim-slot':
-        return (attempt.slot?.reclaim() ?? NOW).then(() => this.send({ kind: 'slot-taken' }))
+        return this.#sendAfter(attempt.slot?.reclaim() ?? NOW, { kind: 'slot-taken' })
       case 'close-slot':
         return attempt.slot?.close()
       case 'advanced':
@@ -453,6 +435,34 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'dropped':
         return worker.resultDropped(attempt, toRemoteShape(effect.error))
     }
+  }
+
+  /** The callback must not capture the effect: see "Allocation" in the machine's `README.md`. */
+  #defer(until: 'microtask' | 'iteration', event: RunEvent): void {
+    if (until === 'microtask') this.#sendAfter(NOW, event)
+    else this.#worker.clock.endOfIteration(() => this.#attempt.adapter.whenCaughtUp(() => this.send(event)))
+  }
+
+  #sendAfter(promise: Promise<void>, event: RunEvent): void {
+    void promise.then(() => void this.send(event))
+  }
+
+  #setTimer(owner: object, ms: number, event: RunEvent): void {
+    this.#timers.get(owner)?.cancel()
+    // An earlier effect of the same event may have ended the run.
+    if (this.#ended.signal.aborted) return
+    this.#timers.set(
+      owner,
+      this.#worker.clock.after(Math.min(ms, MAX_TIMER_MS), () => this.send(event))
+    )
+  }
+
+  #readInbox(after: number): void {
+    const askedAt = this.#worker.clock.monotonic()
+    this.#worker.readInbox(this.#attempt, after, this.#ended.signal).then(
+      (reply) => this.send({ kind: 'inbox', reply, askedAt }),
+      (error: unknown) => this.send({ kind: 'inbox-failed', error })
+    )
   }
 
   /** Reports the handler's interest in a wait that has no stored outcome. */
@@ -565,6 +575,13 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     const returned = (value: unknown): unknown => call.spec.undo && this.#acted({ kind: 'late-returned', late, value })
     this.send({ kind: 'timed-out', late })
     this.unsettled.follow(result.then(returned, ended), ended)
+  }
+
+  #followUndo(effect: Extract<RunEffect, { kind: 'undo-late' }>): void {
+    const { late } = effect
+    const undone = (late.call as LiveCall).caller.runInAsyncScope(this.#undoLate, this, effect)
+    this.#lateUndos.push(undone)
+    this.unsettled.follow(undone, () => this.send({ kind: 'late-ended', late }))
   }
 
   async #undoLate({ late, value, position, ifJobIsOver }: Extract<RunEffect, { kind: 'undo-late' }>): Promise<void> {

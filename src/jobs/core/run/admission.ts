@@ -35,6 +35,16 @@ export interface AdmissionParts {
   readonly ending: Ending
 }
 
+/** It is no literal: see "Allocation" in `README.md`. */
+class AdmitEvent {
+  readonly kind = 'admit'
+  readonly call: Call
+
+  constructor(call: Call) {
+    this.call = call
+  }
+}
+
 export class Admission {
   /** Set if the journal could not be read. */
   loadFailure: { readonly error: unknown } | undefined
@@ -66,7 +76,7 @@ export class Admission {
       run.calls.open(call, run.now, run.facts.adapter.roundTripMs)
       if (outer?.standing === 'lost') ending.drop(call)
       // The handler first makes the calls that it makes together with this one.
-      run.defer({ kind: 'admit', call }, 'microtask')
+      run.defer(new AdmitEvent(call), 'microtask')
     }
   }
 

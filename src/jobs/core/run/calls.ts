@@ -319,6 +319,7 @@ export class CallTree {
     ;(call.kind === 'wait' ? call.scope.waits : call.scope.open).delete(call)
     call.awaits = undefined
     call.state = state
+    call.turns.length = 0
     this.blockOuter(call, false, now, 0)
     this.update(call)
   }

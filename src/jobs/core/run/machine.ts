@@ -107,7 +107,7 @@ export class RunMachine {
   handle(event: RunEvent, now: number): RunEffect[] {
     const { run } = this
     run.now = now
-    run.effects = []
+    const effects: RunEffect[] = (run.effects = [])
     run.posted = [event]
     for (const next of run.posted) {
       if (run.state === 'ended' && !OUTLIVES_RUN.has(next.kind)) continue
@@ -123,7 +123,8 @@ export class RunMachine {
       run.defer({ kind: 'check-idle' })
     }
     run.needsReview = false
-    return run.effects
+    run.effects = run.posted = undefined
+    return effects
   }
 
   get #isSuspended(): boolean {

@@ -10,17 +10,28 @@ export const PATIENCE_MS = 60_000
 const OVERDUE_MS = 1_000
 const MAX_RIVAL_CHARS = 16_000
 
-/** A place in an order. `at` is the position of its outcome. */
-export interface Turn<Call> extends Due {
+/** A place in an order. It is no literal: see "Allocation" in `README.md`. */
+export class Turn<Call> implements Due {
+  /** The position of its outcome. */
+  at: number
+  slot = -1
   readonly order: Order<Call>
   readonly call: Call
   /** What happens in it: the caller gets an `outcome`, a `wait` or `child` gets its outcome stored, or nothing. */
   readonly purpose: 'outcome' | 'wait' | 'child' | 'reserved'
   /** No call of this iteration can have an earlier position, so the turn need not wait for them. */
   readonly isLatest: boolean
-  isReady: boolean
+  isReady = false
   /** Its step was in no stored race, for example because a deployment has added it, so no hold applies. */
-  isFree: boolean
+  isFree = false
+
+  constructor(order: Order<Call>, call: Call, purpose: Turn<Call>['purpose'], at: number, isLatest: boolean) {
+    this.order = order
+    this.call = call
+    this.purpose = purpose
+    this.at = at
+    this.isLatest = isLatest
+  }
 }
 
 /** A stored call without a race, and how long a turn waits for it. */
@@ -119,7 +130,7 @@ export class Order<Call> {
   }
 
   add(call: Call, purpose: Turn<Call>['purpose'], at: number, isLatest = false): Turn<Call> {
-    const turn = { at, slot: -1, order: this, call, purpose, isLatest, isReady: false, isFree: false }
+    const turn = new Turn(this, call, purpose, at, isLatest)
     this.#turns.add(turn)
     return turn
   }

@@ -21,10 +21,11 @@ export class Run {
   readonly calls: CallTree
   readonly waits: Waits = new Waits()
 
-  /** The time of the current event in monotonic ms, its effects, and the events that it has caused. */
+  /** The time of the current event in monotonic ms. */
   now: number
-  effects: RunEffect[] = []
-  posted: RunEvent[] = []
+  /** Its effects, and the events that it has caused. They are unset between events: see "Allocation" in `README.md`. */
+  effects: RunEffect[] | undefined
+  posted: RunEvent[] | undefined
   /** The run may have become idle. */
   needsReview = false
 
@@ -168,12 +169,12 @@ export class Run {
   }
 
   emit(effect: RunEffect): void {
-    this.effects.push(effect)
+    this.effects!.push(effect)
   }
 
   /** The machine handles the event before it returns. This is how a part reaches those that are built on it. */
   post(event: RunEvent): void {
-    this.posted.push(event)
+    this.posted!.push(event)
   }
 
   defer(event: RunEvent, until: 'microtask' | 'iteration' = 'iteration'): void {
