@@ -242,10 +242,15 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   }
 }
 
+/** Filling a template gives a flat string. A concatenated one is slow to look up and to encode. */
+const KEY = Buffer.from('xxxxxxxx-xxxx-8xxx-axxx-xxxxxxxxxxxx')
+const KEY_DIGITS = Array.from(KEY.toString().matchAll(/x/g), ({ index }) => index)
+
 /** A UUID of version 8. `origin` identifies the job or message. */
 export function keyOf(path: string, origin: string): string {
   const hex = hexDigestOf(origin + path)
-  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(12, 15)}-a${hex.slice(15, 18)}-${hex.slice(18, 30)}`
+  for (let i = 0; i < KEY_DIGITS.length; i++) KEY[KEY_DIGITS[i]!] = hex.charCodeAt(i)
+  return KEY.toString('latin1')
 }
 
 function checkChildOptions(options: ChildOptions): void {

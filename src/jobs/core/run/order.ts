@@ -188,7 +188,7 @@ export class Order<Call> {
 }
 
 function lineOf(name: string): string {
-  return name.replaceAll('\n', ' ')
+  return name.includes('\n') ? name.replaceAll('\n', ' ') : name
 }
 
 /** A name that is cut short has lost its number. */
