@@ -494,7 +494,7 @@ export const STEP_DETAILS = b.struct({
   wanted: b.list(b.count),
   /**
    * For a `race`: the number of calls that the caller had begun before. For an outcome that overlaps another: the number
-   * of entries since its call began.
+   * of entries since its call began. For a note: the number that its key defines.
    */
   ordinal: b.count,
   /** For an `error` during a handover: how many ms after the handover had begun to hold back calls. */

@@ -272,11 +272,12 @@ export class Admission {
     this.#run.warnOfChange(this.#skippedBy(call))
   }
 
-  /** The stored call in whose place this one has come. The call of a race may have come later in the first place. */
+  /** The stored call that the replay should have made before this one, but has not. */
   #skippedBy({ scope, seen, key }: Call): Entry | undefined {
-    // A retry or a deployment has put a later outcome before this call, which says nothing about what follows that one.
+    // This call's outcome is older than the caller's latest one, as after a retry, so the journal's order does not apply.
     if ((this.#run.journal.outcomeOf(key)?.position ?? seen) < seen) return undefined
     const next = this.#run.journal.missedNext(seen, scope.name)
+    // A stored race whose number is still ahead is not due yet.
     return next?.details.kind === 'race' && next.details.ordinal >= scope.order.calls ? undefined : next
   }
 

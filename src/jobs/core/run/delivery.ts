@@ -2,7 +2,7 @@
 
 import { type MeshError, RemoteError } from '../../../../protocols/errors.ts'
 import type { Abort, Call, Result } from './calls.ts'
-import type { Entry } from './journal.ts'
+import { type Entry, startOf } from './journal.ts'
 import type { Recorder } from './recorder.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
@@ -117,7 +117,8 @@ export class Delivery {
     const { journal } = this.#run
     const { position, details, isRepeat } = call.outcome!
     const isNoted = journal.notes(`won ${position}`).length > 0
-    const mayBeHeld = journal.hasRaces || details.ordinal > 0 || (details.kind === 'error' && call.scope.hasError)
+    const mayBeHeld =
+      journal.hasRaces || startOf(call.outcome!) < position || (details.kind === 'error' && call.scope.hasError)
     if (!mayBeHeld || journal.isUndo || isNoted || (details.kind === 'error' && isRepeat)) return
     for (const ordinal of races) this.#recorder.note(`won ${position}`, call, { ordinal })
   }

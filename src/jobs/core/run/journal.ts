@@ -399,6 +399,11 @@ function outersOf(name: string): string[] {
   return name.includes('/') ? Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index)) : []
 }
 
+/** The end of the journal when the entry's call began, if its outcome overlaps another. Otherwise its own position. */
+export function startOf({ position, details }: Entry): number {
+  return position - details.ordinal
+}
+
 function isOutcome({ details }: Entry): boolean {
   return details.kind !== 'timer' && details.kind !== 'race'
 }

@@ -1,7 +1,7 @@
 /** Keeps the order of overlapping calls when a replay makes one of them later than the first attempt did. */
 
 import type { Call } from './calls.ts'
-import type { Entry } from './journal.ts'
+import { type Entry, startOf } from './journal.ts'
 import { type AwaitedCall, PATIENCE_MS, type Turn } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
@@ -43,7 +43,7 @@ export class Overlaps {
   #overlapped({ call, purpose, at }: Turn<Call>): Entry | undefined {
     const { scope, outcome, kind, source } = call
     if (purpose !== 'wait' && (purpose !== 'outcome' || (kind === 'wait' && source === 'new'))) return undefined
-    const began = purpose === 'wait' ? call.needs : at - outcome!.details.ordinal
+    const began = purpose === 'wait' ? call.needs : startOf(outcome!)
     const counts = ({ details }: Entry): boolean => details.kind !== 'timer' || purpose === 'wait'
     const entry = began < at ? this.#missed(call, Math.max(began, scope.seen), at).find(counts) : undefined
     if (entry === undefined) return undefined
@@ -67,7 +67,7 @@ export class Overlaps {
     if (awaits === 'hold' || scope.order.hasRace(spec.name, ordinal)) return false
     let first = journal.timerOf(key) ?? journal.childOf(key) ?? journal.outcomeOf(key)
     while (first?.previous !== undefined) first = first.previous
-    return first === undefined || first.position - first.details.ordinal > position
+    return first === undefined || startOf(first) > position
   }
 }
 

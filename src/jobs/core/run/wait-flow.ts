@@ -5,6 +5,7 @@ import type { InboxReply, StoredNotification } from '../../../../protocols/repli
 import type { Call } from './calls.ts'
 import type { Delivery } from './delivery.ts'
 import type { Checked } from './events.ts'
+import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
@@ -174,6 +175,8 @@ export class WaitFlow {
     const run = this.#run
     const checked = this.#checked.get(taken)
     const ms = Math.max(0, Math.round(run.leaderTime - run.journal.timerOf(call.key)!.ms))
+    const missed = this.#laterWait(call)
+    if (missed !== undefined) run.warn({ kind: 'job-replay-stalled', step: missed.name })
     run.waits.unread.delete(taken!)
     this.#checked.delete(taken)
     try {
@@ -199,11 +202,16 @@ export class WaitFlow {
    * The job had gone on to a later wait without this one. If it lost a race, it must not win now only because a
    * deployment has given the winner a new call. That may also have removed the later wait, so this has a time limit.
    */
-  #mayHaveLost({ needs }: Call): boolean {
-    const { calls, journal, now, facts } = this.#run
-    if (needs >= journal.loaded || now >= this.#catchUpEnd || facts.adapter.callsByName) return false
-    if (calls.active === 0 && !calls.someAwait('child')) return false
-    return journal.missedWaits().some((timer) => timer.position > needs && journal.isNew(timer))
+  #mayHaveLost(call: Call): boolean {
+    return this.#run.now < this.#catchUpEnd && this.#laterWait(call) !== undefined
+  }
+
+  /** A wait that was stored after this one, and that the replay may still reach through its running calls. */
+  #laterWait({ needs }: Call): Entry | undefined {
+    const { calls, journal, facts } = this.#run
+    if (needs >= journal.loaded || facts.adapter.callsByName) return undefined
+    if (calls.active === 0 && !calls.someAwait('child')) return undefined
+    return journal.missedWaits().find((timer) => timer.position > needs && journal.isNew(timer))
   }
 
   #becomeIdle(until = NEVER): void {
