@@ -275,6 +275,7 @@ describe('changed code beside a stored race', () => {
       await kit.deploy()
       await kit.notify('go')
       assert.deepEqual([await kit.result(), kit.calls.includes('archive')], ['publish', false])
+      assert.deepEqual(kit.eventsOf('job-replay-stalled'), [])
     })
   }
 
@@ -285,6 +286,7 @@ describe('changed code beside a stored race', () => {
     await kit.deploy((ctx, { step }) => ctx.race([ctx.waitFor('stop'), step('ask', { ms: 100_000 })]))
     await kit.notify('stop')
     assert.partialDeepStrictEqual(await kit.result(), { name: 'stop' })
+    assert.partialDeepStrictEqual(kit.eventsOf('job-replay-stalled'), [{ step: 'wait for go' }])
   })
 
   it('runs a step that is added before the race, and keeps the winner', async () => {
