@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { formatCursor } from '../../../protocols/http2/commands.ts'
+import { collect, progressOf } from '../../jobs/kit.ts'
+import { LATENCY_MS, workerMesh } from './worker-mesh.ts'
+
+describe('a gateway that takes over a job', () => {
+  it("stores the progress of parallel steps in the worker's order", async () => {
+    await using kit = await workerMesh('a', 'b')
+    await kit.submit()
+    const { send } = await kit.begin('a')
+    await send('a', { op: 'step', call: 1, name: 'left' }, { op: 'step', call: 2, name: 'right' })
+    kit.crash('a')
+    const parts = ['1.0', '2.0', '0', '2.0', '1.0'].map((frame, data) => ({ op: 'progress', frame, data }))
+    await send('b', ...parts, { op: 'return', frame: '1.0' })
+    await send('b', { op: 'return', frame: '2.0' })
+    assert.equal(await send('b', { op: 'return', after: 2 }), 204)
+    assert.deepEqual(progressOf(await kit.run(collect(kit.jobs.watch('worker', 'job')))), [0, 1, 2, 3, 4])
+  })
+
+  // The sleep ends in one of the takeover's round trips, so both runs have an entry for the same place in the journal.
+  for (const trip of [1, 2, 3]) {
+    it(`loses no step if a sleep of its own former run ends in round trip ${trip} [slow]`, async () => {
+      await using kit = await workerMesh('a')
+      await kit.submit()
+      const { send, state } = await kit.begin('a')
+      const dueAt = kit.world.time.now + 5_000
+      await send('a', { op: 'sleep', call: 1, name: 'nap', ms: 5_000 }, { op: 'step', call: 2, name: 'pay' })
+      await send('a')
+      await kit.world.time.advance(dueAt - kit.world.time.now - (2 * trip - 1) * LATENCY_MS)
+      // The worker comes back from another gateway.
+      state.cursor = formatCursor({ channel: 'other', events: 0, parts: 0, steps: 0 })
+      await send('a', { op: 'return', frame: '2.0', data: 'paid' }, { op: 'drop', call: 1 })
+      await send('a')
+      const { steps } = (await kit.run(kit.jobs.get('worker', 'job', { steps: true })))!
+      assert.partialDeepStrictEqual(steps, [{ name: 'pay', value: 'paid' }])
+    })
+  }
+})
+
+describe('the rotation of pulls between gateways', () => {
+  it('leaves a pull that has just arrived to the next rotation', async () => {
+    await using kit = await workerMesh('a', 'b')
+    const { time } = kit.world
+    const heldMs = async () => {
+      const start = time.now
+      assert.equal((await kit.pull('a')).status, 204)
+      return Math.round(time.now - start)
+    }
+    await kit.pull('b')
+    const period = await heldMs()
+    await time.advance(period - 10)
+    assert.equal(await heldMs(), period + 10)
+  })
+})
+
+describe('a gateway that does not know the holder of an undo', () => {
+  it('answers 503 while it joins the mesh, so the worker can finish the undo', async () => {
+    await using kit = await workerMesh('a')
+    const book = { op: 'step', call: 1, name: 'book', undo: true }
+    await kit.submit()
+    const attempt = await kit.begin('a')
+    await attempt.send('a', book)
+    await attempt.send('a', { op: 'return', frame: '1.0' })
+    await attempt.send('a', { op: 'throw', after: 1, error: { message: 'sold out' }, final: true })
+    const { send } = await kit.begin('a')
+    assert.partialDeepStrictEqual(await send('a', book), [{ kind: 'undo', frame: '1.undo' }])
+    await kit.start('b')
+    assert.equal(await send('b', { op: 'return', frame: '1.undo' }), 503)
+    await kit.world.time.advance(1_000)
+    await send('b')
+    await assert.rejects(kit.run(kit.jobs.result('worker', 'job')), /sold out/)
+    assert.partialDeepStrictEqual(await kit.run(kit.jobs.get('worker', 'job')), { undo: { state: 'succeeded' } })
+  })
+})
