@@ -431,6 +431,21 @@ describe('the undo of a step', () => {
     assert.match((await kit.record()).undo!.failures[0]!.error.message, /"hotel" cannot be undone/)
   })
 
+  it('finds a step that shares its name with the fallback for an error during a handover', async () => {
+    await using kit = await waitsMesh({ flight: 1 })
+    await kit.start(async (ctx, { step }) => {
+      const travel = step('flight', { ms: 1_000 }).catch(() => step('train', { name: 'book' }))
+      await step('search', { ms: 200 })
+      await step('compare')
+      await ctx.step('book', () => kit.pay('hotel'), { undo: () => kit.pay('-hotel') })
+      await travel
+      ctx.term('no')
+    })
+    await kit.deployDuring('search')
+    await kit.failure()
+    assert.deepEqual(kit.calls, ['flight', 'search', 'compare', 'hotel', 'train', '-hotel'])
+  })
+
   it('does not change the state again while the handler is replayed', async () => {
     await using kit = await waitsMesh()
     const counts: number[] = []
