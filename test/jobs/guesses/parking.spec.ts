@@ -309,3 +309,24 @@ describe('a parked handler that is blocked', () => {
     assert.equal((await kit.result()).name, 'reviewer 99')
   })
 })
+
+describe('an outer step that leaves a wait open', () => {
+  const settings = { discarded: { replays: true }, 'kept [slow]': {} }
+
+  inEach(settings, 'does not park its job while its value is being saved', async (kit) => {
+    await kit.start(async (ctx, { step }) => {
+      await ctx.step('review', async () => {
+        await Promise.race([blocked(ctx), step('check', { ms: 200 })])
+        // Saving now takes longer than an idle run waits before it parks.
+        kit.mesh.setLink(1, { latency: [700, 700] })
+      })
+      ctx.progress('reviewed')
+      await ctx.waitFor('publish')
+    })
+    await kit.mesh.advance(5_000)
+    kit.mesh.setLink(1, {})
+    await kit.notify('publish')
+    await kit.result()
+    assert.deepEqual(await kit.progress(), ['reviewed'])
+  })
+})
