@@ -361,6 +361,30 @@ describe('children that share a name', () => {
     )
   })
 
+  it('keep their results if the worker crashes as the first one starts, and a replay reverses their order', async () => {
+    await using kit = await guessMesh()
+    const work = async (_, ctx) => {
+      const child = (name, item) => ctx.child(name, 'service', { item }, { type: 'pay' })
+      await child('plan', 'plan')
+      // A report is in flight on a slow link, so the child's start could overtake the next report.
+      kit.mesh.setLink(1, { latency: [200, 200] })
+      ctx.progress('planned')
+      await kit.io(50)
+      const greet = async (item) => {
+        if (item === (ctx.attempt === 1 ? 'b' : 'a')) await kit.io(5_000)
+        return child('greet', item)
+      }
+      return Promise.all([greet('a'), greet('b')])
+    }
+    const host = (node) => node.agent('worker', { receive: { work } })
+    await host(kit.mesh.nodes[1])
+    await kit.submit('job')
+    await kit.until(() => kit.calls.includes('a'))
+    await host(await kit.mesh.restart(1))
+    assert.deepEqual(await kit.result(), ['a', 'b'])
+    assert.deepEqual(kit.calls, ['plan', 'a', 'b'])
+  })
+
   it('get their data as it was at the call', async () => {
     await using kit = await guessMesh()
     const data = {}
