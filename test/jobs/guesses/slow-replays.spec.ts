@@ -102,6 +102,21 @@ describe('a replay that is 30 s slower', () => {
   })
 })
 
+describe('two timers that win their races in one iteration', () => {
+  inEach(REPLAYED, 'both stay the winners', async (kit) => {
+    await kit.start(async (ctx, { step }) => {
+      const ask = async (item, ms) =>
+        (await Promise.race([step(`large ${item}`, { ms: 1_000 }), kit.io(ms)])) ?? step(`small ${item}`, { ms: 2_000 })
+      const drafts = await Promise.all([ask('a', 500), ask('b', kit.runs() === 1 ? 500 : 510)])
+      await ctx.waitFor('go')
+      return drafts
+    })
+    await kit.pass(8_000)
+    await kit.notify('go')
+    assert.deepEqual(await kit.result(), ['small a', 'small b'])
+  })
+})
+
 describe('a replay that must open a connection which was cached at first', () => {
   const rivals = {
     'a deadline': [30_000, (ctx) => ctx.sleep('deadline', 2_000)],

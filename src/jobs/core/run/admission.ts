@@ -103,6 +103,7 @@ export class Admission {
     call.follows = scope.last
     scope.last = undefined
     const rivalAt = this.#rivalOf(call)
+    order.isInBatch = true
     if (rivalAt !== undefined && !run.isOnlyReplayed(call) && !run.isFrozen(call))
       call.racedMs = run.now - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
     if (call.dependsOnTiming && spec.overlaps && call.kind === 'step')
@@ -114,9 +115,11 @@ export class Admission {
     const open = scope.raceCandidate
     if (spec.timing === 'crossed') return scope.lastBeganAt
     if (dependsOnTiming) return (open ?? loserOf(follows))?.beganAt
-    // One batch of commands may have the calls of several timers, and marks only the first.
-    const isInBatch = this.#run.facts.adapter.roundTripMs > 0 && scope.order.phase !== 'releasing'
-    return isInBatch && open?.round !== round ? open?.beganAt : undefined
+    // Several timers may fire in one iteration, or in one batch of commands, and only the first call is marked.
+    const { isInProcess, roundTripMs } = this.#run.facts.adapter
+    const { hasTurn, isInBatch, phase } = scope.order
+    const mayFollowTimer = isInProcess ? !hasTurn && !isInBatch : roundTripMs > 0 && phase !== 'releasing'
+    return mayFollowTimer && open?.round !== round ? open?.beganAt : undefined
   }
 
   #scopeOf({ spec, outer }: Call): Scope {
@@ -130,6 +133,7 @@ export class Admission {
     const run = this.#run
     const { journal } = run
     const { spec, kind } = call
+    call.scope.order.isInBatch = false
     if (call.awaits !== 'admission') return
     const feature =
       kind === 'wait'

@@ -100,7 +100,7 @@ export type RunEvent =
   // From the machine itself: at once, deferred or as a timer.
   | { kind: 'admit' | 'compare' | 'child-due'; call: Call }
   | { kind: 'continue'; call: Call; awaited: Call['awaits'] }
-  | { kind: 'release' | 'hold-expired' | 'iteration-ended'; order: Order<Call> }
+  | { kind: 'release' | 'reacted' | 'hold-expired' | 'iteration-ended'; order: Order<Call> }
   | { kind: 'turn'; turn: Turn<Call> }
   | {
       kind:

@@ -184,6 +184,8 @@ export class RunMachine {
       // The order.
       case 'release':
         return this.#turns.release(event.order)
+      case 'reacted':
+        return (event.order.hasTurn = false)
       case 'hold-expired':
         return this.#turns.start(event.order, true)
       case 'iteration-ended':

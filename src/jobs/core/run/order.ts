@@ -60,8 +60,10 @@ export class Order<Call> {
   calls = 0
   /** Changes with each turn, and at the end of each iteration that has a call. */
   round = 0
-  /** A turn was taken in this iteration. */
+  /** The caller is reacting to a turn. Without other open calls, that lasts for the rest of the iteration. */
   hasTurn = false
+  /** The caller has made a call since its last microtask ran, so further ones have the same cause. */
+  isInBatch = false
   /** Set while a hold keeps back the next turn, in monotonic ms. */
   held: { readonly entry: Entry; readonly since: number; readonly until: number } | undefined
   readonly #turns = new DeadlineHeap<Turn<Call>>()

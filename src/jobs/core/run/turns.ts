@@ -24,7 +24,7 @@ export class Turns {
     return this.#busy.size > 0
   }
 
-  /** Whether a caller has had a turn in this iteration. */
+  /** Whether a caller is reacting to a turn. */
   get isReacting(): boolean {
     return this.#busy.values().some(({ hasTurn }) => hasTurn)
   }
@@ -40,7 +40,14 @@ export class Turns {
     order.phase = 'releasing'
     this.#busy.add(order)
     if (isNow) this.#run.post({ kind: 'release', order })
-    else this.#run.defer({ kind: 'release', order })
+    else this.#releaseLater(order)
+  }
+
+  /** A timer may fire between two turns, and its calls are no reaction to the first. */
+  #releaseLater(order: Order<Call>): void {
+    const run = this.#run
+    run.defer({ kind: 'release', order })
+    if (run.calls.size > 1 && run.facts.adapter.isInProcess) run.defer({ kind: 'reacted', order })
   }
 
   /** The caller's calls may have ended a hold. */
@@ -72,7 +79,7 @@ export class Turns {
       order.phase = 'releasing'
       order.remove(turn)
       order.hasTurn = true
-      run.defer({ kind: 'release', order })
+      this.#releaseLater(order)
       run.post({ kind: 'turn', turn })
     } else order.phase = 'awaiting-slot'
   }
