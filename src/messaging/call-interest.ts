@@ -73,6 +73,8 @@ class Race {
 /** What is known about the uses of one call's promise. */
 export class CallInterest {
   onChange: (() => void) | undefined
+  /** Set once a step or child has its outcome. It runs just before the next race that the call enters gets that outcome. */
+  onLateRace: (() => void) | undefined
   /** For a step or child: the uses of its promise outside races. */
   uses = 0
   /** Something that is no call, such as a timer, has won one of its races. */
@@ -131,6 +133,8 @@ export class CallInterest {
 
   enter(race: Race, contender: Promise<unknown>): void {
     if (this.won.includes(this.#entries.push({ race, contender }) - 1)) race.award(contender)
+    else if (this.onLateRace !== undefined && this.won.length === 0) void RESOLVED.then(this.onLateRace)
+    this.onLateRace = undefined
     this.onChange?.()
   }
 

@@ -355,14 +355,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'abort-signal':
         return call.controller.abort(effect.error)
       case 'settle':
-        call.spec.expiry?.removeEventListener('abort', call.onExpiry!)
-        this.#unwatch(call, effect.result === undefined)
-        return (
-          effect.result &&
-          ('value' in effect.result
-            ? call.promised.resolve(effect.result.value)
-            : call.promised.reject(effect.result.error))
-        )
+        return this.#settle(call, effect.result)
       case 'claim':
         return this.send({
           ...effect,
@@ -370,8 +363,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
           isTaken: (effect.event.waiter.call as LiveCall).spec.interest!.claim()
         })
       case 'decide-races':
-        call.spec.interest!.claim(effect.isError)
-        return call.spec.interest!.won.length > 0 && this.send({ kind: 'won', call, races: call.spec.interest!.won })
+        return this.#decideRaces(call, effect.isError)
       case 'win-again':
         return call.spec.interest?.winAgain(effect.races)
       case 'check':
@@ -455,6 +447,23 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       owner,
       this.#worker.clock.after(Math.min(ms, MAX_TIMER_MS), () => this.send(event))
     )
+  }
+
+  #settle(call: LiveCall, result: Result | undefined): void {
+    const { expiry, interest } = call.spec
+    expiry?.removeEventListener('abort', call.onExpiry!)
+    this.#unwatch(call, result === undefined)
+    if (result === undefined) return
+    if (interest && call.kind !== 'wait' && call.state === 'delivered' && call.outcome)
+      interest.onLateRace = () => this.#decideRaces(call, 'error' in result)
+    if ('value' in result) call.promised.resolve(result.value)
+    else call.promised.reject(result.error)
+  }
+
+  #decideRaces(call: LiveCall, isError: boolean): void {
+    const interest = call.spec.interest!
+    interest.claim(isError)
+    if (interest.won.length > 0) this.send({ kind: 'won', call, races: interest.won })
   }
 
   #readInbox(after: number): void {

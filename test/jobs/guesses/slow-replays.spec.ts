@@ -58,6 +58,11 @@ describe('a replay that is 30 s slower', () => {
     })
   }
 
+  inEach(REPLAYED, 'in a sibling branch keeps a step as the winner of a race that began after its end', async (kit) => {
+    const race = (kit, _, call) => kit.io(2_000).then(() => Promise.race([call, kit.io(100)]))
+    assert.deepEqual(await raceBeside(kit, race, () => connect(kit)), ['large', ['large', 'log']])
+  })
+
   inEach(REPLAYED, 'each time fails its job, and pays for no other winner', async (kit) => {
     const outcome = await raceBeside(kit, indirectRaces['a race, through then()'], () => connect(kit))
     assert.deepEqual(outcome, ['ERR_REPLAY_DIVERGED', ['large', 'log']])

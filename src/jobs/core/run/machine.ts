@@ -29,6 +29,7 @@ const NEEDS_JOURNAL: ReadonlySet<Kind> = new Set([
   'continue',
   'produced',
   'late-returned',
+  'won',
   'interest-changed',
   'waits-changed',
   'wait-dropped',
