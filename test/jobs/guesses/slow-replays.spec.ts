@@ -122,6 +122,26 @@ describe('two timers that win their races in one iteration', () => {
   })
 })
 
+describe('a step whose namesake fails after it has lost a race', () => {
+  for (const [when, slowRun] of [
+    ['after', 1],
+    ['before', 2]
+  ])
+    inEach(REPLAYED, `runs once if only its first attempt began it ${when} that error`, async (kit) => {
+      kit.failures.first = 1
+      await kit.start(async (ctx, { step }) => {
+        await Promise.race([step('first', { name: 'ask', ms: 500 }), step('cache')])
+        if (kit.runs() === slowRun) await kit.io(1_000)
+        await step('second', { name: 'ask', ms: 1_000 })
+        await ctx.waitFor('go')
+      })
+      await kit.pass(5_000)
+      await kit.notify('go')
+      await kit.result()
+      assert.deepEqual(kit.calls, ['first', 'cache', 'second'])
+    })
+})
+
 describe('a replay that must open a connection which was cached at first', () => {
   const rivals = {
     'a deadline': [30_000, (ctx) => ctx.sleep('deadline', 2_000)],

@@ -149,14 +149,22 @@ export class Admission {
       return
     }
     const own = run.keyOf(spec.path)
-    // A path depends on the errors before it, and a retry may have removed one of them from a parallel branch.
-    call.key = journal.outcomeOf(own) === undefined ? (journal.earlierKey(spec.name, call.seen) ?? own) : own
+
+    call.key = journal.outcomeOf(own) === undefined ? (this.#earlierKey(call) ?? own) : own
     const overdue = this.#overdueRace(call)
     if (overdue === undefined) this.identify(call)
     else {
       this.#suspects.set(call, overdue)
       run.await(call, 'hold', PATIENCE_MS)
     }
+  }
+
+  /** A path depends on the errors before it. A retry may have removed one from a parallel branch, or timing may have moved it. */
+  #earlierKey({ spec, kind, seen }: Call): string | undefined {
+    const { journal, facts } = this.#run
+    // The steps within an outer step that was undone must run again.
+    const isNamesake = kind === 'step' && spec.sharesName && !facts.adapter.callsByName && !spec.path.includes(']@')
+    return journal.earlierKey(spec.name, seen) ?? (isNamesake ? journal.namesakeKey(spec.name) : undefined)
   }
 
   /** A new call during an overdue hold may come from a timer that the held outcome had beaten. Before a wait, it must not run. */

@@ -93,6 +93,9 @@ export class Journal {
   /** The calls that earlier attempts made after an error, by their `seen`, and by that and their name. */
   readonly #followers = new Map<number, Entry[]>()
   readonly #earlierKeys = new Map<string, string>()
+  /** The latest outcome that earlier attempts stored for each numbered name, and their errors by name without a number. */
+  readonly #numbered = new Map<string, Entry>()
+  readonly #errors = new Map<string, Entry[]>()
   /** By the name of each outer step: the positions between which earlier attempts stored its nested calls. */
   readonly #spans = new Map<string, readonly [first: number, end: number]>()
   /** The keys and names of this attempt's calls. */
@@ -160,6 +163,8 @@ export class Journal {
       this.#outcomes.set(key, entry)
       // A name that is cut short has lost its number.
       if (!isNew && details.seen > 0 && name.length < SHOWN_CHARS) this.#earlierKeys.set(`${details.seen} ${name}`, key)
+      if (!isNew && name !== seriesOf(name) && name.length < SHOWN_CHARS) this.#numbered.set(name, entry)
+      if (!isNew && details.kind === 'error') append(this.#errors, seriesOf(name), entry)
     }
     if (!isNew && details.seen > 0 && details.kind !== 'race') append(this.#followers, details.seen, entry)
     if (!isNew && key.startsWith('after '))
@@ -274,6 +279,17 @@ export class Journal {
   earlierKey(name: string, seen: number): string | undefined {
     const key = this.#earlierKeys.size === 0 ? undefined : this.#earlierKeys.get(`${seen} ${name}`)
     return key === undefined || this.#outcomes.get(key)!.isReached ? undefined : key
+  }
+
+  /**
+   * The key that the step with this numbered name had in an earlier attempt. Its path shows whether it began before or
+   * after the error of a namesake, which timing may decide. Unless a retry has come between, it is the same step.
+   */
+  namesakeKey(name: string): string | undefined {
+    const entry = this.#numbered.get(name)
+    if (entry === undefined || entry.isChild || this.#called.has(entry.key) || this.#mayBeAbandoned(entry))
+      return undefined
+    return this.#errors.get(seriesOf(name))?.some(counts) ? entry.key : undefined
   }
 
   /** How often the step has run and been undone before its current run. An undo still sees the run that it undoes. */
