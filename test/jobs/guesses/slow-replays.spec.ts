@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import pLimit from 'p-limit'
 import { ALL, type GuessMesh, guessMesh, inEach, REPLAYED } from './kit.ts'
 
 const connect = (kit: GuessMesh) => kit.io(kit.runs() === 1 ? 50 : 30_000)
@@ -140,6 +141,22 @@ describe('a step whose namesake fails after it has lost a race', () => {
       await kit.result()
       assert.deepEqual(kit.calls, ['first', 'cache', 'second'])
     })
+})
+
+describe('the replay for an undo', () => {
+  it('reaches a step that is queued at a limiter behind steps that never ran', async () => {
+    await using kit = await guessMesh()
+    await kit.start((ctx, { step }) => {
+      const limit = pLimit(1)
+      const read = (item) => kit.io(kit.runs() === 1 ? 30_000 : 10).then(() => limit(() => step(item)))
+      const book = () => ctx.step('book', () => kit.pay('book'), { undo: () => kit.pay('release') })
+      return Promise.allSettled([...['a', 'b', 'c'].map(read), kit.io(50).then(() => limit(book))])
+    })
+    await kit.pass(3_000)
+    await kit.cancel()
+    await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+    assert.deepEqual([(await kit.record()).undo!.state, kit.calls], ['succeeded', ['book', 'release']])
+  })
 })
 
 describe('a replay that must open a connection which was cached at first', () => {

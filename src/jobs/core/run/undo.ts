@@ -41,6 +41,8 @@ export class Undo {
   /** The calls without an outcome that were passed over since the last one with an outcome. */
   #passed = 0
   #isStalled = false
+  /** The calls without an outcome are being rejected already, because the missing step may be queued for their permits. */
+  #isRejecting = false
 
   constructor(run: Run, delivery: Delivery) {
     this.#run = run
@@ -85,10 +87,13 @@ export class Undo {
   /** The handler has made a call. Returns whether its function must run, because it has nested steps to undo. */
   reach(call: Call, outcome: Entry | undefined): boolean {
     const run = this.#run
-    this.#endStall()
+    // A rejected call may have taken the number of its namesake.
+    const isCertain = !this.#isRejecting || !call.spec.sharesName
+    if (outcome !== undefined && isCertain) this.#isRejecting = false
+    if (!this.#isRejecting) this.#endStall()
     if (run.work === 'undoing') return false
     if (outcome !== undefined) this.#passed = 0
-    if (call.spec.undo !== undefined && this.#missing.delete(outcome)) this.#found.set(outcome!, call)
+    if (call.spec.undo !== undefined && isCertain && this.#missing.delete(outcome)) this.#found.set(outcome!, call)
     if (this.#missing.size === 0) this.#begin()
     const prefix = `${call.spec.name}/`.slice(0, SHOWN_CHARS)
     const isOuter = this.#missing.values().some((entry) => entry!.name.startsWith(prefix))
@@ -99,7 +104,7 @@ export class Undo {
 
   /** Keeps a call without an outcome until the undo begins. A loop that catches its error must not block the process. */
   hold(call: Call): void {
-    this.#run.await(call, 'undo', this.#run.work === 'undoing' ? 1 : undefined)
+    this.#run.await(call, 'undo', this.#run.work === 'undoing' || this.#isRejecting ? 1 : undefined)
     if (call.kind === 'wait') this.#run.emit({ kind: 'open-wait', call })
   }
 
@@ -126,12 +131,17 @@ export class Undo {
     this.#endStall()
     const mayPass =
       this.#missing.has(next) &&
+      !this.#isRejecting &&
       added !== undefined &&
       this.#passed++ < [...run.journal.outcomes().filter(isLater)].length
     if (!mayPass && this.#missing.has(next) && run.calls.active > 0) return
-    if (this.#missing.has(next)) run.warn({ kind: 'job-replay-stalled', step: next.name })
+    if (this.#missing.has(next) && !this.#isRejecting) run.warn({ kind: 'job-replay-stalled', step: next.name })
     if (mayPass) this.#delivery.finish(added, { value: undefined })
-    else this.#begin()
+    else if (this.#missing.has(next) && !this.#isRejecting && run.calls.someAwait('undo')) {
+      this.#isRejecting = this.#isStalled = true
+      this.#rejectHeld()
+      run.setTimer(this, STALL_MS, { kind: 'undo-stalled' })
+    } else this.#begin()
     if (this.handlerEnd !== undefined) this.onIdle()
   }
 
@@ -150,17 +160,22 @@ export class Undo {
   }
 
   #begin(): void {
-    const run = this.#run
-    run.work = 'undoing'
-    for (const call of run.calls.awaiting('undo')) run.defer({ kind: 'continue', call, awaited: 'undo' }, 'microtask')
+    this.#run.work = 'undoing'
+    this.#rejectHeld()
     this.#undoNext()
+  }
+
+  #rejectHeld(): void {
+    const run = this.#run
+    for (const call of run.calls.awaiting('undo')) run.defer({ kind: 'continue', call, awaited: 'undo' }, 'microtask')
   }
 
   #undoNext(): void {
     const entry = this.#pending.at(-1)
     const call = entry && this.#found.get(entry)
     if (entry === undefined) this.#run.post({ kind: 'undo-ended' })
-    else if (call === undefined) this.onUndone({ error: unreachable(entry, this.handlerEnd?.error) })
+    else if (call === undefined)
+      this.onUndone({ error: unreachable(entry, this.#isRejecting ? undefined : this.handlerEnd?.error) })
     else {
       const entries: (Entry | undefined)[] = [entry]
       for (let at = call.outer; at !== undefined; at = at.outer) entries.push(this.#outers.get(at))
