@@ -19,6 +19,7 @@ export class CommandCluster extends GatewayCluster<CommandWorker> {
 
   constructor(sim: SimulationRun) {
     super(sim)
+    this.ledger.hasRoundTrips = true
     this.dialect = this.chance.pick(['node', 'waits'])
   }
 

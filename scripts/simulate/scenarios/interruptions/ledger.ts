@@ -38,6 +38,7 @@ import { WaitLedger } from './wait-ledger.ts'
 
 /** Far more than the failures of any program. */
 const MAX_ASKS = 40
+const KEEPS_WINNER = 'a race keeps its winner once a later step has begun'
 
 /** Something that a handler has seen. A crash may undo it until it is known to be stored. */
 interface Fact {
@@ -98,6 +99,8 @@ export class Ledger {
   readonly cancelled: string[] = []
   readonly waits: WaitLedger = new WaitLedger(this)
   readonly undos: UndoLedger = new UndoLedger(this)
+  /** Stored outcomes reach the handlers over a network, so a plain timer can beat one. Its branch must then have no effect. */
+  hasRoundTrips = false
   drawDelay: (maxMs: number) => number = () => 0
   isUndoing: (id: string) => boolean = () => false
   /** Called when an attempt starts, and when its handler gets an outcome. */
@@ -250,6 +253,8 @@ export class Attempt implements Observer {
   /** The replay for an undo counts as over from its start, because it may get the outcomes of earlier attempts. */
   #isOver: boolean
   #hasDiverged = false
+  /** The calls to which a timer has led only because a round trip was slow. */
+  readonly #overtaking = new Set<string>()
 
   constructor(ledger: Ledger, job: Job, process: string, signal: AbortSignal | undefined) {
     this.#signal = signal
@@ -304,6 +309,7 @@ export class Attempt implements Observer {
     if (this.isLost) return false
     const last = ledger.payments.get(path)
     ledger.must(!this.#hasDiverged, 'a replay that has diverged pays for nothing', path)
+    this.#checkBranch(path)
     if (last === undefined) ledger.waits.asked(path)
     const mayBeLost = last?.attempt.isLost === true && !last.isStored
     const isRetry = last?.fails === true && this.job.asks > last.asks
@@ -331,6 +337,10 @@ export class Attempt implements Observer {
       fact.isStored ||= (fact.storedWith ?? path) === path
     ledger.onEvent?.(this, false)
     return payment.fails
+  }
+
+  #checkBranch(path: string): void {
+    this.#ledger.must(!this.#overtaking.values().some((call) => isWithin(path, call)), KEEPS_WINNER, path)
   }
 
   #checkDelay(path: string, { step, tries, failure }: Payment): void {
@@ -409,6 +419,7 @@ export class Attempt implements Observer {
     const { path } = call
     if (this.hasParked) ledger.note(`${this.process} continues ${this.job.data.path} without a replay`)
     this.hasParked = false
+    this.#checkBranch(path)
     this.#numbering.settled(call, result.status)
     const isError = result.status === 'rejected'
     const outcome = isError ? fieldsOf(result.reason) : result.value
@@ -482,7 +493,11 @@ export class Attempt implements Observer {
     ledger.note(`${this.process} follows branch ${branch} of ${path}`)
     if (last !== undefined && !isSame) {
       const mayChange = !last.isStored || (isRetry && !last.isFinal)
-      ledger.must(mayChange, 'a race keeps its winner once a later step has begun', path, { branch })
+      if (!mayChange && storedWith !== undefined && ledger.hasRoundTrips) {
+        this.#overtaking.add(storedWith)
+        return
+      }
+      ledger.must(mayChange, KEEPS_WINNER, path, { branch })
       if (isRetry) ledger.doubts.push(path)
     }
     const isKept = isSame && (!isRetry || last.isFinal)

@@ -10,6 +10,7 @@ import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import { type Run, TIMER_LEAD_MS } from './run.ts'
+import { SlowReplays } from './slow-replays.ts'
 import type { Turns } from './turns.ts'
 import type { Undo } from './undo.ts'
 import type { WaitFlow } from './wait-flow.ts'
@@ -18,12 +19,6 @@ import type { WaitFlow } from './wait-flow.ts'
 const ERROR_DELAY_MS = 1_000
 const CRASH_DELAY_MS = 10_000
 const HEAD_START_MS = 10_000
-const MAX_SLOW_REPLAYS = 3
-
-const REPLAYED_AGAIN = new MeshError(
-  'ERR_POSTPONED',
-  'A timer has expired because the replay was slow, so it starts again.'
-)
 
 export interface AdmissionParts {
   readonly turns: Turns
@@ -51,13 +46,13 @@ export class Admission {
   readonly #run: Run
   readonly #parts: AdmissionParts
   readonly #children: Children
-  /** The calls that await a `hold`, each with its race. */
-  readonly #suspects = new Map<Call, Entry>()
+  readonly #slowReplays: SlowReplays
 
   constructor(run: Run, parts: AdmissionParts) {
     this.#run = run
     this.#parts = parts
     this.#children = new Children(run, parts.recorder)
+    this.#slowReplays = new SlowReplays(run, parts.recorder, parts.delivery)
   }
 
   /** After a failure, only a step that may have paid for something can make further calls. */
@@ -151,12 +146,12 @@ export class Admission {
     const own = run.keyOf(spec.path)
 
     call.key = journal.outcomeOf(own) === undefined ? (this.#earlierKey(call) ?? own) : own
-    const overdue = this.#overdueRace(call)
-    if (overdue === undefined) this.identify(call)
-    else {
-      this.#suspects.set(call, overdue)
-      run.await(call, 'hold', PATIENCE_MS)
-    }
+    this.#holdRaces(call)
+    if (!this.#slowReplays.suspect(call)) this.#identify(call)
+  }
+
+  onSuspicionOver(call: Call): void {
+    if (this.#slowReplays.release(call)) this.#identify(call)
   }
 
   /** A path depends on the errors before it. A retry may have removed one from a parallel branch, or timing may have moved it. */
@@ -167,38 +162,17 @@ export class Admission {
     return journal.earlierKey(spec.name, seen) ?? (isNamesake ? journal.namesakeKey(spec.name) : undefined)
   }
 
-  /** A new call during an overdue hold may come from a timer that the held outcome had beaten. Before a wait, it must not run. */
-  #overdueRace(call: Call): Entry | undefined {
+  /** The first call of a scope that needs them gives its order the stored races. */
+  #holdRaces({ scope, outer, racedMs }: Call): void {
     const run = this.#run
-    const { journal } = run
-    const { scope, key } = call
-    if (scope.key === undefined && (journal.hasRaces || call.racedMs !== undefined)) {
-      scope.key = run.keyOf(call.outer?.spec.path ?? '')
-      for (const race of journal.racesIn(scope.key)) scope.order.hold(race, run.facts.adapter.callsByName)
-    }
-    if (journal.outcomeOf(key) || journal.timerOf(key) || scope.order.hasRace(call.spec.name, call.ordinal))
-      return undefined
-    const race = scope.order.leftPath(run.now)
-    if (race === undefined || !call.dependsOnTiming || run.facts.adapter.callsByName) return undefined
-    return !journal.isUndo && journal.missedWaits().some(({ position }) => position > race.position) ? race : undefined
+    if (scope.key !== undefined || !(run.journal.hasRaces || racedMs !== undefined)) return
+    scope.key = run.keyOf(outer?.spec.path ?? '')
+    for (const race of run.journal.racesIn(scope.key)) scope.order.hold(race, run.facts.adapter.callsByName)
   }
 
-  /** The awaited call has come, so the code has not changed. The next replay may be quicker, with its connections open. */
-  #onSlowReplay(call: Call, race: Entry): void {
-    const run = this.#run
-    const replays = run.journal.notes(`slow ${race.position}`).length + 1
-    this.#parts.recorder.note(`slow ${race.position}`, call, {})
-    if (replays % MAX_SLOW_REPLAYS === 0 || !run.facts.mayRestart)
-      this.#parts.delivery.refuse(call, tooSlow(call, race))
-    else {
-      run.await(call, 'end')
-      run.post({ kind: 'interrupt', abort: { kind: 'left', error: REPLAYED_AGAIN }, delay: 0 })
-    }
-  }
-
-  identify(call: Call): void {
+  #identify(call: Call): void {
     const { scope, spec, racedMs } = call
-    if (call.awaits === 'hold') this.#suspects.delete(call)
+
     if (
       racedMs !== undefined &&
       this.#storedOutcome(call) === undefined &&
@@ -303,20 +277,8 @@ export class Admission {
 
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
-    const { calls, finality, journal } = this.#run
-    if (calls.someAwait('hold')) {
-      const slow = this.#suspects
-        .entries()
-        .find(
-          ([{ awaits, scope }, race]) =>
-            awaits === 'hold' &&
-            (race.details.kind === 'race' ? scope.order.hasReached(race) : journal.isCalled(race, scope.name))
-        )
-      if (slow !== undefined) {
-        this.#suspects.clear()
-        this.#onSlowReplay(...slow)
-      }
-    }
+    const { calls, finality } = this.#run
+    this.#slowReplays.onCallsChanged()
     if (calls.someAwait('twin'))
       for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
     if (calls.someAwait('path') && finality.doubt === undefined)
@@ -399,14 +361,6 @@ export class Admission {
 /** The call, if a timer had beaten it and nothing else has waited for its outcome. */
 function loserOf(call: Call | undefined): Call | undefined {
   return call?.kind !== 'wait' && call?.spec.interest?.isBeaten && call.spec.interest.isOnlyRaced ? call : undefined
-}
-
-function tooSlow({ spec }: Call, race: Entry): MeshError {
-  const problem = `The job's replays were so slow in reaching "${race.name}" that they began "${spec.name}", which it had not called before its wait.`
-  return new MeshError(
-    'ERR_REPLAY_DIVERGED',
-    `${problem} Replace plain timers with ctx.sleep() or a step's "timeout", and then retry the job. Its steps are kept.`
-  )
 }
 
 function swapped({ spec, kind }: Call): MeshError {

@@ -35,6 +35,8 @@ const STATES = {
   path: 'waiting',
   /** The end of an overdue hold, which may have caused it. */
   hold: 'waiting',
+  /** The rest of the replay, because a slow round trip may have caused it. */
+  'catch-up': 'waiting',
   /** The start of the undo, because a replay runs no step. */
   undo: 'waiting',
   quota: 'waiting',

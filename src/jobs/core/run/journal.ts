@@ -52,7 +52,7 @@ export type NoteKey =
   | `parts ${string}`
   /** A replay has given up a stored call, for which it would have waited this many ms. */
   | `skipped ${number}`
-  /** A replay was too slow for the race at this position. */
+  /** A replay was too slow for the entry at this position. */
   | `slow ${number}`
 
 /** Invariant: `unsaved` has the entries from the position `first` on, in the order in which they were added. */

@@ -286,7 +286,8 @@ export class RunMachine {
       case 'path':
         return this.#admission.onPathOverdue(call)
       case 'hold':
-        return this.#admission.identify(call)
+      case 'catch-up':
+        return this.#admission.onSuspicionOver(call)
       case 'head-start':
         return this.#admission.onHeadStartOver(call)
       case 'siblings':
