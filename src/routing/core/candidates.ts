@@ -96,8 +96,10 @@ export class Candidates {
     return this.#flow.outliers.isEjected(target, this.#now)
   }
 
+  /** A preference for a worker whose handlers are all stuck would keep the item from every other one. */
   #someReachable(matches: (member: Member) => boolean): boolean {
-    return this.#some((member) => admits(member.target, this.#now, undefined) && matches(member))
+    const isHung = ({ target }: Member): boolean => (target.flows[this.#flow.index]?.hungUntil ?? 0) > this.#now
+    return this.#some((member) => admits(member.target, this.#now, undefined) && !isHung(member) && matches(member))
   }
 
   #some(matches: (member: Member) => boolean): boolean {

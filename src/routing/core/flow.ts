@@ -36,6 +36,8 @@ export type Defer = (callback: () => void) => void
 export class TargetFlow {
   readonly throttle: Throttle
   order: OrderMark | undefined
+  /** Until this monotonic time, the worker counts as having only stuck handlers in its slots. */
+  hungUntil = 0
   /** Callers that need this target. */
   readonly line = new WaitQueue()
   /** A wake-up is already scheduled. */

@@ -24,6 +24,8 @@ import { flowKeyOf, hasFailed, isReplicated, limitTypeOf, routeOf, type WaitingI
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
+/** How long a worker's report that its handlers are stuck holds. It covers a reservation elsewhere over a slow link. */
+const HUNG_MS = 10_000
 /** Reservations opened at a time beyond one for each item, so that one item does not occupy a whole large pool. */
 const SPARE_RESERVATIONS = 16
 /** The senders of one flow that get a backlog of their own. Further senders share one, which bounds the reservations. */
@@ -406,6 +408,9 @@ class PoolBacklog {
     // The rules forbid the oldest item. Sending it gives its caller the error.
     else if (error.code === 'ERR_FORBIDDEN' || error.code === 'ERR_UNTRUSTED') this.#send(target, 1)
     else {
+      const { router, clock } = this.#components
+      const flow = target.group.flows.of(this.#template.operation.type)
+      if (error.code === 'ERR_OVERLOADED') flowAt(target, flow, router.settings).hungUntil = clock.monotonic() + HUNG_MS
       this.#refusals.set(target, error)
       const absent = error.code === 'ERR_STOPPED' ? new MeshError('ERR_NO_RESPONDERS', error.message) : error
       for (const member of [...target.members]) this.#components.resolver.failed(member, absent)
