@@ -37,6 +37,24 @@ describe('a gateway that takes over a job', () => {
   }
 })
 
+describe('a gateway that drains while the value of an outer step is being saved', () => {
+  it('keeps the job until a nested step that is still running is stored', async () => {
+    await using kit = await workerMesh('a', 'b')
+    await kit.submit()
+    const { send, push } = await kit.begin('a')
+    await send('a', { op: 'step', call: 1, name: 'outer' })
+    await send('a', { op: 'step', call: 2, name: 'loser', frame: '1.0' })
+    await send('b')
+    kit.leave('a')
+    await kit.world.time.advance(1_000)
+    push('a', { op: 'return', frame: '1.0' })
+    await send('b', { op: 'return', frame: '2.0', data: 'paid' })
+    await kit.world.time.advance(1_000)
+    const { steps } = (await kit.run(kit.jobs.get('worker', 'job', { steps: true })))!
+    assert.partialDeepStrictEqual(steps, [{ name: 'outer/loser', value: 'paid' }])
+  })
+})
+
 describe('the rotation of pulls between gateways', () => {
   it('leaves a pull that has just arrived to the next rotation', async () => {
     await using kit = await workerMesh('a', 'b')

@@ -52,7 +52,13 @@ export async function workerMesh(...names: string[]) {
       return body.resend ? send(name) : body.events
     }
     assert.deepEqual(await send(holder), [{ kind: 'run', frame: '0' }])
-    return { state, send }
+    /** Does not wait for the answer. */
+    function push(name: string, command: object) {
+      all.push(command)
+      const request = { ...state, commands: all.slice(state.first), push: true }
+      void hosts.get(name)!.balancer.post(`/jobs/${pulled.body.id}/commands`, request, 3)
+    }
+    return { state, send, push }
   }
 
   const voter = await start('voter', { controlPlane: { expect: 1 } })
@@ -62,6 +68,8 @@ export async function workerMesh(...names: string[]) {
     ...{ world, run, start, pull, begin },
     jobs: voter.jobs,
     submit: () => run(front.send('worker', null, { ...REPLICATED, id: 'job' })),
+    /** Begins a drain. */
+    leave: (name: string) => void hosts.get(name)!.node.stop(),
     crash(name: string) {
       world.crash(name)
       hosts.delete(name)

@@ -58,6 +58,8 @@ interface Call {
   readonly hasUndo: boolean
   readonly outer?: Call | undefined
   state: 'new' | 'entered' | 'ended'
+  /** Its function has ended, so the voters may have its outcome already. */
+  hasReturned?: boolean
   /** The error that it has ended with, and the last one that its own function has thrown. */
   error?: unknown
   thrown?: unknown
@@ -125,7 +127,8 @@ export class RemoteHandler {
 
   /** Whether a call has outlived its outer step. Another gateway would find that step stored, and miss the call. */
   get hasOrphans(): boolean {
-    const isOrphan = ({ outer }: Call): boolean => outer !== undefined && (outer.state === 'ended' || isOrphan(outer))
+    const isOrphan = ({ outer }: Call): boolean =>
+      outer !== undefined && (outer.state === 'ended' || outer.hasReturned || isOrphan(outer))
     return this.#calls.values().some((call) => call.state === 'entered' && isOrphan(call))
   }
 
@@ -190,12 +193,16 @@ export class RemoteHandler {
     frame.entry = { call, context, end, expire: this.#expire, within: AsyncLocalStorage.snapshot() }
     this.#expire = undefined
     if (call?.state === 'new') call.state = 'entered'
+    if (call !== undefined) call.hasReturned = false
     // A frame that has commands already began before the job moved here.
     if (frame.commands.size === 0) emit(event)
     context?.signal.addEventListener('abort', abort)
     this.#advance(frame)
     this.#advanced()
-    return end.promise.finally(() => context?.signal.removeEventListener('abort', abort))
+    return end.promise.finally(() => {
+      if (call !== undefined) call.hasReturned = true
+      context?.signal.removeEventListener('abort', abort)
+    })
   }
 
   #advance(frame: Frame): void {
