@@ -364,6 +364,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
         })
       case 'decide-races':
         return this.#decideRaces(call, effect.isError)
+      case 'watch-races':
+        return (call.spec.interest!.onLateRace = this.#decideRaces.bind(this, call, effect.isError))
       case 'win-again':
         return call.spec.interest?.winAgain(effect.races)
       case 'check':
@@ -450,12 +452,10 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   }
 
   #settle(call: LiveCall, result: Result | undefined): void {
-    const { expiry, interest } = call.spec
-    expiry?.removeEventListener('abort', call.onExpiry!)
+    call.spec.expiry?.removeEventListener('abort', call.onExpiry!)
     this.#unwatch(call, result === undefined)
     if (result === undefined) return
-    if (interest && call.kind !== 'wait' && call.state === 'delivered' && call.outcome)
-      interest.onLateRace = () => this.#decideRaces(call, 'error' in result)
+
     if ('value' in result) call.promised.resolve(result.value)
     else call.promised.reject(result.error)
   }

@@ -63,6 +63,7 @@ export class Delivery {
     run.hasAdvanced ||= outcome.position >= journal.loaded
     if (isError) for (const waiter of run.waits.wanted()) waiter.outlivesError = true
     if (spec.interest?.isRaced) run.emit({ kind: 'decide-races', call, isError })
+    if (spec.interest && kind !== 'wait' && this.#needsWinNote(call)) run.emit({ kind: 'watch-races', call, isError })
     const result = this.#resultOf(call, outcome)
     const error = 'error' in result ? result.error : undefined
     // A repeated request for the call would otherwise seem to follow itself.
@@ -109,18 +110,21 @@ export class Delivery {
     }
   }
 
+  onWon(call: Call, races: readonly number[]): void {
+    if (!this.#needsWinNote(call)) return
+    for (const ordinal of races) this.#recorder.note(`won ${call.outcome!.position}`, call, { ordinal })
+  }
+
   /**
-   * A replay may hold this outcome back for a slow parallel branch, and a timer must not win these races meanwhile. A
+   * A replay may hold this outcome back for a slow parallel branch, and a timer must not win its races meanwhile. A
    * repeated error is not worth an entry, because it may come with every retry of an outage.
    */
-  onWon(call: Call, races: readonly number[]): void {
+  #needsWinNote({ outcome }: Call): boolean {
     const { journal } = this.#run
-    const { position, details, isRepeat } = call.outcome!
-    const isNoted = journal.notes(`won ${position}`).length > 0
-    const mayBeHeld =
-      journal.hasRaces || startOf(call.outcome!) < position || (details.kind === 'error' && call.scope.hasError)
-    if (!mayBeHeld || journal.isUndo || isNoted || (details.kind === 'error' && isRepeat)) return
-    for (const ordinal of races) this.#recorder.note(`won ${position}`, call, { ordinal })
+    const { position, details, isRepeat } = outcome!
+    const isError = details.kind === 'error'
+    const mayBeHeld = journal.hasRaces || startOf(outcome!) < position || isError
+    return mayBeHeld && !journal.isUndo && !(isError && isRepeat) && journal.notes(`won ${position}`).length === 0
   }
 
   /** Fails the job once its running steps have finished. Nothing is stored, so a retry goes on with this call. */

@@ -128,7 +128,8 @@ export type RunEffect =
   /** Without a `result`, the call never settles. */
   | { kind: 'settle'; call: Call; result: Result | undefined }
   | { kind: 'claim'; event: WaitEvent }
-  | { kind: 'decide-races'; call: Call; isError: boolean }
+  /** The call wins its open races now, or the next one that it enters. */
+  | { kind: 'decide-races' | 'watch-races'; call: Call; isError: boolean }
   | { kind: 'win-again'; call: Call; races: readonly number[] }
   | { kind: 'check'; call: Call; notification: StoredNotification }
   /** `positions` are those of the entry and of its outer steps. */
