@@ -131,6 +131,7 @@ class RemoteAttempt implements Runtime {
       this.#cursor = cursor
       this.#received = resend ? 0 : Math.max(this.#received, received)
       if (resend) this.#commands = this.#commands.filter((command) => command !== undefined)
+      if (resend) this.#environment.ledger.undos.resent(this.#pulled.event.data.path)
       if (resend) this.#environment.ledger.note(`${this.#worker.name} resends ${this.#pulled.event.data.path}`)
       for (let at = 0; at < stored; at++) if (this.#commands[at]?.['op'] === 'progress') this.#commands[at] = undefined
       this.#isReacting = true

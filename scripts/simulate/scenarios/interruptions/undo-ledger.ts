@@ -24,6 +24,8 @@ interface Booking {
   readonly attempt: ObservedAttempt
   readonly paid: Moment
   returned?: Moment
+  /** When its value was sent to another gateway. */
+  resentAt?: number
   /** It has returned too late to be stored, and was undone by its own attempt. */
   isUnstored?: boolean
   /** The last call of its `undo`. `count` is without those that repeat a call that was lost in a crash. */
@@ -63,6 +65,14 @@ export class UndoLedger {
   returned(attempt: ObservedAttempt, path: string): void {
     const booking = this.#bookings.get(path)
     if (booking?.attempt === attempt) booking.returned = this.#now()
+  }
+
+  /** A gateway that takes the job over gets all values at the same time that the handler has not had yet. */
+  resent(job: string): void {
+    for (const [path, booking] of this.#bookings) {
+      const isPending = booking.attempt.job.data.path === job && this.#ledger.outcomes.get(path)?.isError !== false
+      if (isPending && booking.returned !== undefined) booking.resentAt = this.#ledger.now()
+    }
   }
 
   returnedLate(attempt: ObservedAttempt, path: string, key: string): void {
@@ -172,7 +182,7 @@ export class UndoLedger {
   }
 }
 
-/** Of overlapping steps that return at the same time, either may be stored first. */
+/** Of overlapping steps that return or are sent again at the same time, either may be stored first. */
 function precedes(a: Booking, b: Booking): boolean {
-  return a.returned!.at < b.returned!.at || a.returned!.order < b.paid.order
+  return (a.resentAt ?? a.returned!.at) < b.returned!.at || a.returned!.order < b.paid.order
 }
