@@ -181,7 +181,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   /** The attempt began on another gateway. */
   #isResumed = false
   /** Clients have the progress of the stored steps: the run continues its attempt after a wait, or undoes the job. */
-  readonly #continues: boolean
+  readonly continues: boolean
   /** The parts of this attempt that repeat those of stored steps. */
   #repeatedParts = 0
   #partsOutsideSteps = 0
@@ -225,7 +225,7 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
     const { wakes, undo } = this.message.extra ?? {}
     this.shownAttempt = shownAttempt(this.attempt, wakes)
     this.skippedUndos = undo
-    this.#continues = undo !== undefined || wakes?.[1] === this.attempt - 1
+    this.continues = undo !== undefined || wakes?.[1] === this.attempt - 1
   }
 
   get isUndo(): boolean {
@@ -590,13 +590,12 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
   #isReplayed({ step }: Part): boolean {
     if (this.isUndo) return this.isOnlyReplayed
     const isCatchingUp =
-      this.#continues && (!this.#isResumed || !this.adapter.callsByName) && this.steps?.machine.run.hasAdvanced !== true
+      this.continues && (!this.#isResumed || !this.adapter.callsByName) && this.steps?.machine.run.hasAdvanced !== true
     // A deployment may have added a step before the wait.
     return isCatchingUp && (step === undefined || this.steps!.journal.mayHaveParkedIn(step))
   }
 
   repeatPart(part: Part): void {
-    if (this.#continues) return
     this.#repeatedParts++
     this.#pushPart(part)
   }

@@ -104,6 +104,19 @@ describe('a handler that goes on after its job has parked', () => {
     assert.deepEqual(await kit.progress(), ['link'])
   })
 
+  inEach(ALL, 'repeats the progress of a stored step once, if its retry parks before that step', async (kit) => {
+    await kit.start(async (ctx) => {
+      const write = () => ctx.step('write', () => ctx.progress('text'))
+      if (ctx.attempt === 1) await write().then(() => Promise.reject(new Error('once')))
+      await Promise.all([ctx.waitFor('go'), kit.io(10_000).then(write)])
+    })
+    await kit.pass(5_000)
+    await kit.pass(20_000)
+    await kit.notify('go')
+    await kit.result()
+    assert.deepEqual(await kit.progress(), ['text', 'text'])
+  })
+
   inEach(KEPT, 'loses and repeats none of a stream of progress', async (kit) => {
     await kit.start((ctx) => {
       const stream = async () => {

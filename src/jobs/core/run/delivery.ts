@@ -82,15 +82,20 @@ export class Delivery {
   }
 
   /** A client discards the output of earlier attempts, so a stored outcome repeats its progress. */
-  #repeat({ kind, digest, spec, outer }: Call, outcome: Entry): void {
+  #repeat(call: Call, outcome: Entry): void {
+    const { journal, facts } = this.#run
+    const { kind, digest, spec, outer } = call
     const { details, isReached } = outcome
+    const isUnshown = details.parts.length > 0 && !journal.isUndo && journal.isUnshown(outcome)
+    const repeats = !isReached && (isUnshown || !facts.continues)
     outcome.isReached = true
+    if (isUnshown) this.#recorder.note(`unshown ${outcome.position}`, call, {}, false)
     if (kind === 'child' && details.digest.length > 0 && Buffer.compare(digest!, details.digest) !== 0)
       this.#run.warn({ kind: 'job-child-mismatch', step: spec.name })
     for (const { step, value } of details.parts) {
       const part = { ...value, step }
       this.#recorder.keepPart(outer, part)
-      if (!isReached && !this.#recorder.earlierParts?.has(step)) this.#run.emit({ kind: 'repeat-part', part })
+      if (repeats && !this.#recorder.earlierParts?.has(step)) this.#run.emit({ kind: 'repeat-part', part })
     }
   }
 

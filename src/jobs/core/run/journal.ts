@@ -50,6 +50,8 @@ export type NoteKey =
   | `won ${number}`
   /** The outer step with this key, or the handler, had reported `ordinal` parts of its own when the job parked. */
   | `parts ${string}`
+  /** The job has parked before it repeated the progress of the outcome at this position. The next such note cancels it. */
+  | `unshown ${number}`
   /** A replay has given up a stored call, for which it would have waited this many ms. */
   | `skipped ${number}`
   /** A replay was too slow for the entry at this position. */
@@ -388,6 +390,19 @@ export class Journal {
   /** The stored values whose calls were not made. A reached step below `limit` stands for its nested calls. */
   missedValues(limit: number = Number.POSITIVE_INFINITY): Entry[] {
     return this.#outside([...this.outcomes().filter((entry) => !entry.isReached && isValue(entry))], limit)
+  }
+
+  /** The stored outcomes whose progress this attempt has not repeated. */
+  missedParts(): Entry[] {
+    const missed = this.outcomes().filter(
+      ({ isReached, isRetried, details }) => !isReached && !isRetried && details.parts.length > 0
+    )
+    return this.#outside([...missed], this.loaded)
+  }
+
+  /** Whether clients lack the progress of this outcome, even after a wait. */
+  isUnshown({ position }: Entry): boolean {
+    return this.notes(`unshown ${position}`).length % 2 === 1
   }
 
   #outside(entries: Entry[], limit: number): Entry[] {

@@ -37,9 +37,13 @@ export class ParallelProgress {
   }
 
   onParking(): void {
-    const { calls, journal } = this.#run
+    const { calls, journal, facts } = this.#run
+    const [oldest] = calls.all()
+    // Clients have discarded the output of earlier attempts, and a slow branch may not have repeated its share yet.
+    for (const entry of facts.continues || facts.adapter.callsByName ? [] : journal.missedParts())
+      if (!journal.isUnshown(entry)) this.#recorder.note(`unshown ${entry.position}`, oldest!, {}, false)
     for (const [step, ordinal] of this.#unnoted ?? []) {
-      const call = step ?? calls.all().next().value!
+      const call = step ?? oldest!
       if (call.isOpen && journal.notes(keyOf(step)).length < MAX_NOTES)
         this.#recorder.note(keyOf(step), call, { ordinal }, false)
     }

@@ -71,6 +71,8 @@ export interface RunFacts {
   readonly hasCrashed: boolean
   readonly hasMoved: boolean
   readonly hasWaited: boolean
+  /** Clients have kept the progress of the earlier runs, because this one continues after a wait or undoes the job. */
+  readonly continues: boolean
   readonly isLeaving: boolean
   readonly isPinned: boolean
   readonly mayRestart: boolean
