@@ -181,8 +181,8 @@ export const interruptions: readonly Mutant[] = [
     ...COMMANDS,
     name: 'a gateway goes on before its worker has reacted',
     file: 'src/jobs/worker/run-driver.ts',
-    find: 'attempt.adapter.whenCaughtUp(send)',
-    replace: 'send()'
+    find: 'this.#attempt.adapter.whenCaughtUp(() => this.send(event))',
+    replace: 'this.send(event)'
   },
   {
     ...COMMANDS,
