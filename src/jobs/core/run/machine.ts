@@ -254,9 +254,8 @@ export class RunMachine {
       case 'seek-undo':
         return this.#undo.seek()
       case 'replay-ended':
-        this.#undo.handlerEnd = event
         run.needsReview = true
-        return this.#undo.onIdle()
+        return this.#undo.onHandlerEnded(event.error)
       case 'undo-stalled':
         return this.#undo.onStalled()
       case 'undone':

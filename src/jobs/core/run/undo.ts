@@ -108,6 +108,12 @@ export class Undo {
     if (call.kind === 'wait') this.#run.emit({ kind: 'open-wait', call })
   }
 
+  /** An error that follows the rejection of its calls does not explain why the handler has missed a step. */
+  onHandlerEnded(error: unknown): void {
+    this.handlerEnd = { error: this.#isRejecting ? undefined : error }
+    this.onIdle()
+  }
+
   /** The replay stands still. It may be awaiting plain code, whose earlier duration a stored race shows. */
   onIdle(): void {
     const run = this.#run
@@ -174,8 +180,7 @@ export class Undo {
     const entry = this.#pending.at(-1)
     const call = entry && this.#found.get(entry)
     if (entry === undefined) this.#run.post({ kind: 'undo-ended' })
-    else if (call === undefined)
-      this.onUndone({ error: unreachable(entry, this.#isRejecting ? undefined : this.handlerEnd?.error) })
+    else if (call === undefined) this.onUndone({ error: unreachable(entry, this.handlerEnd?.error) })
     else {
       const entries: (Entry | undefined)[] = [entry]
       for (let at = call.outer; at !== undefined; at = at.outer) entries.push(this.#outers.get(at))
