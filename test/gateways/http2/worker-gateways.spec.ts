@@ -92,27 +92,31 @@ describe('a gateway that does not know the holder of an undo', () => {
 })
 
 describe("a worker's timer that beats a stored value, because a request is slow", () => {
-  it('leads to no new step, and the replay starts again', async () => {
-    await using kit = await workerMesh('a')
-    const large = { op: 'step', call: 1, name: 'large' }
-    const small = { op: 'step', call: 2, name: 'small', timed: true }
-    const runsSmall = (events) => Array.isArray(events) && events.some(({ frame }) => frame === '2.0')
-    await kit.submit()
-    const first = await kit.begin('a')
-    await first.send('a', large)
-    await first.send('a', { op: 'return', frame: '1.0' })
-    await first.send('a', { op: 'step', call: 2, name: 'publish', after: 1 })
-    await first.send('a', { op: 'return', frame: '2.0' })
-    await first.send('a', { op: 'throw', after: 2, error: { message: 'later' } })
+  for (const [how, end, causes] of [
+    ['succeeded', { op: 'return' }, []],
+    ['failed', { op: 'throw', error: { message: 'busy' } }, [2]]
+  ] as const)
+    it(`leads to another replay, and to no new step, if the next stored step had ${how}`, async () => {
+      await using kit = await workerMesh('a')
+      const large = { op: 'step', call: 1, name: 'large' }
+      const small = { op: 'step', call: 2, name: 'small', timed: true }
+      const runsSmall = (events) => Array.isArray(events) && events.some(({ frame }) => frame === '2.0')
+      await kit.submit()
+      const first = await kit.begin('a')
+      await first.send('a', large)
+      await first.send('a', { op: 'return', frame: '1.0' })
+      await first.send('a', { op: 'step', call: 2, name: 'publish', after: 1 })
+      await first.send('a', { ...end, frame: '2.0' })
+      await first.send('a', { op: 'throw', after: 2, error: { message: 'later' }, causes })
 
-    const replay = async () => {
-      const { send } = await kit.begin('a')
-      const early = await send('a', large, small)
-      await kit.world.time.advance(6_000)
-      return [early, await send('a')].map(runsSmall)
-    }
-    assert.deepEqual(await replay(), [false, false])
-    // The same calls again may be those of changed code.
-    assert.deepEqual(await replay(), [false, true])
-  })
+      const replay = async () => {
+        const { send } = await kit.begin('a')
+        const early = await send('a', large, small)
+        await kit.world.time.advance(6_000)
+        return [early, await send('a')].map(runsSmall)
+      }
+      assert.deepEqual(await replay(), [false, false])
+      // The same calls again may be those of changed code.
+      assert.deepEqual(await replay(), [false, true])
+    })
 })

@@ -340,8 +340,12 @@ export class Journal {
 
   /** Like `missedNext`, for all outcomes and timers between two positions that a replay is expected to reach. */
   missedBetween(from: number, to: number, outer: string): IteratorObject<Entry> {
-    const isMissed = (entry: Entry): boolean =>
-      entry.details.kind !== 'race' && counts(entry) && !this.isCalled(entry, outer)
+    return this.uncalledBetween(from, to, outer).filter(counts)
+  }
+
+  /** The same, with the errors whose calls are to run again. */
+  uncalledBetween(from: number, to: number, outer: string): IteratorObject<Entry> {
+    const isMissed = (entry: Entry): boolean => entry.details.kind !== 'race' && !this.isCalled(entry, outer)
     return this.#stored(from, to, outer).filter((entry) => isMissed(entry) && !this.#mayBeAbandoned(entry))
   }
 

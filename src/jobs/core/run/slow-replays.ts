@@ -57,7 +57,7 @@ export class SlowReplays {
 
   #missedAfter({ seen, scope }: Call): Entry | undefined {
     const { journal } = this.#run
-    const [first] = journal.missedBetween(seen, journal.loaded, scope.name)
+    const [first] = journal.uncalledBetween(seen, journal.loaded, scope.name)
     return first
   }
 
