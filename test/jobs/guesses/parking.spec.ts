@@ -117,6 +117,18 @@ describe('a handler that goes on after its job has parked', () => {
     assert.deepEqual(await kit.progress(), ['text', 'text'])
   })
 
+  inEach(ALL, 'shows the progress of a step that first runs in the replay after a wait for a quota', async (kit) => {
+    await kit.jobs.limit({ resource: 'tokens' }, { rate: 10, per: 20_000 })
+    await kit.start(async (ctx) => {
+      const ask = () => ctx.step('ask', () => {}, { uses: { tokens: 10 } })
+      const write = () => ctx.step('write', () => ctx.progress('text'))
+      await Promise.all([kit.io(500).then(ask).then(ask), kit.io(kit.runs() === 1 ? 30_000 : 1).then(write)])
+    })
+    await kit.pass(5_000)
+    await kit.result()
+    assert.deepEqual(await kit.progress(), ['text'])
+  })
+
   inEach(KEPT, 'loses and repeats none of a stream of progress', async (kit) => {
     await kit.start((ctx) => {
       const stream = async () => {

@@ -52,6 +52,8 @@ export type NoteKey =
   | `parts ${string}`
   /** The job has parked before it repeated the progress of the outcome at this position. The next such note cancels it. */
   | `unshown ${number}`
+  /** The job has parked while the nested step with this key waited for a quota. */
+  | `quota ${string}`
   /** A replay has given up a stored call, for which it would have waited this many ms. */
   | `skipped ${number}`
   /** A replay was too slow for the entry at this position. */
@@ -312,12 +314,8 @@ export class Journal {
     return this.timers().some((timer) => timer.name.startsWith(`${name}/`) && !this.#outcomes.has(timer.key))
   }
 
-  /**
-   * Whether the job may have parked within this unfinished step. A wait for a quota stores nothing, so without an open
-   * sleep or `waitFor()` that can be any step.
-   */
+  /** Whether the job may have parked within this unfinished step. */
   mayHaveParkedIn(name: string): boolean {
-    if (this.#timers.keys().every((key) => this.#outcomes.has(key))) return true
     const prefix = `${name}/`.slice(0, SHOWN_CHARS)
     return this.#entries.some((nested) => nested?.name.startsWith(prefix))
   }

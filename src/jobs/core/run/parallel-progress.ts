@@ -42,6 +42,10 @@ export class ParallelProgress {
     // Clients have discarded the output of earlier attempts, and a slow branch may not have repeated its share yet.
     for (const entry of facts.continues || facts.adapter.callsByName ? [] : journal.missedParts())
       if (!journal.isUnshown(entry)) this.#recorder.note(`unshown ${entry.position}`, oldest!, {}, false)
+    // Such a wait has no other entry, and a replay must know which outer steps repeat their progress.
+    for (const call of calls.awaiting('quota'))
+      if (call.outer !== undefined && journal.notes(`quota ${call.key}`).length === 0)
+        this.#recorder.note(`quota ${call.key}`, call, {}, false)
     for (const [step, ordinal] of this.#unnoted ?? []) {
       const call = step ?? oldest!
       if (call.isOpen && journal.notes(keyOf(step)).length < MAX_NOTES)
