@@ -462,3 +462,17 @@ describe('children that share a name', () => {
     assert.equal(kit.calls.length, 3)
   })
 })
+
+describe('a step that fails again during a handover', () => {
+  it('runs once more after the handler has postponed its job', async () => {
+    await using kit = await guessMesh()
+    kit.failures.ask = 2
+    await kit.start(async (ctx, { step }) => {
+      const other = kit.runs() > 1 && step('search', { ms: 200 }).then(() => step('read'))
+      const [asked] = await Promise.allSettled([step('ask', { ms: 1_000 }), other])
+      return asked.status === 'rejected' ? ctx.postpone(10_000) : asked.value
+    })
+    await kit.deployDuring('search')
+    assert.equal(await kit.result(), 'ask')
+  })
+})

@@ -250,7 +250,7 @@ export class Recorder {
   }
 }
 
-/** Whether the error of a step adds nothing to its previous one. */
-function isPlainRepeat({ isRepeat, isChild, details: { failures, usage } }: Entry): boolean {
-  return isRepeat && !isChild && failures === 0 && !usage?.holdMs && !usage?.used.length
+/** Whether the error of a step adds nothing to its previous one. The copy of a late error replaces one that still counts. */
+function isPlainRepeat({ isRepeat, previous, isChild, details: { failures, usage } }: Entry): boolean {
+  return isRepeat && previous!.isRetried && !isChild && failures === 0 && !usage?.holdMs && !usage?.used.length
 }
