@@ -251,10 +251,6 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
     return this.message.extra?.crashed === true
   }
 
-  get hasWaited(): boolean {
-    return this.message.extra?.wakes !== undefined
-  }
-
   get isOnlyReplayed(): boolean {
     return this.isUndo && Step.current?.isUndoing !== true
   }

@@ -355,3 +355,23 @@ describe('an outer step that leaves a wait open', () => {
     assert.deepEqual(await kit.progress(), ['reviewed'])
   })
 })
+
+describe('an error beside an open wait, after the job has parked', () => {
+  inEach(ALL, 'runs again, also if a later attempt asks for the retry', async (kit) => {
+    kit.failures.ask = 1
+    await kit.start(async (ctx, { step }) => {
+      const work = async () => {
+        await ctx.sleep('nap', 3_000)
+        const answer = await step('ask').catch(() => {})
+        await step('log', { ms: 500 })
+        await step('check')
+        return answer ?? Promise.reject(new Error('no answer'))
+      }
+      void ctx.waitFor('stop').then(() => {})
+      return work()
+    })
+    await kit.until(() => kit.calls.includes('log'))
+    await kit.deploy()
+    assert.equal(await kit.result(), 'ask')
+  })
+})

@@ -39,6 +39,21 @@ export class Finality {
       .reduce((highest, timer) => Math.max(highest, positionOf(timer)), 0)
   }
 
+  /** Later attempts know only from a note where the job has parked. */
+  get notedParkedAt(): number {
+    return this.#journal.notes('has parked').at(-1)?.position ?? 0
+  }
+
+  /** Whether parking now makes a further error or race final. */
+  get needsParkingNote(): boolean {
+    const { notedParkedAt } = this
+    const isOpen = ({ position, isRetried }: Entry): boolean => position >= notedParkedAt && !isRetried
+    return (
+      this.#journal.races().some(isOpen) ||
+      this.#journal.outcomes().some((entry) => entry.details.kind === 'error' && isOpen(entry))
+    )
+  }
+
   replayed(error: Entry, restored: RestoredError): void {
     if (restored.lostClass === undefined) return
     this.#lostClasses.set(error, restored)

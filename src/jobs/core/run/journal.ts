@@ -54,6 +54,8 @@ export type NoteKey =
   | `unshown ${number}`
   /** The job has parked while the nested step with this key waited for a quota. */
   | `quota ${string}`
+  /** The job has parked here, after an error or race. */
+  | 'has parked'
   /** A replay has given up a stored call, for which it would have waited this many ms. */
   | `skipped ${number}`
   /** A replay was too slow for the entry at this position. */

@@ -66,7 +66,7 @@ export class RunMachine {
     const run = (this.run = new Run(facts, env, now))
     const recorder = (this.#recorder = new Recorder(run))
     const progress = (this.#progress = new ParallelProgress(run, recorder))
-    const residency = (this.residency = new Residency(run, progress))
+    const residency = (this.residency = new Residency(run, progress, recorder))
     const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder)))
 
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
@@ -386,7 +386,8 @@ export class RunMachine {
     run.journal.load(entries)
     run.work = 'running'
     run.origin = this.#originOf(reply)
-    this.#resume(reply, askedAt, run.facts.hasWaited)
+    run.finality.parkedAt = run.finality.notedParkedAt
+    this.#resume(reply, askedAt, run.facts.continues)
   }
 
   /** The handler can continue only if no other attempt has changed the journal. */

@@ -70,7 +70,7 @@ export interface RunFacts {
   readonly suspect: boolean
   readonly hasCrashed: boolean
   readonly hasMoved: boolean
-  readonly hasWaited: boolean
+
   /** Clients have kept the progress of the earlier runs, because this one continues after a wait or undoes the job. */
   readonly continues: boolean
   readonly isLeaving: boolean

@@ -4,6 +4,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import type { ReportedSteps } from '../../../../protocols/replicated-jobs/messages.ts'
 import type { Call } from './calls.ts'
 import type { ParallelProgress } from './parallel-progress.ts'
+import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
 import type { Wakers } from './waits.ts'
 
@@ -44,10 +45,12 @@ export class Residency {
   isLimited = false
   readonly #run: Run
   readonly #progress: ParallelProgress
+  readonly #recorder: Recorder
   /** Set while the run counts among the worker's waiting ones. */
   #idle: { readonly bytes: number; readonly since: number } | undefined
 
-  constructor(run: Run, progress: ParallelProgress) {
+  constructor(run: Run, progress: ParallelProgress, recorder: Recorder) {
+    this.#recorder = recorder
     this.#progress = progress
     this.#run = run
   }
@@ -161,6 +164,8 @@ export class Residency {
         : journal.missedValues().slice(-MAX_NAMED_STEPS)
     if (missed.length > 0) run.warn({ kind: 'job-steps-unreached', steps: missed.map(({ name }) => name) })
     this.#progress.onParking()
+    const [wait] = run.calls.awaiting('event')
+    if (wait !== undefined && run.finality.needsParkingNote) this.#recorder.note('has parked', wait, {}, false)
     if (facts.mayKeep) {
       this.clear()
       this.state = 'parked'
