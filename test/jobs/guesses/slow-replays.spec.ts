@@ -469,7 +469,7 @@ describe('a step that fails again during a handover', () => {
     kit.failures.ask = 2
     await kit.start(async (ctx, { step }) => {
       const other = kit.runs() > 1 && step('search', { ms: 200 }).then(() => step('read'))
-      const [asked] = await Promise.allSettled([step('ask', { ms: 1_000 }), other])
+      const [asked] = await Promise.allSettled([step('ask', { ms: 3_000 }), other])
       return asked.status === 'rejected' ? ctx.postpone(10_000) : asked.value
     })
     await kit.deployDuring('search')
