@@ -30,7 +30,7 @@ export interface AdmissionParts {
   readonly ending: Ending
 }
 
-/** It is no literal: see "Allocation" in `README.md`. */
+/** A class instead of a literal, to keep it short-lived: see "Allocation" in `README.md`. */
 class AdmitEvent {
   readonly kind = 'admit'
   readonly call: Call
@@ -147,10 +147,10 @@ export class Admission {
 
     call.key = journal.outcomeOf(own) === undefined ? (this.#earlierKey(call) ?? own) : own
     this.#holdRaces(call)
-    if (!this.#slowReplays.suspect(call)) this.#identify(call)
+    if (!this.#slowReplays.delay(call)) this.#identify(call)
   }
 
-  onSuspicionOver(call: Call): void {
+  onDelayOver(call: Call): void {
     if (this.#slowReplays.release(call)) this.#identify(call)
   }
 
@@ -162,7 +162,7 @@ export class Admission {
     return journal.earlierKey(spec.name, seen) ?? (isNamesake ? journal.namesakeKey(spec.name) : undefined)
   }
 
-  /** The first call of a scope that needs them gives its order the stored races. */
+  /** Adds a hold for each stored race of the call's scope, once. */
   #holdRaces({ scope, outer, racedMs }: Call): void {
     const run = this.#run
     if (scope.key !== undefined || !(run.journal.hasRaces || racedMs !== undefined)) return

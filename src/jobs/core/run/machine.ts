@@ -286,7 +286,7 @@ export class RunMachine {
         return this.#admission.onPathOverdue(call)
       case 'hold':
       case 'catch-up':
-        return this.#admission.onSuspicionOver(call)
+        return this.#admission.onDelayOver(call)
       case 'head-start':
         return this.#admission.onHeadStartOver(call)
       case 'siblings':

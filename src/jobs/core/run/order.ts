@@ -10,7 +10,7 @@ export const PATIENCE_MS = 60_000
 const OVERDUE_MS = 1_000
 const MAX_RIVAL_CHARS = 16_000
 
-/** A place in an order. It is no literal: see "Allocation" in `README.md`. */
+/** A place in an order. It is a class to keep it short-lived: see "Allocation" in `README.md`. */
 export class Turn<Call> implements Due {
   /** The position of its outcome. */
   at: number

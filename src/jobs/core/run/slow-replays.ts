@@ -34,8 +34,8 @@ export class SlowReplays {
     this.#delivery = delivery
   }
 
-  /** Returns whether the call has to wait. */
-  suspect(call: Call): boolean {
+  /** Delays a new call if such a timer may have caused it. Returns whether it did. */
+  delay(call: Call): boolean {
     const run = this.#run
     const { journal } = run
     const { scope, key } = call
