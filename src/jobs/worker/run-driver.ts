@@ -223,6 +223,10 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     this.send({ kind: 'blamed', name })
   }
 
+  crossed(): void {
+    this.send({ kind: 'crossed', within: Step.current })
+  }
+
   beganAt(position: number): void {
     this.send({ kind: 'began-at', position })
   }

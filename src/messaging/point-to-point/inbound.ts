@@ -55,6 +55,8 @@ interface RunSteps {
   replayEnded(error?: unknown): void
   /** A retry would meet this error again. */
   markFinal(error: unknown): void
+  /** The running function has ended in its worker before it had its latest outcome. */
+  crossed(): void
   /** Resolves once each step that has returned too late to be stored is undone, if its job is over. */
   whenUndone(): Promise<unknown>
   /** Names the failed call with which an HTTP worker is about to end the attempt. */

@@ -94,9 +94,10 @@ describe('a gateway that does not know the holder of an undo', () => {
 describe("a worker's timer that beats a stored value, because a request is slow", () => {
   for (const [how, end, causes] of [
     ['succeeded', { op: 'return' }, []],
+    ['not ended', undefined, []],
     ['failed', { op: 'throw', error: { message: 'busy' } }, [2]]
   ] as const)
-    it(`leads to another replay, and to no new step, if the next stored step had ${how}`, async () => {
+    it(`leads to another replay, and to no new step, if the next step had ${how}`, async () => {
       await using kit = await workerMesh('a')
       const large = { op: 'step', call: 1, name: 'large' }
       const small = { op: 'step', call: 2, name: 'small', timed: true }
@@ -106,17 +107,40 @@ describe("a worker's timer that beats a stored value, because a request is slow"
       await first.send('a', large)
       await first.send('a', { op: 'return', frame: '1.0' })
       await first.send('a', { op: 'step', call: 2, name: 'publish', after: 1 })
-      await first.send('a', { ...end, frame: '2.0' })
-      await first.send('a', { op: 'throw', after: 2, error: { message: 'later' }, causes })
+      if (end === undefined) await kit.world.time.advance(31_000)
+      else {
+        await first.send('a', { ...end, frame: '2.0' })
+        await first.send('a', { op: 'throw', after: 2, error: { message: 'later' }, causes })
+      }
 
       const replay = async () => {
         const { send } = await kit.begin('a')
         const early = await send('a', large, small)
         await kit.world.time.advance(6_000)
-        return [early, await send('a')].map(runsSmall)
+        return [early, await send('a')].some(runsSmall)
       }
-      assert.deepEqual(await replay(), [false, false])
+      assert.deepEqual([await replay(), await replay()], [false, false])
       // The same calls again may be those of changed code.
-      assert.deepEqual(await replay(), [false, true])
+      assert.equal(await replay(), true)
+    })
+
+  for (const slow of ['request', 'response'])
+    it(`decides no result by a return during the ${slow}`, async () => {
+      await using kit = await workerMesh('a')
+      const large = { op: 'step', call: 1, name: 'large' }
+      const gaveUp = { op: 'return', data: 'gave up' }
+      await kit.submit()
+      const first = await kit.begin('a')
+      await first.send('a', large)
+      await first.send('a', { op: 'return', frame: '1.0' })
+      await first.send('a', { op: 'postpone', after: 1, ms: 0 })
+
+      const second = await kit.begin('a')
+      for (const batch of slow === 'request' ? [[large, gaveUp]] : [[large], [gaveUp]]) await second.send('a', ...batch)
+
+      const third = await kit.begin('a')
+      await third.send('a', large)
+      await third.send('a', { op: 'return', after: 1, data: 'large' })
+      assert.equal(await kit.run(kit.jobs.result('worker', 'job')), 'large')
     })
 })

@@ -69,6 +69,26 @@ describe('a replay that is 30 s slower', () => {
     assert.deepEqual(outcome, ['ERR_REPLAY_DIVERGED', ['large', 'log']])
   })
 
+  for (const [slowRuns, expected] of [
+    [[2, 3], 'large'],
+    [[2, 3, 4], 'ERR_REPLAY_DIVERGED']
+  ] as [number[], string][])
+    inEach(REPLAYED, `in a sibling branch, ${slowRuns.length} times, lets no timer end the handler`, async (kit) => {
+      await kit.start(
+        async (ctx, { step }) => {
+          const logged = kit.io(slowRuns.includes(kit.runs()) ? 30_000 : 50).then(() => step('log'))
+          const draft = await Promise.race([step('large', { ms: 1_000 }).then(String), kit.io(3_000)])
+          if (draft === undefined) return 'gave up'
+          await Promise.all([logged, ctx.waitFor('go')])
+          return draft
+        },
+        { maxRetries: 0 }
+      )
+      await kit.pass(5_000)
+      await kit.notify('go')
+      assert.equal(await kit.result().catch(({ code }) => code), expected)
+    })
+
   inEach(REPLAYED, 'keeps the winner of two overlapping steps that connect first', async (kit) => {
     await kit.start(async (ctx, { step }) => {
       const ask = (name) => () => step(name, { ms: 1_000 })
@@ -218,6 +238,49 @@ describe('a replay that must open a connection which was cached at first', () =>
       assert.deepEqual([await kit.result(), kit.eventsOf('job-replay-stalled').length], [names, stalls])
     })
   }
+})
+
+describe('two errors that a limiter reverses in a replay', () => {
+  /** In the given runs, the later error takes the permit that the earlier one needs. */
+  async function reverse(kit: GuessMesh, runs: number[], decide) {
+    Object.assign(kit.failures, { near: 1, far: 1 })
+    await kit.start(async (ctx, { step }) => {
+      const limit = pLimit(1)
+      const ask = async (name, ms) => {
+        if (ms > 0) await kit.io(ms)
+        return limit(() => step(name)).catch(() => Promise.reject(name))
+      }
+      const draft = await decide([ask('near', runs.includes(kit.runs()) ? 20 : 0), ask('far', 0)], step)
+      if (draft !== 'gave up') await ctx.waitFor('go')
+      return draft
+    })
+    await kit.pass(5_000)
+    await kit.notify('go')
+    await kit.mesh.advance(60_000 * runs.length)
+    return kit.result().catch(({ code }) => code)
+  }
+  const fallBack = (asked, step) => Promise.all(asked).catch((name) => step(`replace ${name}`))
+  const giveUp = (asked, step) =>
+    Promise.all(asked).catch((name) => (name === 'far' ? 'gave up' : step('replace near')))
+  const CALLS = ['far', 'near', 'replace near']
+
+  inEach(REPLAYED, 'get their first order in a later replay', async (kit) => {
+    assert.equal(await reverse(kit, [2, 3], fallBack), 'replace near')
+    assert.deepEqual([kit.calls.toSorted(), kit.eventsOf('job-replay-stalled')], [CALLS, []])
+  })
+
+  for (const [path, decide] of Object.entries({ 'another step': fallBack, 'a return': giveUp }))
+    inEach(REPLAYED, `fail the job until its retry if they lead to ${path} three times`, async (kit) => {
+      assert.equal(await reverse(kit, [2, 3, 4, 5], decide), 'ERR_REPLAY_DIVERGED')
+      await kit.mesh.run(kit.jobs.retry('worker', 'job'))
+      assert.deepEqual([await kit.result(), kit.calls.toSorted()], ['replace near', CALLS])
+    })
+
+  inEach(REPLAYED, 'only delay a handler that awaits both', async (kit) => {
+    const collect = (asked, step) => Promise.allSettled(asked).then(() => step('report'))
+    assert.equal(await reverse(kit, [2, 3, 4, 5], collect), 'report')
+    assert.equal(kit.runs(), 4)
+  })
 })
 
 describe('job-replay-changed', () => {

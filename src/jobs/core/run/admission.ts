@@ -10,7 +10,7 @@ import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import { type Run, TIMER_LEAD_MS } from './run.ts'
-import { SlowReplays } from './slow-replays.ts'
+import type { SlowReplays } from './slow-replays.ts'
 import type { Turns } from './turns.ts'
 import type { Undo } from './undo.ts'
 import type { WaitFlow } from './wait-flow.ts'
@@ -28,6 +28,7 @@ export interface AdmissionParts {
   readonly execution: Execution
   readonly undo: Undo
   readonly ending: Ending
+  readonly slowReplays: SlowReplays
 }
 
 /** A class instead of a literal, to keep it short-lived: see "Allocation" in `README.md`. */
@@ -46,13 +47,11 @@ export class Admission {
   readonly #run: Run
   readonly #parts: AdmissionParts
   readonly #children: Children
-  readonly #slowReplays: SlowReplays
 
   constructor(run: Run, parts: AdmissionParts) {
     this.#run = run
     this.#parts = parts
     this.#children = new Children(run, parts.recorder)
-    this.#slowReplays = new SlowReplays(run, parts.recorder, parts.delivery)
   }
 
   /** After a failure, only a step that may have paid for something can make further calls. */
@@ -147,11 +146,13 @@ export class Admission {
 
     call.key = journal.outcomeOf(own) === undefined ? (this.#earlierKey(call) ?? own) : own
     this.#holdRaces(call)
-    if (!this.#slowReplays.delay(call)) this.#identify(call)
+    if (!this.#parts.slowReplays.delay(call)) this.#identify(call)
   }
 
   onDelayOver(call: Call): void {
-    if (this.#slowReplays.release(call)) this.#identify(call)
+    const diverged = this.#parts.slowReplays.release(call)
+    if (diverged === undefined) this.#identify(call)
+    else this.#parts.delivery.refuse(call, diverged)
   }
 
   /** A path depends on the errors before it. A retry may have removed one from a parallel branch, or timing may have moved it. */
@@ -278,7 +279,8 @@ export class Admission {
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
     const { calls, finality } = this.#run
-    this.#slowReplays.onCallsChanged()
+    const refused = this.#parts.slowReplays.onCallsChanged()
+    if (refused !== undefined) this.#parts.delivery.refuse(...refused)
     if (calls.someAwait('twin'))
       for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
     if (calls.someAwait('path') && finality.doubt === undefined)

@@ -35,8 +35,10 @@ const STATES = {
   path: 'waiting',
   /** The end of an overdue hold, which may have caused it. */
   hold: 'waiting',
-  /** The rest of the replay, because a slow round trip may have caused it. */
+  /** The rest of the replay, because two errors that have changed places may have caused it. */
   'catch-up': 'waiting',
+  /** The next replay. */
+  restart: 'waiting',
   /** The start of the undo, because a replay runs no step. */
   undo: 'waiting',
   quota: 'waiting',
@@ -237,6 +239,8 @@ export class Scope extends ScopeHistory {
   last: Call | undefined
   /** The last round of its order whose calls were compared with the journal. */
   comparedRound = -1
+  /** A caller outside this node has ended before it had its latest outcome. */
+  hasCrossed = false
 
   constructor(name: string, now: number) {
     super()

@@ -9,6 +9,7 @@ import type { Recorder } from './recorder.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
 import type { FailedCall, RetryCause } from './scope-history.ts'
+import type { SlowReplays } from './slow-replays.ts'
 import { UNDONE } from './undo.ts'
 import type { Wakers } from './waits.ts'
 
@@ -32,14 +33,23 @@ export class Ending {
   readonly #recorder: Recorder
   readonly #delivery: Delivery
   readonly #late: LateValues
+  readonly #slowReplays: SlowReplays
   #retry: { readonly scopes: Scope[]; readonly cause: RetryCause } | undefined
 
-  constructor(run: Run, residency: Residency, recorder: Recorder, delivery: Delivery, late: LateValues) {
+  constructor(
+    run: Run,
+    residency: Residency,
+    recorder: Recorder,
+    delivery: Delivery,
+    late: LateValues,
+    slowReplays: SlowReplays
+  ) {
     this.#run = run
     this.#residency = residency
     this.#recorder = recorder
     this.#delivery = delivery
     this.#late = late
+    this.#slowReplays = slowReplays
   }
 
   /** Whether a step is in progress. A late one counts if the job needs a retry, which could overlap with its undo. */
@@ -75,7 +85,9 @@ export class Ending {
     const { doubt } = finality
     const isVerdict = how === 'succeeded' || how === 'postponed' || how === 'terminated'
     if (doubt !== undefined && (isVerdict || calls.root.isAnswering(doubt))) return finality.divergence([doubt])
-    return finality.divergence(calls.root.blame(error).map(({ entry }) => entry))
+    const diverged = finality.divergence(calls.root.blame(error).map(({ entry }) => entry))
+    const verdict = diverged ?? (how === 'succeeded' ? this.#slowReplays.onEnded(calls.root, true) : undefined)
+    return verdict === 'discarded' ? undefined : verdict
   }
 
   /** Whether a wait has woken the job within a retry delay, and the run has got no further. That costs no retry. */

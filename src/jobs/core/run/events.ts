@@ -79,6 +79,8 @@ export type RunEvent =
   | { kind: 'handler-ended'; end: AttemptEnd; within: CallSpec | undefined }
   | { kind: 'replay-ended' | 'final-error'; error: unknown }
   | { kind: 'blamed'; name: string }
+  /** The handler, or the function of the step `within`, is ending without having had its latest outcome. */
+  | { kind: 'crossed'; within: CallSpec | undefined }
   // From the leader.
   | { kind: 'loaded'; entries: readonly (StoredStep | undefined)[]; reply: StepsReply; askedAt: number }
   | { kind: 'load-failed' | 'inbox-failed'; error: unknown }

@@ -11,6 +11,7 @@ import { Order } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
+import type { SlowReplays } from './slow-replays.ts'
 import type { Turns } from './turns.ts'
 
 /** How often a step that waits for a quota on its worker asks again, in case the leader's invitation was lost. */
@@ -25,18 +26,28 @@ export class Execution {
   readonly #recorder: Recorder
   readonly #delivery: Delivery
   readonly #late: LateValues
+  readonly #slowReplays: SlowReplays
   /** The calls whose invitation has overtaken the leader's answer. */
   readonly #invited = new Set<Call>()
   /** Sorts the children that ended between two attempts by their time, so that the first of them wins a race. */
   #finishedChildren: Order<Call> | undefined
 
-  constructor(run: Run, residency: Residency, turns: Turns, recorder: Recorder, delivery: Delivery, late: LateValues) {
+  constructor(
+    run: Run,
+    residency: Residency,
+    turns: Turns,
+    recorder: Recorder,
+    delivery: Delivery,
+    late: LateValues,
+    slowReplays: SlowReplays
+  ) {
     this.#run = run
     this.#residency = residency
     this.#turns = turns
     this.#recorder = recorder
     this.#delivery = delivery
     this.#late = late
+    this.#slowReplays = slowReplays
   }
 
   // ---- before it runs ----------------------------------------------------------------------------------------------
@@ -163,8 +174,10 @@ export class Execution {
     } else if (call.standing === 'void')
       this.#delivery.finish(call, 'error' in result ? result : { error: run.env.attemptOver })
     else {
-      const diverged = this.#divergenceWithin(call, result)
-      if (diverged !== undefined) this.#delivery.refuse(call, diverged)
+      const diverged =
+        this.#divergenceWithin(call, result) ?? (call.inner && this.#slowReplays.onEnded(call.inner, 'value' in result))
+      if (diverged === 'discarded') run.await(call, 'end')
+      else if (diverged !== undefined) this.#delivery.refuse(call, diverged)
       else if ('value' in result) this.#returned(call, result.value)
       else this.#threw(call, result.error)
     }

@@ -14,8 +14,9 @@ import { Overlaps } from './overlaps.ts'
 import { ParallelProgress } from './parallel-progress.ts'
 import type { RunEnvironment, RunFacts } from './ports.ts'
 import { Recorder } from './recorder.ts'
-import { PARKED, Residency } from './residency.ts'
+import { PARKED, REPLAYED_AGAIN, Residency } from './residency.ts'
 import { Run, TIMER_LEAD_MS } from './run.ts'
+import { SlowReplays } from './slow-replays.ts'
 import { Turns } from './turns.ts'
 import { UNDONE, Undo } from './undo.ts'
 import { WaitFlow } from './wait-flow.ts'
@@ -52,6 +53,7 @@ export class RunMachine {
   readonly ending: Ending
   readonly #progress: ParallelProgress
   readonly #turns: Turns
+
   readonly #recorder: Recorder
   readonly #delivery: Delivery
   readonly #waitFlow: WaitFlow
@@ -67,15 +69,16 @@ export class RunMachine {
     const recorder = (this.#recorder = new Recorder(run))
     const progress = (this.#progress = new ParallelProgress(run, recorder))
     const residency = (this.residency = new Residency(run, progress, recorder))
-    const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder)))
+    const slowReplays = new SlowReplays(run, recorder)
+    const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder, slowReplays)))
 
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
     const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery))
     const late = (this.#late = new LateValues(run, recorder))
-    const execution = (this.#execution = new Execution(run, residency, turns, recorder, delivery, late))
+    const execution = (this.#execution = new Execution(run, residency, turns, recorder, delivery, late, slowReplays))
     const undo = (this.#undo = new Undo(run, delivery))
-    const ending = (this.ending = new Ending(run, residency, recorder, delivery, late))
-    this.#admission = new Admission(run, { turns, recorder, delivery, waitFlow, execution, undo, ending })
+    const ending = (this.ending = new Ending(run, residency, recorder, delivery, late, slowReplays))
+    this.#admission = new Admission(run, { turns, recorder, delivery, waitFlow, execution, undo, ending, slowReplays })
   }
 
   get awaited(): AwaitedEvents | undefined {
@@ -170,6 +173,7 @@ export class RunMachine {
       case 'produced':
         if (event.call.kind === 'step' && run.isOnlyReplayed(event.call))
           return this.#admission.onNestedReplayed(event.call)
+
         return this.#execution.onProduced(event.call, event.result)
       case 'expired':
         return this.#delivery.abort(event.call, { kind: 'aborted', error: event.error })
@@ -268,6 +272,8 @@ export class RunMachine {
         return run.finalErrors.add(event.error)
       case 'blamed':
         return (ending.blamed = event.name)
+      case 'crossed':
+        return this.#onCrossed(event)
       case 'handler-ended':
         return ending.onHandlerEnded(event.end, run.calls.get(event.within))
       case 'interrupt':
@@ -326,6 +332,12 @@ export class RunMachine {
     if (this.#late.isBusy) this.#late.review()
   }
 
+  #onCrossed({ within }: EventOf<'crossed'>): void {
+    const { calls } = this.run
+    const scope = within === undefined ? calls.root : calls.get(within)?.inner
+    if (scope !== undefined) scope.hasCrossed = true
+  }
+
   #onSlot(): void {
     const { run } = this
     this.residency.state = 'holding'
@@ -334,12 +346,21 @@ export class RunMachine {
     for (const call of [...run.calls.awaiting('exit'), ...run.calls.awaiting('slot')]) this.#continue(call)
   }
 
-  /** A running step may be queued at a limiter whose permit a held call has. So the held calls go on here after all. */
+  /**
+   * A running step may be queued at a limiter whose permit a held call has. So the held calls go on here after all, unless
+   * a slow replay has discarded one.
+   */
   #onMoveOverdue(): void {
     const { run } = this
     if (run.state !== 'moving') return
-    run.movingSince = undefined
-    run.isMoveOverdue = true
+    if (run.restartsFor !== undefined && run.calls.someAwait('end')) {
+      this.ending.interrupt({ kind: 'left', error: REPLAYED_AGAIN }, 0)
+      return
+    }
+    if (run.restartsFor !== undefined) run.warn({ kind: 'job-replay-stalled', step: run.restartsFor.name })
+    run.isMoveOverdue = run.restartsFor === undefined || run.facts.isLeaving
+    run.movingSince = run.restartsFor = undefined
+    for (const call of run.calls.awaiting('restart')) this.#admission.onDelayOver(call)
     this.#waitFlow.review()
     for (const call of run.calls.awaiting('move')) {
       if (call.outcome === undefined) this.#execution.startHere(call)

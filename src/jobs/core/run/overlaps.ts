@@ -5,6 +5,7 @@ import { type Entry, startOf } from './journal.ts'
 import { type AwaitedCall, PATIENCE_MS, type Turn } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
+import { MAX_SLOW_REPLAYS, type SlowReplays } from './slow-replays.ts'
 
 /** For a value that shows no sign of a race. It may hold the limiter's permit that the awaited call needs. */
 const SHORT_PATIENCE_MS = 5_000
@@ -16,10 +17,12 @@ const SHORT_PATIENCE_MS = 5_000
 export class Overlaps {
   readonly #run: Run
   readonly #recorder: Recorder
+  readonly #slowReplays: SlowReplays
 
-  constructor(run: Run, recorder: Recorder) {
+  constructor(run: Run, recorder: Recorder, slowReplays: SlowReplays) {
     this.#run = run
     this.#recorder = recorder
+    this.#slowReplays = slowReplays
   }
 
   /** The stored call that has to begin before this turn. */
@@ -54,12 +57,21 @@ export class Overlaps {
   #missed(call: Call, from: number, to: number): IteratorObject<Entry> {
     const { journal } = this.#run
     const skipped = journal.notes(`skipped ${patienceOf(call)}`).at(-1)?.position ?? 0
-    return journal.missedBetween(Math.max(from, skipped), to, call.scope.name)
+    const hasFailedJob = (position: number): boolean => journal.notes(`slow ${position}`).length >= MAX_SLOW_REPLAYS
+    return journal
+      .missedBetween(from, to, call.scope.name)
+      .filter(({ position }) => position >= skipped || (hasFailedJob(position) && skipped < journal.loaded))
   }
 
-  /** Neither this run nor a later one waits as long again for the calls that are stored by now. */
-  giveUp(call: Call): void {
+  /**
+   * Returns false if the replay starts again instead. Otherwise neither this run nor a later one waits as long again for
+   * the calls that are stored by now.
+   */
+  giveUp(call: Call, awaited: Entry): boolean {
+    const areErrors = call.outcome?.details.kind === 'error' && awaited.details.kind === 'error'
+    if (areErrors && this.#slowReplays.onErrorOverdue(call, awaited)) return false
     this.#recorder.note(`skipped ${patienceOf(call)}`, call, {}, false)
+    return true
   }
 
   #beganAfter({ key, awaits, scope, spec, ordinal }: Call, position: number): boolean {

@@ -73,6 +73,12 @@ export class Recorder {
     if (entry !== undefined && isDecision) this.decidedAt = entry.position
   }
 
+  /** Notes that this replay was too slow for the entry. Returns false if the journal takes no notes. */
+  slowReplay({ position, name }: Entry): boolean {
+    const key: NoteKey = `slow ${position}`
+    return this.#decide(this.#fact(key, name, 0, { kind: 'race' })) !== undefined
+  }
+
   /** Begins a wait at this time of the leader. Throws. */
   timer({ key, spec, scope, seen, wait }: Call, time: number): Entry {
     const details = { kind: 'timer', seen: scope.hasError ? seen : 0, dueAt: wait!.dueAt(time) } as const

@@ -31,8 +31,10 @@ export class Run {
 
   /** What the run does until its handler ends. */
   work: 'loading' | 'running' | 'seeking-undo' | 'undoing' = 'loading'
-  /** When the first call was held back for the next worker, because this one is stopping. */
+  /** When the first call was held back for the next run, because the worker is stopping or the replay starts again. */
   movingSince: number | undefined
+  /** Set while the replay is about to start again: the entry for which it was too slow. */
+  restartsFor: Entry | undefined
   /** A move has not come about within the drain time. Calls are then held back only while no step runs. */
   isMoveOverdue = false
   /** The worker's stop has ended the attempt. */
@@ -132,9 +134,14 @@ export class Run {
     return this.isFrozen(call) ? Math.ceil(this.now - this.movingSince!) : 0
   }
 
-  awaitMove(call: Call): void {
-    if (this.movingSince === undefined) this.setTimer(this, this.env.drainTimeout, { kind: 'move-overdue' })
+  /** The running steps get `ms` to finish. */
+  beginMove(ms: number): void {
+    if (this.movingSince === undefined) this.setTimer(this, ms, { kind: 'move-overdue' })
     this.movingSince ??= this.now
+  }
+
+  awaitMove(call: Call): void {
+    this.beginMove(this.env.drainTimeout)
     this.await(call, 'move')
   }
 

@@ -64,10 +64,12 @@ export class Turns {
     const run = this.#run
     const expired: Entry[] = []
     const turn = order.next(run.now, expired, this.#overlaps)
-    if (expired.some(({ details }) => details.kind !== 'race')) this.#overlaps.giveUp(turn!.call)
+
     order.round++
     order.hasTurn = false
-    for (const { name } of expired) run.warn({ kind: 'job-replay-stalled', step: name })
+    for (const entry of expired)
+      if (entry.details.kind === 'race' || this.#overlaps.giveUp(turn!.call, entry))
+        run.warn({ kind: 'job-replay-stalled', step: entry.name })
     run.cancelTimer(order)
     if (turn === undefined) {
       const left = (order.held?.until ?? 0) - run.now
