@@ -97,8 +97,8 @@ export function planRetry(calls: readonly SeenCall[], request: RetryRequest): Re
   const retried = errors.filter(runsAgain)
   const first = lowest(retried.map(({ position }) => position))
   // A race keeps its winner, unless the caller asks for one attempt after another without getting further, although
-  // each failed call has run again.
-  const reopensRaces = isStuck && !hasTimedOut && retried.every(({ isRepeat }) => isRepeat)
+  // each failed call has run again and none has ended the attempt.
+  const reopensRaces = isStuck && !hasTimedOut && thrown.size === 0 && retried.every(({ isRepeat }) => isRepeat)
   const races = calls.filter(
     ({ kind, seen, position }) => kind === 'race' && ((reopensRaces && position >= finalBelow) || seen > first)
   )

@@ -344,6 +344,24 @@ describe('job-replay-changed', () => {
 })
 
 describe('a retry that has made no progress', () => {
+  it('keeps an earlier race while two failing calls take turns in ending its attempts', async () => {
+    await using kit = await guessMesh()
+    Object.assign(kit.failures, { mail: 3, log: 3 })
+    await kit.start(
+      async (_, { step, child }) => {
+        const draft = (await kit.within(step('large', { ms: 300 }), 100)) ?? (await step('small', { ms: 500 }))
+        const [sent] = await Promise.allSettled([
+          Promise.race([child('mail', { ms: 100 }), child('log', { ms: 300 })]),
+          kit.io(kit.runs() === 3 ? 0 : 1_000).then(() => step('save'))
+        ])
+        if (sent.status === 'rejected') throw new AggregateError([sent.reason])
+        return draft
+      },
+      { maxRetries: 10 }
+    )
+    assert.equal(await kit.result(), 'small')
+  })
+
   it('runs a failed call again before it reopens an earlier race', async () => {
     await using kit = await guessMesh()
     Object.assign(kit.failures, { mail: 1, log: 1 })
