@@ -162,6 +162,11 @@ export function messageOf(event: NodeEvent): string {
         `job-replay-changed: the replay of job ${event.id} of agent "${event.agent}" did not call "${event.step}" where it ` +
         'had before. Its code has changed, or timers or I/O outside steps affect the order or choice of its calls.'
       )
+    case 'job-replay-slow':
+      return (
+        `job-replay-slow: the replay of job ${event.id} of agent "${event.agent}" got the stored outcome of ` +
+        `"${event.step}" late. If a plain timer races that call, it may have won. Use the job's sleep() or a step's "timeout".`
+      )
     case 'job-replay-stalled':
       return (
         `job-replay-stalled: the replay of job ${event.id} of agent "${event.agent}" has waited for its stored call ` +

@@ -52,6 +52,7 @@ const WARNINGS_PER_JOB: readonly RunWarning['kind'][] = [
   'job-child-mismatch',
   'job-error-class-lost',
   'job-replay-changed',
+  'job-replay-slow',
   'job-replay-stalled'
 ]
 export interface JobWorkerComponents {

@@ -124,23 +124,33 @@ describe("a worker's timer that beats a stored value, because a request is slow"
       assert.equal(await replay(), true)
     })
 
-  for (const slow of ['request', 'response'])
-    it(`decides no result by a return during the ${slow}`, async () => {
-      await using kit = await workerMesh('a')
-      const large = { op: 'step', call: 1, name: 'large' }
-      const gaveUp = { op: 'return', data: 'gave up' }
-      await kit.submit()
-      const first = await kit.begin('a')
-      await first.send('a', large)
-      await first.send('a', { op: 'return', frame: '1.0' })
-      await first.send('a', { op: 'postpone', after: 1, ms: 0 })
+  const reactions = {
+    'a return': { op: 'return', data: 'gave up' },
+    'term()': { op: 'term' },
+    'a stored call': { op: 'sleep', call: 2, name: 'nap', ms: 0, timed: true }
+  }
+  for (const [reaction, gaveUp] of Object.entries(reactions))
+    for (const slow of ['request', 'response'])
+      it(`decides no result by ${reaction} during the ${slow}`, async () => {
+        await using kit = await workerMesh('a')
+        const large = { op: 'step', call: 1, name: 'large' }
 
-      const second = await kit.begin('a')
-      for (const batch of slow === 'request' ? [[large, gaveUp]] : [[large], [gaveUp]]) await second.send('a', ...batch)
+        await kit.submit()
+        const first = await kit.begin('a')
+        await first.send('a', large)
+        await first.send('a', { op: 'return', frame: '1.0' })
+        await first.send('a', { op: 'sleep', call: 2, name: 'nap', ms: 0, after: 1 })
+        await first.send('a', { op: 'postpone', after: 1, ms: 0 })
 
-      const third = await kit.begin('a')
-      await third.send('a', large)
-      await third.send('a', { op: 'return', after: 1, data: 'large' })
-      assert.equal(await kit.run(kit.jobs.result('worker', 'job')), 'large')
-    })
+        const second = await kit.begin('a')
+        for (const batch of slow === 'request' ? [[large, gaveUp]] : [[large], [gaveUp]])
+          await second.send('a', ...batch)
+
+        await second.send('a')
+
+        const third = await kit.begin('a')
+        await third.send('a', large)
+        await third.send('a', { op: 'return', after: 1, data: 'large' })
+        assert.equal(await kit.run(kit.jobs.result('worker', 'job')), 'large')
+      })
 })

@@ -26,6 +26,7 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
   /** The ids of the jobs for which a worker has raised these events. */
   readonly warned = {
     'job-replay-changed': new Set<string>(),
+    'job-replay-slow': new Set<string>(),
     'job-replay-stalled': new Set<string>(),
     'job-result-dropped': new Set<string>()
   }
@@ -59,6 +60,7 @@ export abstract class Cluster<Applications = object> extends SimulatedHosts<Appl
   async #watch(node: Node): Promise<void> {
     for await (const event of node.events()) {
       if (
+        event.kind !== 'job-replay-slow' &&
         event.kind !== 'job-replay-stalled' &&
         event.kind !== 'job-replay-changed' &&
         event.kind !== 'job-result-dropped'

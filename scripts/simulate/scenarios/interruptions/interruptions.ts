@@ -202,6 +202,7 @@ function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster
         await cluster.stop()
         sim.tallied.push(...nemesis.comparisons.map((comparison) => `jobs ${comparison}`))
         sim.tallied.push(...Array.from(cluster.warned['job-replay-stalled'], () => 'stalled replays'))
+        sim.tallied.push(...Array.from(cluster.warned['job-replay-slow'], () => 'slow replays'))
         sim.tallied.push(...Array.from(cluster.warned['job-replay-changed'], () => 'changed replays'))
       } catch (error) {
         sim.violation = cluster.ledger.violation ?? (error instanceof Violation ? error : undefined)

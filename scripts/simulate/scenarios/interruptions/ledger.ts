@@ -17,6 +17,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { MeshError, RemoteError } from '../../../../protocols/errors.ts'
 import type { JobUpdate } from '../../../../src/index.ts'
+import { REPLAYED_AGAIN } from '../../../../src/jobs/core/run/residency.ts'
 import { Violation } from '../../violation.ts'
 import type { Call, Caught, Ending, Notification, Observer } from './interpreter.ts'
 import { isRenumbered, type NumberedCall, Numbering } from './numbering.ts'
@@ -268,7 +269,8 @@ export class Attempt implements Observer {
   /** A branch that outlives the attempt sees errors that no call threw, and cannot act on them. */
   get #isLive(): boolean {
     const isCancelled = this.#signal?.aborted === true && this.#ledger.isCancelled(this.job.data.path)
-    return !this.#isOver && !this.isLost && !isCancelled
+    const isRestarted = this.#signal?.reason === REPLAYED_AGAIN.error
+    return !this.#isOver && !this.isLost && !isCancelled && !isRestarted
   }
 
   called(call: Call): void {

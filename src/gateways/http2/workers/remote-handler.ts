@@ -227,7 +227,7 @@ export class RemoteHandler {
     const { context } = this.#components
     const { end, expire, context: step } = frame.entry!
     const { op } = command
-    if ((op === 'return' || op === 'throw') && command.after !== frame.last) this.#components.job?.steps?.crossed()
+    if ((op === 'return' || ENDS.has(op)) && command.after !== frame.last) this.#components.job?.steps?.crossed()
     if (op === 'drop') this.#waits.get(command.call)?.release()
     else if (op === 'progress') context.progress(dataIn(command))
     else if (op === 'used') step?.used?.(command.amounts)

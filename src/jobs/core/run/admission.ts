@@ -279,8 +279,7 @@ export class Admission {
   /** Lets the calls go on that have waited for others to begin. */
   onCallsChanged(): void {
     const { calls, finality } = this.#run
-    const refused = this.#parts.slowReplays.onCallsChanged()
-    if (refused !== undefined) this.#parts.delivery.refuse(...refused)
+    this.#parts.slowReplays.onCallsChanged()
     if (calls.someAwait('twin'))
       for (const call of calls.awaiting('twin')) if (this.#children.isDisplaced(call)) this.matchChild(call)
     if (calls.someAwait('path') && finality.doubt === undefined)

@@ -10,6 +10,8 @@ import { ScopeHistory, type Stage } from './scope-history.ts'
 
 /** A step that has run this long outside its nested calls may have paid for something, so a drain lets it finish. */
 const OWN_WORK_MS = 100
+/** The duration of a call varies by this much anyway, because its outcome travels to the voters. */
+const JITTER_MS = 50
 
 export type CallState = 'admitting' | 'executing' | 'waiting' | 'saving' | 'queued' | 'delivered' | 'dropped'
 
@@ -35,7 +37,7 @@ const STATES = {
   path: 'waiting',
   /** The end of an overdue hold, which may have caused it. */
   hold: 'waiting',
-  /** The rest of the replay, because two errors that have changed places may have caused it. */
+  /** The rest of the replay, because the replay's timing may have caused it. */
   'catch-up': 'waiting',
   /** The next replay. */
   restart: 'waiting',
@@ -76,9 +78,10 @@ export type Result = { readonly value: unknown } | { readonly error: unknown }
 export interface Abort {
   /**
    * `finished`: the handler has ended the attempt. `left`: the run has given the job up, which continues in another.
-   * `stopped`: the worker's stop has cut it short. `undone`: its undo is over. `aborted`: anything else.
+   * `stopped`: the worker's stop has cut it short. `undone`: its undo is over.
+   * `restarted`: it was a slow replay, and another follows. `aborted`: anything else.
    */
-  readonly kind: 'finished' | 'left' | 'stopped' | 'undone' | 'aborted'
+  readonly kind: 'finished' | 'left' | 'stopped' | 'undone' | 'restarted' | 'aborted'
   readonly error: MeshError
 }
 
@@ -193,6 +196,16 @@ export class Call {
     return ms >= OWN_WORK_MS || this.outer?.hasOwnWork(now) === true
   }
 
+  /**
+   * Whether its stored outcome is taking longer than the call once did, so that a plain timeout around it could expire. A
+   * race that the call has entered directly keeps its winner anyway.
+   */
+  isLate(now: number): boolean {
+    return (
+      this.source === 'stored' && now > this.beganAt + this.outcome!.ms + JITTER_MS && !this.spec.interest?.isOnlyRaced
+    )
+  }
+
   /** Whether an outer step has `uses`. */
   get isWithinEstimate(): boolean {
     return this.outer !== undefined && (this.outer.spec.uses !== undefined || this.outer.isWithinEstimate)
@@ -251,6 +264,13 @@ export class Scope extends ScopeHistory {
   /** Whether the caller is reacting to this outcome. */
   isAnswering({ position }: Entry): boolean {
     return this.order.phase === 'releasing' && this.seen === position + 1
+  }
+
+  /** The entry for which a hold has waited so long that one of the caller's timers could have expired. */
+  overdueHold(now: number): Entry | undefined {
+    const { order, open, waits } = this
+    if (order.held === undefined) return undefined
+    return order.isOverdue(now) || [...open, ...waits].some((call) => call.isLate(now)) ? order.held.entry : undefined
   }
 
   get oldest(): Call | undefined {

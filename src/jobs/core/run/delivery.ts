@@ -60,6 +60,7 @@ export class Delivery {
     const { scope, spec, kind } = call
     const isError = outcome.details.kind === 'error'
     if (call.source === 'stored') this.#repeat(call, outcome)
+    if (scope.order.heldAt > call.beganAt && call.isLate(run.now)) run.onLateOutcome(outcome)
     run.hasAdvanced ||= outcome.position >= journal.loaded
     if (isError) for (const waiter of run.waits.wanted()) waiter.outlivesError = true
     if (spec.interest?.isRaced) run.emit({ kind: 'decide-races', call, isError })
@@ -190,6 +191,8 @@ export class Delivery {
    */
   #strands(call: Call, abort: Abort): boolean {
     const run = this.#run
+    // This worker stays, so its limiters need their permits back.
+    if (abort.kind === 'restarted') return run.facts.adapter.isInProcess && call.kind === 'wait'
     const isLeftOpen = run.movingSince !== undefined || (call.kind === 'wait' && call.abort !== undefined)
     return !run.facts.adapter.mayChangeNode && (run.isSilent(abort) || (abort.kind === 'finished' && isLeftOpen))
   }

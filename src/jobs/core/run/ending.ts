@@ -67,7 +67,7 @@ export class Ending {
       return
     }
     within?.makeVoid()
-    const diverged = isCut(end) || run.state === 'moving' ? undefined : this.#divergence(end)
+    const diverged = isCut(end) || run.state === 'moving' ? undefined : this.#divergence(end, within)
     // The handler may have given up on a call only because the move delays it.
     if (run.state === 'moving' && run.facts.mayRestart && !isCut(end)) run.emit({ kind: 'hand-over' })
     else if (diverged !== undefined) {
@@ -79,14 +79,16 @@ export class Ending {
   }
 
   /** An error of its own, such as that of a connection, may have kept the handler from its next call. */
-  #divergence({ how, error }: AttemptEnd): MeshError | undefined {
+  #divergence({ how, error }: AttemptEnd, within: Call | undefined): MeshError | undefined {
     const { finality, calls, facts } = this.#run
     if (facts.adapter.callsByName) return undefined
     const { doubt } = finality
     const isVerdict = how === 'succeeded' || how === 'postponed' || how === 'terminated'
     if (doubt !== undefined && (isVerdict || calls.root.isAnswering(doubt))) return finality.divergence([doubt])
     const diverged = finality.divergence(calls.root.blame(error).map(({ entry }) => entry))
-    const verdict = diverged ?? (how === 'succeeded' ? this.#slowReplays.onEnded(calls.root, true) : undefined)
+    const ending = how === 'succeeded' ? 'returned' : how === 'terminated' ? how : 'failed'
+    const verdict =
+      diverged ?? (how === 'timeout' ? undefined : this.#slowReplays.onEnded(within?.inner ?? calls.root, ending))
     return verdict === 'discarded' ? undefined : verdict
   }
 
@@ -99,6 +101,7 @@ export class Ending {
     const run = this.#run
     const { how } = end
     run.finishing = how === 'succeeded' ? 'success' : 'failure'
+    if (!isCut(end)) run.warnOfLateOutcome()
     run.isInterrupted = how === 'interrupted' && propertyOf(end.error, 'code') === 'ERR_INTERRUPTED'
     if (how === 'succeeded') this.#dropLosers()
     else this.#noteFailedCall(end)
@@ -118,7 +121,8 @@ export class Ending {
       return
     }
     // A handler may poll, or wait for an outage, beside a long step. That step would otherwise never finish.
-    const limit = how === 'postponed' || end.isTransient ? run.env.defaultMaxDuration : LINGER_MS
+    const isPatient = how === 'postponed' || end.isTransient || run.restartsFor !== undefined
+    const limit = isPatient ? run.env.defaultMaxDuration : LINGER_MS
     run.setTimer(this, Math.min(run.facts.slot?.maxDuration ?? limit, limit), { kind: 'abort', abort: run.finished })
     run.needsReview = true
   }
@@ -216,6 +220,11 @@ export class Ending {
         running,
         'was aborted, because it outlasted the stop of its worker. Raise the drain timeout.',
         'ERR_STOPPED'
+      )
+    if (kind === 'restarted')
+      run.reportLoss(
+        running.filter(({ isActive }) => isActive),
+        'was aborted, because a slow replay had to start again.'
       )
     if (kind !== 'finished') return
     run.reportLoss(running, 'was aborted, because it was still running long after its handler had ended.')

@@ -50,6 +50,7 @@ export type RunWarning =
         | 'job-step-ambiguous'
         | 'job-child-mismatch'
         | 'job-replay-changed'
+        | 'job-replay-slow'
         | 'job-replay-stalled'
         | 'job-step-final'
       readonly step: string

@@ -122,6 +122,7 @@ export class Execution {
   /** Calls the function, or submits the child. One that had failed before a retry or an undo runs again. */
   invoke(call: Call): void {
     const run = this.#run
+    if (call.outcome === undefined) run.warnOfLateOutcome()
     call.startedAt = call.ownSince = run.now
     call.retryAt = 0
     call.result = undefined
@@ -175,7 +176,8 @@ export class Execution {
       this.#delivery.finish(call, 'error' in result ? result : { error: run.env.attemptOver })
     else {
       const diverged =
-        this.#divergenceWithin(call, result) ?? (call.inner && this.#slowReplays.onEnded(call.inner, 'value' in result))
+        this.#divergenceWithin(call, result) ??
+        (call.inner && this.#slowReplays.onEnded(call.inner, 'value' in result ? 'returned' : 'failed'))
       if (diverged === 'discarded') run.await(call, 'end')
       else if (diverged !== undefined) this.#delivery.refuse(call, diverged)
       else if ('value' in result) this.#returned(call, result.value)
@@ -194,6 +196,7 @@ export class Execution {
 
   #returned(call: Call, value: unknown): void {
     const { journal } = this.#run
+    this.#run.warnOfLateOutcome()
     this.#run.warnOfChange(journal.missedNext(Math.max(call.seen, call.inner?.seen ?? 0), call.spec.name))
     try {
       const outcome = this.#recorder.value(call, Math.round(this.#run.now - call.startedAt), value)

@@ -9,7 +9,7 @@ import { Ending } from './ending.ts'
 import type { RunEffect, RunEvent } from './events.ts'
 import { Execution } from './execution.ts'
 import { LateValues } from './late-values.ts'
-import type { Turn } from './order.ts'
+import { PATIENCE_MS, type Turn } from './order.ts'
 import { Overlaps } from './overlaps.ts'
 import { ParallelProgress } from './parallel-progress.ts'
 import type { RunEnvironment, RunFacts } from './ports.ts'
@@ -73,7 +73,7 @@ export class RunMachine {
     const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder, slowReplays)))
 
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
-    const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery))
+    const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery, slowReplays))
     const late = (this.#late = new LateValues(run, recorder))
     const execution = (this.#execution = new Execution(run, residency, turns, recorder, delivery, late, slowReplays))
     const undo = (this.#undo = new Undo(run, delivery))
@@ -348,18 +348,19 @@ export class RunMachine {
 
   /**
    * A running step may be queued at a limiter whose permit a held call has. So the held calls go on here after all, unless
-   * a slow replay has discarded one.
+   * a slow replay has discarded one. Only the job's time limit bounds the running steps then.
    */
   #onMoveOverdue(): void {
     const { run } = this
     if (run.state !== 'moving') return
     if (run.restartsFor !== undefined && run.calls.someAwait('end')) {
-      this.ending.interrupt({ kind: 'left', error: REPLAYED_AGAIN }, 0)
+      if (run.calls.active > 0) run.setTimer(run, PATIENCE_MS, { kind: 'move-overdue' })
+      else this.ending.interrupt(REPLAYED_AGAIN, 0)
       return
     }
-    if (run.restartsFor !== undefined) run.warn({ kind: 'job-replay-stalled', step: run.restartsFor.name })
+    if (run.restartsFor !== undefined) run.warn({ kind: 'job-replay-slow', step: run.restartsFor.name })
     run.isMoveOverdue = run.restartsFor === undefined || run.facts.isLeaving
-    run.movingSince = run.restartsFor = undefined
+    run.movingSince = run.restartsFor = run.lateOutcome = undefined
     for (const call of run.calls.awaiting('restart')) this.#admission.onDelayOver(call)
     this.#waitFlow.review()
     for (const call of run.calls.awaiting('move')) {

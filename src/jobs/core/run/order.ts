@@ -66,6 +66,8 @@ export class Order<Call> {
   isInBatch = false
   /** Set while a hold keeps back the next turn, in monotonic ms. */
   held: { readonly entry: Entry; readonly since: number; readonly until: number } | undefined
+  /** When a hold last kept back a turn. One that has expired does not count, because it has raised its own warning. */
+  heldAt = Number.NEGATIVE_INFINITY
   readonly #turns = new DeadlineHeap<Turn<Call>>()
   readonly #holds = new DeadlineHeap<Hold>()
   /** By `idOf`: the calls whose races are stored, and those that this attempt has made. */
@@ -94,12 +96,15 @@ export class Order<Call> {
     this.round++
   }
 
-  /** The caller has done something that no earlier attempt has stored. Returns the entry of a hold that is overdue. */
-  leftPath(now: number): Entry | undefined {
+  /** The caller has done something that no earlier attempt has stored. */
+  leftPath(): void {
     if (this.#path === 'same') this.#path = 'doubtful'
-    if (this.held === undefined) return undefined
+  }
+
+  isOverdue(now: number): boolean {
+    if (this.held === undefined) return false
     const { entry, since } = this.held
-    return now > since + (entry.details.kind === 'race' ? entry.ms : 0) + OVERDUE_MS ? entry : undefined
+    return now > since + (entry.details.kind === 'race' ? entry.ms : 0) + OVERDUE_MS
   }
 
   hold(race: Entry, mayBeNested: boolean): void {
@@ -149,6 +154,7 @@ export class Order<Call> {
   ): Turn<Call> | undefined {
     const next = this.#turns.first
     const before = this.held
+    if (before !== undefined && next?.isReady) this.heldAt = now
     if (!next?.isReady || (!next.isFree && this.#isHeld(next, now, expired))) return undefined
     if (this.held?.entry.details.kind !== 'race') this.held = undefined
     const awaited = this.#path === 'changed' ? undefined : overlaps.awaitedBy(next)

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { ReportedSteps } from '../../../../protocols/replicated-jobs/messages.ts'
-import type { Call } from './calls.ts'
+import type { Abort, Call } from './calls.ts'
 import type { ParallelProgress } from './parallel-progress.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
@@ -21,10 +21,10 @@ export const PARKED: MeshError = new MeshError(
   'ERR_POSTPONED',
   'The job has left this worker to wait, and continues later.'
 )
-export const REPLAYED_AGAIN: MeshError = new MeshError(
-  'ERR_POSTPONED',
-  'The replay was too slow to keep the stored order, so it starts again.'
-)
+export const REPLAYED_AGAIN: Abort = {
+  kind: 'restarted',
+  error: new MeshError('ERR_POSTPONED', 'The replay was too slow to keep the stored order, so it starts again.')
+}
 const STOPPING = new MeshError('ERR_STOPPED', 'The worker is stopping, so the job continues on another one.')
 const CROWDED = new MeshError('ERR_POSTPONED', 'Too many parents wait on this worker, so the job continues later.')
 const RESTARTED = new MeshError(
@@ -106,7 +106,8 @@ export class Residency {
     } else if (isLeaving && mayRestart) {
       if (!run.hasOwnWork() && (needsAttempt || !this.#park(false))) this.#leave(STOPPING)
     } else if (needsAttempt && mayRestart && !run.hasOwnWork()) this.#leave(RESTARTED, 0)
-    else if (run.restartsFor !== undefined && mayRestart && !run.hasOwnWork()) this.#leave(REPLAYED_AGAIN, 0)
+    else if (run.restartsFor !== undefined && mayRestart && !run.hasOwnWork())
+      run.post({ kind: 'interrupt', abort: REPLAYED_AGAIN, delay: 0 })
     else if (this.state === 'reclaiming' || this.#keepsSlot()) return
     else if (this.#idle !== undefined) this.#parkLater(this.#idle.since)
     else if (run.env.waitingBytes + this.#bytes <= MAX_WAITING_BYTES || !mayRestart) this.#release()

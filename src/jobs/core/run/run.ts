@@ -35,6 +35,8 @@ export class Run {
   movingSince: number | undefined
   /** Set while the replay is about to start again: the entry for which it was too slow. */
   restartsFor: Entry | undefined
+  /** A stored outcome that a plain timer may have beaten without any sign, until the run has warned of it. */
+  lateOutcome: Entry | undefined
   /** A move has not come about within the drain time. Calls are then held back only while no step runs. */
   isMoveOverdue = false
   /** The worker's stop has ended the attempt. */
@@ -87,7 +89,7 @@ export class Run {
   }
 
   get finished(): Abort {
-    return { kind: 'finished', error: this.env.attemptOver }
+    return { kind: this.restartsFor === undefined ? 'finished' : 'restarted', error: this.env.attemptOver }
   }
 
   keyOf(path: string): string {
@@ -148,7 +150,12 @@ export class Run {
   /** Whether the handler must not notice this end of its calls, because the job goes on or is decided without it. */
   isSilent({ kind }: Abort): boolean {
     return (
-      kind === 'left' || kind === 'stopped' || this.isInterrupted || this.facts.hasMoved || this.refusal !== undefined
+      kind === 'left' ||
+      kind === 'restarted' ||
+      kind === 'stopped' ||
+      this.isInterrupted ||
+      this.facts.hasMoved ||
+      this.refusal !== undefined
     )
   }
 
@@ -216,6 +223,18 @@ export class Run {
   warnOfChange(skipped: Entry | undefined): void {
     if (skipped === undefined || this.journal.isUndo || this.facts.adapter.callsByName) return
     this.#warnOnce({ kind: 'job-replay-changed', step: skipped.name })
+  }
+
+  onLateOutcome(outcome: Entry): void {
+    const { journal, facts } = this
+    if (outcome.position < journal.loaded && !journal.isUndo && !facts.adapter.callsByName) this.lateOutcome ??= outcome
+  }
+
+  /** Call before the run has an effect or a result, which another replay could no longer correct. */
+  warnOfLateOutcome(): void {
+    if (this.lateOutcome === undefined || this.restartsFor !== undefined) return
+    this.#warnOnce({ kind: 'job-replay-slow', step: this.lateOutcome.name })
+    this.lateOutcome = undefined
   }
 
   /** Call when the run parks or ends. A lost class may have changed a value without changing a call. */

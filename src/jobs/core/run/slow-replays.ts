@@ -1,37 +1,38 @@
-/** Starts a replay again if only its timing may have changed a decision of the handler. */
+/** Starts a replay again if only its timing may have changed a decision of the handler. See "Slow replays" in `README.md`. */
 
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Call, Scope } from './calls.ts'
-import type { Entry } from './journal.ts'
+import { type Entry, startOf } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
-
 import type { Run } from './run.ts'
 
 export const MAX_SLOW_REPLAYS = 3
 
-const USE_STORED_TIMERS = `Replace plain timers with ctx.sleep() or a step's "timeout"`
+const USE_STORED_TIMERS = `Replace plain timers with the job's sleep() or a step's "timeout"`
 const AWAIT_ALL_ERRORS = 'Use Promise.allSettled() for steps that share a limiter'
 
-/**
- * A stored outcome can be late: a hold keeps it back, its call is queued at a limiter, or its round trip to a handler
- * outside this node is slow. A timer or a later error may then *overtake* it. The next replay may be quicker, for example
- * with its connections open, so the run ends as in a move: its running steps finish, and no others begin.
- *
- * The last replay fails the job if the code is unchanged and misses a wait. Otherwise it continues with a warning.
- */
+/** A stored call that has come too late for its scope, and how the user can avoid that. */
+interface Straggler {
+  readonly entry: Entry
+  readonly scope: Scope
+  readonly advice: string
+}
+
 export class SlowReplays {
   readonly #run: Run
   readonly #recorder: Recorder
-  /** The calls that await a `hold`, each with its race. */
+  /** The calls that await a `hold`, each with the entry that the hold awaits. */
   readonly #suspects = new Map<Call, Entry>()
-  /** A stored error that a later one has overtaken in the last replay. */
-  #reversed: { readonly error: Entry; readonly by: Call } | undefined
+  /** Set in the last replay, whose new calls then wait until it has reached the job's waits. */
+  #straggler: Straggler | undefined
 
   constructor(run: Run, recorder: Recorder) {
     this.#run = run
     this.#recorder = recorder
   }
+
+  // ---- a call ------------------------------------------------------------------------------------------------------
 
   /** Delays a call if the replay's timing may have caused it. Returns whether it did. */
   delay(call: Call): boolean {
@@ -39,73 +40,95 @@ export class SlowReplays {
     const { journal } = run
     const { scope, key, spec } = call
     if (run.restartsFor !== undefined && run.mayMove(call)) run.await(call, 'restart')
-    else if (!journal.outcomeOf(key) && !journal.timerOf(key) && !scope.order.hasRace(spec.name, call.ordinal))
-      this.#examine(call, scope.order.leftPath(run.now))
+    else if (!scope.order.hasRace(spec.name, call.ordinal)) {
+      const stored = journal.timerOf(key) ?? journal.outcomeOf(key)
+      if (stored === undefined) scope.order.leftPath()
+      if (this.#isWatched) this.#examine(call, stored)
+    }
     return call.awaits !== 'admission'
   }
 
-  #examine(call: Call, overdue: Entry | undefined): void {
+  #examine(call: Call, stored: Entry | undefined): void {
     const run = this.#run
     const { scope, key, spec } = call
-    if (!this.#isWatched) return
-    if (this.#missesWaitAfter(this.#reversed?.error)) run.await(call, 'catch-up', PATIENCE_MS)
-    else if (call.dependsOnTiming && this.#missesWaitAfter(overdue)) {
+    const overdue = stored === undefined && call.dependsOnTiming ? scope.overdueHold(run.now) : undefined
+    if (stored === undefined && this.#missesWaitAfter(this.#straggler?.entry)) run.await(call, 'catch-up', PATIENCE_MS)
+    else if (this.#missesWaitAfter(overdue)) {
       this.#suspects.set(call, overdue!)
       run.await(call, 'hold', PATIENCE_MS)
-    } else if (spec.timing !== undefined && run.journal.childOf(key) === undefined) {
-      const overtaken = this.#overtakenIn(scope, spec.timing === 'crossed')
+    } else if (spec.timing !== undefined) {
+      const first = run.journal.childOf(key) ?? stored
+      const began =
+        first === undefined ? run.journal.end : first.details.kind === 'race' ? first.position : startOf(first)
+      const overtaken = this.#overtakenIn(scope, spec.timing === 'crossed', began)
       if (overtaken !== undefined && this.#onOvertaken(overtaken, run.mayMove(call))) run.await(call, 'restart')
     }
   }
 
-  /** Returns the call that has to be refused, if any. */
-  onCallsChanged(): readonly [Call, MeshError] | undefined {
+  onCallsChanged(): void {
     const run = this.#run
-    if (run.calls.someAwait('catch-up') && !this.#missesWaitAfter(this.#reversed?.error))
-      for (const call of run.calls.awaiting('catch-up')) run.post({ kind: 'continue', call, awaited: 'catch-up' })
-    if (!run.calls.someAwait('hold')) return undefined
-    for (const [call, race] of this.#suspects) {
-      const { order, name } = call.scope
-      const hasCome = race.details.kind === 'race' ? order.hasReached(race) : run.journal.isCalled(race, name)
-      if (call.awaits !== 'hold' || !hasCome) continue
-      // The code has not changed, so these calls must never run.
-      for (const suspect of run.calls.awaiting('hold')) run.await(suspect, 'end')
-      if (!this.#restart(race)) return [call, this.#fail(race, USE_STORED_TIMERS)]
+    for (const [{ awaits, scope }, entry] of this.#suspects) {
+      if (awaits !== 'hold' || !this.#hasCome(entry, scope)) continue
+      const restarts = this.#restart(entry)
+      if (!restarts) this.#straggler = { entry, scope, advice: USE_STORED_TIMERS }
+      for (const call of run.calls.awaiting('hold')) {
+        if (restarts) run.await(call, 'end')
+        else run.await(call, 'catch-up', PATIENCE_MS)
+      }
+      this.#suspects.clear()
     }
-    return undefined
+    if (!run.calls.someAwait('catch-up') || this.#missesWaitAfter(this.#straggler!.entry)) return
+    run.lateOutcome ??= this.#straggler!.entry
+    for (const call of run.calls.awaiting('catch-up')) run.post({ kind: 'continue', call, awaited: 'catch-up' })
   }
 
   /** The call's delay is over. Returns why it must not run. */
   release(call: Call): MeshError | undefined {
     this.#suspects.delete(call)
-    return call.awaits === 'catch-up' ? this.#failIfReversed() : undefined
+    return call.awaits === 'catch-up' ? this.#divergence() : undefined
   }
 
   /** The call's error has waited in vain for the call of an earlier one. Returns whether the replay starts again. */
-  onErrorOverdue(call: Call, error: Entry): boolean {
-    if (this.#run.mayMove(call) && this.#restart(error)) return true
-    this.#reversed ??= { error, by: call }
+  onErrorOverdue(call: Call, entry: Entry): boolean {
+    if (this.#isWatched && this.#run.mayMove(call) && this.#restart(entry)) return true
+    this.#straggler ??= { entry, scope: call.scope, advice: AWAIT_ALL_ERRORS }
+    return false
+  }
+
+  // ---- the end of a wait or of a caller ----------------------------------------------------------------------------
+
+  /** A wait is about to end. Returns whether the replay starts again instead, which it does only if no step is open. */
+  restartsAtWait(): boolean {
+    const run = this.#run
+    if (run.lateOutcome === undefined) return false
+    const isAtRest = run.calls.all().every((call) => (call.kind === 'wait' || call.isBlocked) && run.mayMove(call))
+    if (isAtRest && this.#restart(run.lateOutcome, this.#latest)) return true
+    run.warnOfLateOutcome()
     return false
   }
 
   /**
    * The handler, or the function of an outer step, has ended. Returns `discarded` if the next replay has to decide its
-   * outcome again, or why the job must fail. An error may have another cause, so it never fails the job here.
+   * outcome again, or why the job must fail. An error may have any other cause, so only a verdict fails the job here.
    */
-  onEnded(scope: Scope, hasReturned: boolean): MeshError | 'discarded' | undefined {
+  onEnded(scope: Scope, how: 'returned' | 'terminated' | 'failed'): MeshError | 'discarded' | undefined {
     if (!this.#isWatched) return undefined
     const overtaken = this.#mayFollowTimer(scope) ? this.#overtakenIn(scope, scope.hasCrossed) : undefined
-    if (overtaken !== undefined && this.#onOvertaken(overtaken, true)) return 'discarded'
-    if (!hasReturned) return undefined
-    if (this.#missesWaitAfter(overtaken, scope)) return this.#fail(overtaken!, USE_STORED_TIMERS, this.#latest)
-    return this.#failIfReversed(scope)
+    const missesWait = this.#missesWaitAfter(overtaken, scope)
+    const isStored = how === 'returned' || scope !== this.#run.calls.root
+    if (overtaken !== undefined && this.#onOvertaken(overtaken, isStored || missesWait)) return 'discarded'
+    if (how === 'failed') return undefined
+    return missesWait ? this.#fail(overtaken!, USE_STORED_TIMERS, this.#latest) : this.#divergence(scope)
   }
 
-  #mayFollowTimer({ order, hasCrossed, raceCandidate }: Scope): boolean {
+  #mayFollowTimer(scope: Scope): boolean {
     const { facts, state, now } = this.#run
+    const { order, hasCrossed, raceCandidate } = scope
     if (!facts.adapter.isInProcess) return hasCrossed || !order.hasTurn || raceCandidate?.round === order.round
-    return order.leftPath(now) !== undefined || (state === 'moving' && !order.hasTurn)
+    return scope.overdueHold(now) !== undefined || (state === 'moving' && !order.hasTurn)
   }
+
+  // ---- the evidence ------------------------------------------------------------------------------------------------
 
   get #isWatched(): boolean {
     const { journal, facts } = this.#run
@@ -118,19 +141,20 @@ export class SlowReplays {
     return journal.outcomesInOrder().findLast(({ position }) => position < journal.loaded)
   }
 
-  /** An outcome of an earlier attempt that the caller has asked for, and has not had. */
-  #overtakenIn({ open, waits, seen }: Scope, hasCrossed: boolean): Entry | undefined {
-    const { journal } = this.#run
-    const outcomes = [...open, ...waits].map(({ outcome }) => outcome)
-    if (hasCrossed) outcomes.unshift(journal.at(seen - 1))
-    return outcomes.find((outcome) => outcome !== undefined && outcome.position < journal.loaded)
+  /** An outcome of an earlier attempt, below this position, that the caller has asked for and has not had. */
+  #overtakenIn({ open, waits, seen }: Scope, hasCrossed: boolean, below = Number.POSITIVE_INFINITY): Entry | undefined {
+    const run = this.#run
+    const outcomes = [...open, ...waits].map(({ outcome, awaits, spec }) =>
+      // A verdict takes effect before the calls of its batch are looked up.
+      awaits === 'admission' && below > run.journal.end ? run.journal.outcomeOf(run.keyOf(spec.path)) : outcome
+    )
+    if (hasCrossed) outcomes.unshift(run.journal.at(seen - 1))
+    return outcomes.find((entry) => entry?.isRetried === false && entry.position < Math.min(below, run.journal.loaded))
   }
 
-  /** Returns whether the replay starts again. */
-  #onOvertaken(outcome: Entry, mayRestart: boolean): boolean {
-    if (mayRestart && this.#restart(outcome, this.#latest)) return true
-    this.#run.warn({ kind: 'job-replay-stalled', step: outcome.name })
-    return false
+  /** Whether the replay has made the entry's call after all, so that the code has not changed. */
+  #hasCome(entry: Entry, { order, name }: Scope): boolean {
+    return entry.details.kind === 'race' ? order.hasReached(entry) : this.#run.journal.isCalled(entry, name)
   }
 
   #missesWaitAfter(entry: Entry | undefined, within?: Scope): boolean {
@@ -141,19 +165,22 @@ export class SlowReplays {
       .some(({ position, name }) => position > entry.position && name.startsWith(prefix))
   }
 
-  /** Changed code would not have made the overtaken call at all. */
-  #failIfReversed(within?: Scope): MeshError | undefined {
-    if (this.#reversed === undefined) return undefined
-    const { error, by } = this.#reversed
-    const hasDiverged = this.#run.journal.isCalled(error, by.scope.name) && this.#missesWaitAfter(error, within)
-    return hasDiverged ? this.#fail(error, AWAIT_ALL_ERRORS) : undefined
+  // ---- the consequences --------------------------------------------------------------------------------------------
+
+  /** Returns whether the replay starts again. */
+  #onOvertaken(outcome: Entry, mayRestart: boolean): boolean {
+    if (mayRestart && this.#restart(outcome, this.#latest)) return true
+    this.#run.lateOutcome ??= outcome
+    this.#run.warnOfLateOutcome()
+    return false
   }
 
   /** Returns false if this replay has to be the last. The replays are counted for the entry `counted`. */
   #restart(late: Entry, counted: Entry = late): boolean {
     const run = this.#run
     if (run.restartsFor !== undefined) return true
-    const isLast = (run.journal.notes(`slow ${counted.position}`).length + 1) % MAX_SLOW_REPLAYS === 0
+    const count = run.journal.notes(`slow ${counted.position}`).length + 1
+    const isLast = count % MAX_SLOW_REPLAYS === 0 || this.#straggler !== undefined
     if (isLast || !run.facts.mayRestart || run.finishing !== undefined || !this.#recorder.slowReplay(counted))
       return false
     run.restartsFor = late
@@ -161,9 +188,15 @@ export class SlowReplays {
     return true
   }
 
+  #divergence(within?: Scope): MeshError | undefined {
+    if (this.#straggler === undefined) return undefined
+    const { entry, scope, advice } = this.#straggler
+    return this.#hasCome(entry, scope) && this.#missesWaitAfter(entry, within) ? this.#fail(entry, advice) : undefined
+  }
+
   /** The note gives `jobs.retry()` the full number of replays again. */
   #fail(late: Entry, advice: string, counted: Entry = late): MeshError {
-    this.#recorder.slowReplay(counted)
+    if (this.#run.refusal === undefined) this.#recorder.slowReplay(counted)
     const problem = `The job's replays were so slow in reaching "${late.name}" that they took another path than before its wait.`
     return new MeshError('ERR_REPLAY_DIVERGED', `${problem} ${advice}, and then retry the job. Its steps are kept.`)
   }

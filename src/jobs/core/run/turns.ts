@@ -65,6 +65,7 @@ export class Turns {
     const expired: Entry[] = []
     const turn = order.next(run.now, expired, this.#overlaps)
 
+    if (expired.length > 0) order.heldAt = Number.NEGATIVE_INFINITY
     order.round++
     order.hasTurn = false
     for (const entry of expired)

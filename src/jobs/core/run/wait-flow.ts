@@ -9,6 +9,7 @@ import type { Entry } from './journal.ts'
 import { PATIENCE_MS } from './order.ts'
 import type { Recorder } from './recorder.ts'
 import type { Run } from './run.ts'
+import type { SlowReplays } from './slow-replays.ts'
 import type { Turns } from './turns.ts'
 import { namesOf, type WaitEvent } from './waits.ts'
 
@@ -28,6 +29,7 @@ export class WaitFlow {
   readonly #turns: Turns
   readonly #recorder: Recorder
   readonly #delivery: Delivery
+  readonly #slowReplays: SlowReplays
   readonly #checked = new Map<StoredNotification | undefined, Checked>()
   /** In monotonic ms. */
   readonly #catchUpEnd: number
@@ -35,11 +37,12 @@ export class WaitFlow {
   /** The leader's time comes from the inbox, and no longer from the load of the journal. */
   #hasReadClock = false
 
-  constructor(run: Run, turns: Turns, recorder: Recorder, delivery: Delivery) {
+  constructor(run: Run, turns: Turns, recorder: Recorder, delivery: Delivery, slowReplays: SlowReplays) {
     this.#run = run
     this.#turns = turns
     this.#recorder = recorder
     this.#delivery = delivery
+    this.#slowReplays = slowReplays
     this.#catchUpEnd = run.now + PATIENCE_MS
   }
 
@@ -131,6 +134,7 @@ export class WaitFlow {
       if (due === undefined) this.#becomeIdle(event?.at)
       else if (!this.#mayEndAt(due.at)) this.#becomeIdle()
       else if ((this.isHeld = this.#mayHaveLost(due.waiter.call))) this.#becomeIdle(this.#catchUpEnd + waits.offset)
+      else if (due.waiter.call === turnOf && this.#slowReplays.restartsAtWait()) this.#becomeIdle()
       else if (due.waiter.call === turnOf) run.emit({ kind: 'claim', event: due })
       else this.#turns.ready(due.waiter.call.scope.order.add(due.waiter.call, 'wait', Number.MAX_SAFE_INTEGER))
     }
