@@ -164,6 +164,23 @@ describe('a step whose namesake fails after it has lost a race', () => {
 })
 
 describe('the replay for an undo', () => {
+  it('reaches a nested step that is queued at a limiter behind a later outcome', async () => {
+    await using kit = await guessMesh()
+    await kit.start(async (ctx) => {
+      const limit = pLimit(1)
+      const book = (item) => limit(() => ctx.step(item, () => item, { undo: () => kit.pay(`release ${item}`) }))
+      await Promise.all([
+        ctx.step('trip', () => kit.io(50).then(() => book('seat'))),
+        kit.io(kit.runs() === 1 ? 1_000 : 10).then(() => book('room'))
+      ])
+      await ctx.waitFor('go')
+    })
+    await kit.pass(3_000)
+    await kit.cancel()
+    await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+    assert.deepEqual([(await kit.record()).undo!.state, kit.calls], ['succeeded', ['release room', 'release seat']])
+  })
+
   it('reaches a step that is queued at a limiter behind steps that never ran', async () => {
     await using kit = await guessMesh()
     await kit.start((ctx, { step }) => {

@@ -319,7 +319,10 @@ export class Admission {
   onNestedReplayed(call: Call): void {
     if (!call.isRunning) return
     if (call.outcome === undefined) this.#parts.undo.hold(call)
-    else this.#parts.delivery.ready(call)
+    else {
+      if (call.turns.length === 0) this.#parts.delivery.queue(call, call.outcome)
+      this.#parts.delivery.ready(call)
+    }
   }
 
   /** The outcome keeps its place in the order even while it is not ready, or later calls would get other numbers. */

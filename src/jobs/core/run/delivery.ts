@@ -47,6 +47,11 @@ export class Delivery {
     else for (const turn of call.turns) this.#turns.ready(turn)
   }
 
+  /** Lets the later outcomes go first. `queue` has to follow. */
+  passOver(call: Call): void {
+    for (const turn of call.turns.splice(0)) this.#turns.ready(turn)
+  }
+
   onTurn(call: Call): void {
     const run = this.#run
     if (run.isFrozen(call)) run.awaitMove(call)

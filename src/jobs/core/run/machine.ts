@@ -326,8 +326,7 @@ export class RunMachine {
   #onCallsChanged(): void {
     const { calls } = this.run
     this.#admission.onCallsChanged()
-    // The function of an outer step may be queued at a limiter whose permit such a call has.
-    if (calls.someAwait('undo') && calls.someRun()) this.#undo.onIdle()
+    if (this.run.work === 'seeking-undo') this.#undo.onCallsChanged()
     if (calls.someAwait('nested')) for (const call of calls.awaiting('nested')) this.#execution.retryAfterNested(call)
     if (this.#late.isBusy) this.#late.review()
   }

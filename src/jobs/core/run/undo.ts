@@ -114,6 +114,20 @@ export class Undo {
     this.onIdle()
   }
 
+  /** The function of an outer step may be queued at a limiter, whose permit a call has that cannot end before it. */
+  onCallsChanged(): void {
+    const { calls } = this.#run
+    if (calls.someRun() && (calls.someAwait('undo') || this.#blockingSteps().length > 0)) this.onIdle()
+  }
+
+  /** The outer steps whose running functions keep later outcomes from their turns. */
+  #blockingSteps(): Call[] {
+    const isQueued = ({ awaits }: Call): boolean => awaits === 'turn'
+    return [...this.#run.calls.awaiting('function')].filter(
+      ({ turns, scope }) => turns.length > 0 && [...scope.open, ...scope.waits].some(isQueued)
+    )
+  }
+
   /** The replay stands still. It may be awaiting plain code, whose earlier duration a stored race shows. */
   onIdle(): void {
     const run = this.#run
@@ -135,6 +149,12 @@ export class Undo {
     const added = [...run.calls.awaiting('undo')].findLast(({ kind, wait }) => kind !== 'child' && !wait?.names.length)
     const isLater = ({ isReached, position }: Entry): boolean => !isReached && position >= added!.seen
     this.#endStall()
+    const blocking = this.#missing.has(next) && run.calls.active > 0 ? this.#blockingSteps() : []
+    if (blocking.length > 0) {
+      run.warn({ kind: 'job-replay-stalled', step: next.name })
+      for (const call of blocking) this.#delivery.passOver(call)
+      return
+    }
     const mayPass =
       this.#missing.has(next) &&
       !this.#isRejecting &&
