@@ -71,7 +71,6 @@ export class RunMachine {
     const residency = (this.residency = new Residency(run, progress, recorder))
     const slowReplays = new SlowReplays(run, recorder)
     const turns = (this.#turns = new Turns(run, residency, new Overlaps(run, recorder, slowReplays)))
-
     const delivery = (this.#delivery = new Delivery(run, residency, turns, recorder))
     const waitFlow = (this.#waitFlow = new WaitFlow(run, turns, recorder, delivery, slowReplays))
     const late = (this.#late = new LateValues(run, recorder))

@@ -59,6 +59,7 @@ export class Overlaps {
   #missed(call: Call, from: number, to: number): IteratorObject<Entry> {
     const { journal } = this.#run
     const skipped = journal.notes(`skipped ${patienceOf(call)}`).at(-1)?.position ?? 0
+    // A retry must not take the path for which the job has failed.
     const hasFailedJob = (position: number): boolean => journal.notes(`slow ${position}`).length >= MAX_SLOW_REPLAYS
     return journal
       .missedBetween(from, to, call.scope.name)

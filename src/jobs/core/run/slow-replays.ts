@@ -67,6 +67,7 @@ export class SlowReplays {
 
   onCallsChanged(): void {
     const run = this.#run
+    if (!this.#isWatched) return
     for (const [{ awaits, scope }, entry] of this.#suspects) {
       if (awaits !== 'hold' || !this.#hasCome(entry, scope)) continue
       const restarts = this.#restart(entry)
