@@ -101,6 +101,18 @@ describe('a replay whose stored outcomes are late', () => {
     await check(kit, 'large', ['large', 'log'])
   })
 
+  for (const ms of [0, 1_000])
+    inEach(REPLAYED, `frees its key from a fallback that catches every error and pauses for ${ms} ms`, async (kit) => {
+      const insist = async (_, step) => {
+        for (;;) {
+          const draft = await step('small').catch(() => ms > 0 && kit.io(ms))
+          if (draft) return draft
+        }
+      }
+      await kit.start(timed(kit, 3_000, 5_000, insist), { key: 'chat' }, { concurrency: 1 })
+      await check(kit, 'large', ['large', 'log'])
+    })
+
   inEach(REPLAYED, 'continues with a warning if they are late each time', async (kit) => {
     await kit.start(
       async (ctx, { step }) => {

@@ -8,6 +8,9 @@ import type { Residency } from './residency.ts'
 import type { Run } from './run.ts'
 import type { Turns } from './turns.ts'
 
+/** Enough to empty the queue of a limiter. A loop that catches every error stops after this many. */
+const MAX_REJECTIONS = 10_000
+
 export class Delivery {
   /** The errors that were delivered to promises which the handler had not used. */
   readonly unusedErrors: Map<Call, unknown> = new Map()
@@ -15,6 +18,7 @@ export class Delivery {
   readonly #residency: Residency
   readonly #turns: Turns
   readonly #recorder: Recorder
+  #rejections = 0
 
   constructor(run: Run, residency: Residency, turns: Turns, recorder: Recorder) {
     this.#run = run
@@ -185,6 +189,7 @@ export class Delivery {
   /** Answers a call that gets no outcome. */
   reject(call: Call, abort: Abort): void {
     const { error } = abort
+    this.#rejections++
     const strands = this.#strands(call, abort)
     this.#run.emit({ kind: 'settle', call, result: strands ? undefined : { error } })
     if (strands) this.#run.emit({ kind: 'strand', error })
@@ -197,7 +202,8 @@ export class Delivery {
   #strands(call: Call, abort: Abort): boolean {
     const run = this.#run
     // This worker stays, so its limiters need their permits back.
-    if (abort.kind === 'restarted') return run.facts.adapter.isInProcess && call.kind === 'wait'
+    if (abort.kind === 'restarted')
+      return run.facts.adapter.isInProcess && (call.kind === 'wait' || this.#rejections > MAX_REJECTIONS)
     const isLeftOpen = run.movingSince !== undefined || (call.kind === 'wait' && call.abort !== undefined)
     return !run.facts.adapter.mayChangeNode && (run.isSilent(abort) || (abort.kind === 'finished' && isLeftOpen))
   }

@@ -209,7 +209,7 @@ export class Ending {
     run.emit({ kind: 'ended', error })
     this.#late.review()
     if (run.refusal !== undefined) run.emit({ kind: 'interrupt', error: run.refusal, isDeferred: true })
-    if (run.journal.isUndo) run.emit({ kind: 'strand', error })
+    if (run.journal.isUndo || abort.kind === 'restarted') run.emit({ kind: 'strand', error })
   }
 
   #reportLosses(calls: readonly Call[], { kind }: Abort): void {

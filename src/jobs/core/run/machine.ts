@@ -53,7 +53,6 @@ export class RunMachine {
   readonly ending: Ending
   readonly #progress: ParallelProgress
   readonly #turns: Turns
-
   readonly #recorder: Recorder
   readonly #delivery: Delivery
   readonly #waitFlow: WaitFlow
@@ -172,7 +171,6 @@ export class RunMachine {
       case 'produced':
         if (event.call.kind === 'step' && run.isOnlyReplayed(event.call))
           return this.#admission.onNestedReplayed(event.call)
-
         return this.#execution.onProduced(event.call, event.result)
       case 'expired':
         return this.#delivery.abort(event.call, { kind: 'aborted', error: event.error })

@@ -232,7 +232,7 @@ export class Run {
 
   /** Call before the run has an effect or a result, which another replay could no longer correct. */
   warnOfLateOutcome(): void {
-    if (this.lateOutcome === undefined || this.restartsFor !== undefined) return
+    if (this.lateOutcome === undefined) return
     this.#warnOnce({ kind: 'job-replay-slow', step: this.lateOutcome.name })
     this.lateOutcome = undefined
   }

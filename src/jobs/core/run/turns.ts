@@ -64,7 +64,6 @@ export class Turns {
     const run = this.#run
     const expired: Entry[] = []
     const turn = order.next(run.now, expired, this.#overlaps)
-
     if (expired.length > 0) order.heldAt = Number.NEGATIVE_INFINITY
     order.round++
     order.hasTurn = false

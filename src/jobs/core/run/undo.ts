@@ -117,7 +117,8 @@ export class Undo {
   /** The function of an outer step may be queued at a limiter, whose permit a call has that cannot end before it. */
   onCallsChanged(): void {
     const { calls } = this.#run
-    if (calls.someRun() && (calls.someAwait('undo') || this.#blockingSteps().length > 0)) this.onIdle()
+    if (this.#outers.size > 0 && calls.someRun() && (calls.someAwait('undo') || this.#blockingSteps().length > 0))
+      this.onIdle()
   }
 
   /** The outer steps whose running functions keep later outcomes from their turns. */
