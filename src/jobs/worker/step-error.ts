@@ -36,6 +36,8 @@ interface Marker {
   readonly namesake?: number
   /** The fields and methods that were not stored. */
   readonly omitted?: readonly string[]
+  /** The fields whose text, bytes or items were stored only in part. */
+  readonly cut?: readonly string[]
   /** The fields of an error that were not own and enumerable. */
   readonly hidden?: readonly string[]
   /**
@@ -119,6 +121,8 @@ export function decodeStepError(value: Value): unknown {
 class Pruner {
   /** A lower bound of the encoded size, which ends the work on a large value early. */
   #bytes = 0
+  /** Counts the cuts of texts, bytes and lists that no marker has recorded yet. */
+  #cuts = 0
   readonly #outer: object[] = []
   readonly #classes: readonly ErrorClass[]
 
@@ -150,6 +154,7 @@ class Pruner {
 
   #cut(text: string, chars: number): string {
     this.#bytes += Math.min(text.length, chars)
+    if (text.length > chars) this.#cuts++
     return this.isFull ? '' : text.slice(0, chars).toWellFormed()
   }
 
@@ -159,6 +164,7 @@ class Pruner {
     if (isBytes(value)) {
       const bytes = value.subarray(0, Math.min(chars, MAX_BYTES))
       this.#bytes += bytes.length
+      if (bytes.length < value.length) this.#cuts++
       return Buffer.isBuffer(value) ? { [MARKER]: { type: 'Buffer' }, bytes } : bytes
     }
     if (isTypedArray(value)) {
@@ -194,10 +200,10 @@ class Pruner {
   /** Notes what the plain copy of an instance lacks. */
   #withClass(copy: unknown, value: object, chars: number): unknown {
     if (typeof copy !== 'object' || copy === null || Object.getPrototypeOf(copy) !== null) return copy
-    return { ...copy, [MARKER]: { ...this.#classOf(value, copy, 'Object', chars), brands: null } }
+    return { ...copy, [MARKER]: { ...this.#classOf(value, copy as Fields, 'Object', chars), brands: null } }
   }
 
-  #classOf(value: object, fields: object, type: string, chars: number): Fields {
+  #classOf(value: object, fields: Fields, type: string, chars: number): Fields {
     const own = Object.getOwnPropertyNames(value).filter((key) => key !== MARKER && propertyOf(value, key))
     const builtIn: object = (CLASSES.get(type) ?? Object).prototype
     const inherited = inheritedMembers(value)
@@ -208,6 +214,7 @@ class Pruner {
     const prototype = Object.getPrototypeOf(value)
     const namesakes = namedLike(lineOf(prototype), this.#classes)
     return {
+      ...(fields[MARKER] as Marker | undefined),
       type,
       subclass,
       ...(omitted.length > 0 && { omitted: this.#copyItems(omitted, chars) }),
@@ -221,7 +228,7 @@ class Pruner {
     const fields = this.#copyFields(error, [...ERROR_FIELDS, ...own, ...hiddenFieldsOf(error)], chars)
     const [type = otherwise] = CLASSES.entries().find(([, base]) => error instanceof base) ?? []
     const enumerable = new Set(own.map((key) => key.toWellFormed()))
-    const hidden = Object.keys(fields).filter((key) => !enumerable.has(key))
+    const hidden = Object.keys(fields).filter((key) => key !== MARKER && !enumerable.has(key))
 
     const brands = Object.getOwnPropertySymbols(error)
       .filter((symbol) => Object.getOwnPropertyDescriptor(error, symbol)?.value === true)
@@ -239,13 +246,16 @@ class Pruner {
   #copyItems(items: Iterable<unknown>, chars: number): unknown[] {
     const copies: unknown[] = []
     for (const item of items) {
-      if (this.isFull || copies.length >= chars / CHARS_PER_ENTRY) break
-      const copy = this.copy(item, chars / 8)
+      const isFull = this.isFull || copies.length >= chars / CHARS_PER_ENTRY
+      const copy = isFull ? OMITTED : this.copy(item, chars / 8)
+      if (copy === OMITTED) this.#cuts++
+      if (isFull) break
       copies.push(copy === OMITTED ? undefined : copy)
     }
     return copies
   }
 
+  /** The copy has a marker if it lacks anything. */
   #copyFields(value: object, keys: readonly string[], chars: number): Fields {
     const entries = [...new Set(keys)]
       .filter((key) => key.length <= chars && !OMITTED_FIELDS.includes(key))
@@ -255,10 +265,17 @@ class Pruner {
     if (entries.length > maxEntries) entries.sort((a, b) => rankOf(...a) - rankOf(...b))
     // Without a prototype, `__proto__` is an ordinary key.
     const fields: Fields = Object.create(null)
+    const cut: string[] = []
+    const cuts = this.#cuts
     for (const [key, field] of entries.slice(0, maxEntries)) {
       const copy = this.copy(field, chars / 2)
       if (copy !== OMITTED) fields[this.#cut(key, chars)] = copy
+      if (this.#cuts > cuts && key !== 'stack') cut.push(key)
+      this.#cuts = cuts
     }
+    const omitted = Object.keys(value).filter((key) => key !== MARKER && !(key in fields) && propertyOf(value, key))
+    if (omitted.length + cut.length > 0)
+      fields[MARKER] = { type: 'Object', brands: null, omitted: this.#copyItems(omitted, chars), cut }
     return fields
   }
 }
@@ -360,17 +377,21 @@ function watchConstructor(prototype: object, recovery: ClassRecovery): object {
   )
 }
 
-/** Reading the field may decide a branch. Zod's `instanceof` reads one. */
 function watchOmitted(error: Error, key: string, recovery: ClassRecovery): void {
   const generic = key === 'toString' ? GENERIC_TO_STRING.find((method) => method === error.toString) : undefined
+  // `JSON.stringify()` reads `toJSON`, which is no test.
+  if ((generic || !(key in error)) && !ERROR_FIELDS.includes(key) && key !== 'toJSON')
+    watch(error, key, generic, recovery)
+}
+
+/** Reading the field may decide a branch. Zod's `instanceof` reads one. */
+function watch(error: Error, key: string, stored: unknown, recovery: ClassRecovery): void {
   const get = (): unknown => {
     Object.assign(recovery, { isTested: true, lostField: key })
-    return generic
+    return stored
   }
   const set = (value: unknown): unknown =>
     Object.defineProperty(error, key, { value, writable: true, enumerable: true })
-  // `JSON.stringify()` reads `toJSON`, which is no test.
-  if ((key in error && !generic) || ERROR_FIELDS.includes(key) || key === 'toJSON') return
   recovery.lostClass ??= error.constructor.name
   Object.defineProperty(error, key, { get, set, configurable: true })
 }
@@ -391,6 +412,7 @@ function instanceOf(marker: Marker, fields: Fields, recovery: ClassRecovery | un
     Object.defineProperty(error, key, { value, enumerable: !hidden.includes(key), writable: true, configurable: true })
   }
   if (recovery !== undefined) for (const key of marker.omitted ?? []) watchOmitted(error, key, recovery)
+  if (recovery !== undefined) for (const key of marker.cut ?? []) watch(error, key, fields[key], recovery)
   for (const brand of brands ?? []) Reflect.set(error, Symbol.for(brand), true)
   return error
 }

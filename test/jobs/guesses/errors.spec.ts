@@ -386,3 +386,42 @@ describe('a mistake in a handler', () => {
     assert.equal(await kit.result(), 'answer')
   })
 })
+
+describe('a replayed error that lacks a part of a field', () => {
+  class Issue {
+    path = 'email'
+  }
+  const losses = {
+    'an instance in a list': [{ issues: [new Issue()] }, (error) => error.issues[0]?.path],
+    'a nested field that may hold credentials': [{ body: { config: 'bad port' } }, (error) => error.body.config],
+    'the end of a long list': [
+      { ids: numbers(5_000).map((n) => `customer-${n}`) },
+      (error) => error.ids.length === 5_000
+    ],
+    'the end of a long text': [{ stdout: `${'x'.repeat(40_000)} failed` }, (error) => error.stdout.endsWith('failed')]
+  } as const
+  async function replay(kit: GuessMesh, fields, recover) {
+    await kit.start(async (ctx, { step }) => {
+      const save = () => Promise.reject(Object.assign(new Error('Rejected.'), { code: 'INVALID' }, fields))
+      await step(await ctx.step('save', save).catch(recover))
+      await ctx.waitFor('go')
+    })
+    await kit.pass(3_000)
+    await kit.notify('go')
+  }
+  for (const [name, [fields, isKnown]] of Object.entries(losses)) {
+    it(`fails a job that branches on ${name}, and pays for nothing`, async () => {
+      await using kit = await guessMesh({ deploys: true })
+      await replay(kit, fields, (error) => (isKnown(error) ? 'repair' : 'apology'))
+      await assert.rejects(kit.result(), { code: 'ERR_REPLAY_DIVERGED', message: /lacks all or part of its field/ })
+      assert.deepEqual(kit.calls, ['repair'])
+    })
+
+    it(`raises no event for a job that does not read ${name} [slow]`, async () => {
+      await using kit = await guessMesh({ deploys: true })
+      await replay(kit, fields, ({ code, message }) => `${code} ${message}`)
+      await kit.result()
+      assert.deepEqual(kit.eventsOf('job-error-class-lost'), [])
+    })
+  }
+})

@@ -100,6 +100,6 @@ function diverged(error: Entry, missed: Entry, lost: RestoredError | undefined):
 function adviceFor(lost: RestoredError | undefined): string {
   if (lost === undefined) return 'Restore the code that handles this error'
   if (lost.lostField !== undefined)
-    return `A replayed ${lost.lostClass} lacks its field "${lost.lostField}". Test its name or code instead`
+    return `A replayed ${lost.lostClass} lacks all or part of its field "${lost.lostField}". Test its name or code instead`
   return `A replayed error is no instance of ${lost.lostClass} unless the handler option "errors" lists that class. List it, even if only the code has changed`
 }
