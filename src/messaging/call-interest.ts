@@ -30,7 +30,7 @@ class Race {
   waits = 0
   /** Known only for `ctx.race()`. */
   contenders: number | undefined
-  /** For `ctx.race()`: the uses of its own promise, which may lose an outer race. */
+  /** For `ctx.race()`: the uses of its own promise, which may lose an outer race like that of a wait. */
   interest: CallInterest | undefined
   readonly kind: 'race' | 'any' | 'wrapper'
   readonly #resolve: Callback
@@ -45,7 +45,7 @@ class Race {
   }
 
   get isWanted(): boolean {
-    return !this.isOver && (!this.interest?.isOnlyRaced || this.interest.isWanted)
+    return !this.isOver && (!this.interest?.isRaced || this.interest.isWanted)
   }
 
   /** The rival of a single wait in a native race is other code, such as a timer that would be lost with its worker. */
@@ -89,8 +89,8 @@ export class CallInterest {
   #awaits = 0
   /** The callbacks whose own promise is not used. The handler may be busy with something else meanwhile. */
   #listeners = 0
-  /** Each race, with the promise that stands for this call in it. */
-  readonly #entries: { readonly race: Race; readonly contender: Promise<unknown> }[] = []
+  /** Each race, with the promise that stands for this call in it. Without one, the call's outcome does not decide it. */
+  readonly #entries: { readonly race: Race; readonly contender: Promise<unknown> | undefined }[] = []
 
   get isWanted(): boolean {
     if (this.state === 'dropped') return false
@@ -107,6 +107,10 @@ export class CallInterest {
 
   get isUnused(): boolean {
     return this.uses <= 0 && !this.isRaced
+  }
+
+  get isAwaited(): boolean {
+    return this.#awaits > 0 && this.state === 'open'
   }
 
   /** Whether the handler seems unable to go on without a wait's event. This is a guess. */
@@ -131,8 +135,8 @@ export class CallInterest {
     this.onChange?.()
   }
 
-  enter(race: Race, contender: Promise<unknown>): void {
-    if (this.won.includes(this.#entries.push({ race, contender }) - 1)) race.award(contender)
+  enter(race: Race, contender: Promise<unknown> | undefined): void {
+    if (this.won.includes(this.#entries.push({ race, contender }) - 1) && contender) race.award(contender)
     else if (this.onLateRace !== undefined && this.won.length === 0) void RESOLVED.then(this.onLateRace)
     this.onLateRace = undefined
     this.onChange?.()
@@ -142,11 +146,12 @@ export class CallInterest {
   claim(isError = false): boolean {
     if (this.state === 'dropped') return false
     for (const [number, { race, contender }] of this.#entries.entries()) {
-      if (isError && !race.endsWithErrors) continue
+      if (contender === undefined || (isError && !race.endsWithErrors)) continue
       if (race.award(contender)) this.won = [...this.won, number]
       else this.isBeaten ||= !race.isAwarded
     }
-    if (this.#awaits + this.#listeners + this.won.length > 0) this.state = 'claimed'
+    const mayWin = this.#entries.some(({ race, contender }) => contender === undefined && race.isWanted)
+    if (mayWin || this.#awaits + this.#listeners + this.won.length > 0) this.state = 'claimed'
     return this.state === 'claimed'
   }
 
@@ -154,7 +159,7 @@ export class CallInterest {
   winAgain(numbers: readonly number[]): void {
     this.won = numbers
     for (const [number, { race, contender }] of this.#entries.entries())
-      if (numbers.includes(number)) race.award(contender)
+      if (numbers.includes(number) && contender) race.award(contender)
   }
 }
 
@@ -201,6 +206,8 @@ export function promiseOfCall<T>(begin: (interest: CallInterest) => Promise<T>):
 export interface OpenWait<T = unknown> {
   readonly outcome: Promise<T>
   readonly interest: CallInterest
+  /** Set if it is a `ctx.race()`. */
+  readonly race?: Race
 }
 
 /** Like `promiseOfCall`, for a wait. */
@@ -258,20 +265,15 @@ class WaitPromise<T> extends (NATIVE.constructor as PromiseConstructor)<T> {
     return next
   }
 
-  /** Returns the promise to follow, and the function to call if the race is known to be over. */
-  enter(race: Race): {
-    readonly inner: Promise<T>
-    readonly interest: CallInterest
-    readonly release: (() => void) | undefined
-  } {
-    const { interest } = this.#wait
+  /** Returns the promise to follow. */
+  enter(race: Race): { readonly inner: Promise<T>; readonly interest: CallInterest } {
+    const { interest, race: own } = this.#wait
     // A callback may throw.
     const decides = !this.#isSlow && (race.endsWithErrors || !this.#hasCallback)
-    const release = decides ? undefined : interest.hold()
     this.#use()
-    race.waits++
-    if (decides) interest.enter(race, this.#inner)
-    return { inner: this.#inner, interest, release }
+    if (own?.hasOnlyWaits !== false) race.waits++
+    interest.enter(race, decides ? this.#inner : undefined)
+    return { inner: this.#inner, interest }
   }
 
   override finally(onFinally?: (() => void) | null): Promise<T> {
@@ -305,23 +307,21 @@ export function raceCalls(contenders: readonly unknown[]): Promise<unknown> {
     const call = (contender as Partial<CallPromise> | null | undefined)?.[INTEREST]
     if (call !== undefined) enterRace(contender as CallPromise, race)
     Promise.resolve(wait?.inner ?? contender).then((value) => resolve(value), reject)
-    return wait ?? (call ? { interest: call, release: undefined } : [])
+    return wait ?? (call ? { interest: call } : [])
   })
   const end = (hasFailed: boolean) => (): void => {
     race.isOver = true
-    for (const { interest, release } of members) {
+    for (const { interest } of members) {
       interest.outlivesError ||= hasFailed
-      ;(release ?? interest.onChange)?.()
+      interest.onChange?.()
     }
   }
   promise.then(end(false), end(true))
-  return promiseOfCall((own) => {
-    race.interest = own
-    own.onChange = () => {
-      if (!race.isOver) for (const { interest } of members) interest.onChange?.()
-    }
-    return promise
-  })
+  race.interest = new CallInterest()
+  race.interest.onChange = () => {
+    if (!race.isOver) for (const { interest } of members) interest.onChange?.()
+  }
+  return new WaitPromise(promise, { outcome: promise, interest: race.interest, race })
 }
 
 // ---- the uses of a promise -----------------------------------------------------------------------------------------

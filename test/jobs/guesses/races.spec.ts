@@ -1,28 +1,55 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
 import { httpError } from '../retries/kit.ts'
-import { ALL, inEach } from './kit.ts'
+import { ALL, type GuessMesh, guessMesh, inEach } from './kit.ts'
 
 describe('ctx.race()', () => {
   const losers = {
     'a wait': (ctx) => ctx.waitFor('go'),
     'a wait with an async callback': (ctx) => ctx.waitFor('go').then(async ({ data }) => data),
-    'the waits of an inner ctx.race()': (ctx) => ctx.race([ctx.waitFor('go'), ctx.waitFor('stop')])
+    'the waits of an inner ctx.race()': (ctx) => ctx.race([ctx.waitFor('go'), ctx.waitFor('stop')]),
+    'an inner ctx.race() with a callback': (ctx) => ctx.race([ctx.waitFor('go')]).then(({ data }) => data)
+  }
+  async function assertDropped(kit: GuessMesh, race) {
+    await kit.start(async (ctx, { step }) => {
+      const first = await race(ctx, step)
+      await ctx.waitFor('next')
+      return [first, (await ctx.waitFor('go', { timeout: 0 }))?.data]
+    })
+    await kit.pass(2_000)
+    await kit.notify('go', 'late')
+    await kit.pass(2_000)
+    await kit.notify('next')
+    assert.deepEqual(await kit.result(), ['quick', 'late'])
   }
   for (const [name, loser] of Object.entries(losers)) {
-    inEach(ALL, `drops ${name}`, async (kit) => {
-      await kit.start(async (ctx, { step }) => {
-        const first = await ctx.race([loser(ctx), step('quick')])
-        await ctx.waitFor('next')
-        return [first, (await ctx.waitFor('go', { timeout: 0 }))?.data]
+    inEach(ALL, `drops ${name}`, (kit) => assertDropped(kit, (ctx, step) => ctx.race([loser(ctx), step('quick')])))
+    for (const native of ['race', 'any'])
+      it(`drops ${name}, as Promise.${native}() does [slow]`, async () => {
+        await using kit = await guessMesh({ deploys: true })
+        await assertDropped(kit, (ctx, step) => Promise[native]([loser(ctx), step('quick')]))
       })
-      await kit.pass(2_000)
-      await kit.notify('go', 'late')
-      await kit.pass(2_000)
-      await kit.notify('next')
-      assert.deepEqual(await kit.result(), ['quick', 'late'])
-    })
   }
+
+  const deadlines = {
+    'a sleep beside a stop button': (ctx) => [ctx.sleep('deadline', 5_000), ctx.waitFor('stop')],
+    'the timeout of a wait': (ctx) => [ctx.waitFor('stop', { timeout: 5_000 })],
+    'a sleep behind an unsaved step': (ctx, step) => step('log', { ms: 4_000 }) && [ctx.sleep('deadline', 5_000)]
+  }
+  for (const [name, rivals] of Object.entries(deadlines))
+    for (const [ms, winner] of [
+      [10_000, undefined],
+      [4_500, 'ask']
+    ] as const)
+      it(`orders a step of ${ms} ms and ${name} by their times, while its worker is cut off`, async () => {
+        await using kit = await guessMesh()
+        await kit.start((ctx, { step }) => ctx.race([step('ask', { ms }), ...rivals(ctx, step)]))
+        await kit.mesh.advance(3_000)
+        kit.mesh.partition([0], [1])
+        await kit.mesh.advance(20_000)
+        kit.mesh.heal()
+        assert.equal(await kit.result(), winner)
+      })
 
   inEach(ALL, 'takes one notification in each round, the oldest first', async (kit) => {
     await kit.start(async (ctx) => {

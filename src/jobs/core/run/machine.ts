@@ -61,6 +61,8 @@ export class RunMachine {
   readonly #undo: Undo
   readonly #admission: Admission
   readonly #held: RunEvent[] = []
+  /** The results of steps that wait for an earlier event, oldest first and with the leader's time. The steps count as running. */
+  #outpaced: { readonly event: EventOf<'produced'>; readonly at: number }[] | undefined
   #isIdleCheckDue = false
 
   constructor(facts: RunFacts, env: RunEnvironment, now: number) {
@@ -116,6 +118,8 @@ export class RunMachine {
       if (this.#isSuspended && NEEDS_JOURNAL.has(next.kind)) this.#held.push(next)
       else this.#apply(next)
       if (this.#held.length > 0 && !this.#isSuspended) for (const held of this.#held.splice(0)) run.post(held)
+      while (this.#outpaced?.length && !this.#waitFlow.isEndingBy(this.#outpaced[0]!.at))
+        this.#onProduced(this.#outpaced.shift()!.event)
     }
 
     if (run.needsReview && this.#waitFlow.isHeld && event.kind !== 'check-waits' && run.state !== 'ended')
@@ -169,9 +173,9 @@ export class RunMachine {
       case 'child-due':
         return this.#execution.onChildDue(event.call)
       case 'produced':
-        if (event.call.kind === 'step' && run.isOnlyReplayed(event.call))
-          return this.#admission.onNestedReplayed(event.call)
-        return this.#execution.onProduced(event.call, event.result)
+        if (event.call.kind === 'step' && this.#waitFlow.isEndingBy(run.leaderTime))
+          return (this.#outpaced ??= []).push({ event, at: run.leaderTime })
+        return this.#onProduced(event)
       case 'expired':
         return this.#delivery.abort(event.call, { kind: 'aborted', error: event.error })
       case 'won':
@@ -278,6 +282,11 @@ export class RunMachine {
       case 'abort':
         return ending.abort(event.abort)
     }
+  }
+
+  #onProduced({ call, result }: EventOf<'produced'>): void {
+    if (call.kind === 'step' && this.run.isOnlyReplayed(call)) this.#admission.onNestedReplayed(call)
+    else this.#execution.onProduced(call, result)
   }
 
   /** What the call awaits has come, or its time is up. */

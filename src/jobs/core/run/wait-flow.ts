@@ -191,6 +191,18 @@ export class WaitFlow {
     }
   }
 
+  /**
+   * Whether a wait had its event by this time of the leader, and is about to end. That takes long only while the leader is
+   * unreachable, and a step that has returned since must not win their race.
+   */
+  isEndingBy(time: number): boolean {
+    const { waits, state } = this.#run
+    if (!waits.isBusy || state !== 'running') return false
+    const event = waits.nextEvent(waits.wanted().filter(({ call }) => call.kind === 'wait'))
+    // A hold may await a call that needs the step's permit.
+    return event !== undefined && event.at < time && event.waiter.call.scope.order.held === undefined
+  }
+
   #hasHappened(event: WaitEvent | undefined): boolean {
     return event !== undefined && (event.notification !== undefined || event.at <= this.#run.leaderTime)
   }
