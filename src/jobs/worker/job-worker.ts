@@ -3,7 +3,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/header/attributes.ts'
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { msOf } from '../../../protocols/envelope/message/iso-time.ts'
-import { MeshError, type RemoteErrorShape } from '../../../protocols/errors.ts'
+import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { COMMAND_VERSION, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
 import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
@@ -150,6 +150,7 @@ export class JobWorker implements RunHost {
 
   /** Whether an outcome or a claim waits for the leader, or steps are finishing without a slot. */
   get busy(): boolean {
+    if (!this.#stopping && !this.#settling.local.next().done) return true
     return this.#runs
       .values()
       .some(
@@ -428,11 +429,21 @@ export class JobWorker implements RunHost {
   /** Ends all runs, because the node is stopping. */
   interrupt(reason: MeshError): void {
     this.#stopping = true
+    for (const run of this.#settling.local) this.#reportUnsettled(run)
     this.#claims.withdrawAll()
     this.parked.discardAll()
     for (const run of this.#runs.values()) this.#withdraw(run)
     this.#components.handling.end(reason, ({ job }) => job !== undefined)
     for (const run of this.#runs.values()) if (run instanceof JobRun) run.steps?.abort(reason)
+  }
+
+  #reportUnsettled(run: JobRun): void {
+    const step = run.steps!.unsettled.stepToUndo
+    const loss =
+      step === undefined
+        ? 'An aborted step has outlasted the stop of its worker, so the next job of its key may overtake it.'
+        : `The step "${step}" was aborted, and it or its undo has outlasted the stop of its worker. It may not be undone.`
+    this.resultDropped(run, toRemoteShape(new MeshError('ERR_STOPPED', `${loss} Raise the drain timeout.`)))
   }
 
   /** A job with a commit record is about to report that, and returning it would deny the commit. */

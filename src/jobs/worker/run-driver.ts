@@ -508,7 +508,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   /** The function begins in a microtask of its own, so that it cannot come between the effects of one event. */
   async #execute(call: LiveCall): Promise<void> {
     let result: Result
-    this.unsettled.add(call)
+    this.unsettled.add(call, call.spec)
     await NOW
     const listeners = this.#listeners()
     try {
@@ -587,14 +587,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     const ended = (): unknown => this.send({ kind: 'late-ended', late })
     const returned = (value: unknown): unknown => call.spec.undo && this.#acted({ kind: 'late-returned', late, value })
     this.send({ kind: 'timed-out', late })
-    this.unsettled.follow(result.then(returned, ended), ended)
+    this.unsettled.follow(result.then(returned, ended), call.spec, ended)
   }
 
   #followUndo(effect: Extract<RunEffect, { kind: 'undo-late' }>): void {
     const { late } = effect
     const undone = (late.call as LiveCall).caller.runInAsyncScope(this.#undoLate, this, effect)
     this.#lateUndos.push(undone)
-    this.unsettled.follow(undone, () => this.send({ kind: 'late-ended', late }))
+    this.unsettled.follow(undone, late.call.spec, () => this.send({ kind: 'late-ended', late }))
   }
 
   async #undoLate({ late, value, position, ifJobIsOver }: Extract<RunEffect, { kind: 'undo-late' }>): Promise<void> {

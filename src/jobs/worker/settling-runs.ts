@@ -1,4 +1,4 @@
-/** Tells the leader under which keys this worker still executes steps of runs that are over. */
+/** The runs that are over while their steps still execute. The leader holds their keys, and a drain waits for them. */
 
 import { MAX_ITEMS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { CallOf, ReportHeader } from '../../../protocols/replicated-jobs/messages.ts'
@@ -9,11 +9,16 @@ export class SettlingRuns {
   /** For each run, the leadership that has last asked about its key. */
   readonly #runs = new Map<JobRun, number | undefined>()
 
-  /** The run has ended or was dropped. */
+  /** The process of a remote worker outlives this node, so only local steps count. */
+  get local(): IteratorObject<JobRun> {
+    return this.#runs.keys().filter(({ adapter }) => adapter.isInProcess)
+  }
+
+  /** The run has ended or was dropped. Its steps matter only if its job has a key, or if they have an `undo`. */
   follow(run: ReportedRun): void {
-    if (!(run instanceof JobRun) || run.message.extra?.key === undefined || this.#runs.has(run)) return
+    if (!(run instanceof JobRun) || this.#runs.has(run)) return
     const { settling } = run
-    if (settling === undefined) return
+    if (settling === undefined || (!hasKey(run) && run.steps!.unsettled.stepToUndo === undefined)) return
     this.#runs.set(run, undefined)
     void settling.then(() => this.#runs.delete(run))
   }
@@ -21,7 +26,7 @@ export class SettlingRuns {
   /** The jobs that this leadership has not asked about. */
   unknownTo(leadershipIndex: number): ReportHeader['settling'] {
     if (this.#runs.size === 0) return undefined
-    const unknown = this.#runs.keys().filter((run) => this.#runs.get(run) !== leadershipIndex)
+    const unknown = this.#runs.keys().filter((run) => hasKey(run) && this.#runs.get(run) !== leadershipIndex)
     return Array.from(unknown.take(MAX_ITEMS), ({ agent, id }) => [agent, id])
   }
 
@@ -38,4 +43,8 @@ export class SettlingRuns {
     }
     return [...busy]
   }
+}
+
+function hasKey({ message }: JobRun): boolean {
+  return message.extra?.key !== undefined
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { jobsMesh, REPLICATED } from '../kit.ts'
-import { ALL, type GuessMesh, inEach, KEPT } from './kit.ts'
+import { ALL, type GuessMesh, guessMesh, inEach, KEPT } from './kit.ts'
 
 /** A service that ignores aborts, and books one seat for each idempotency key. Its calls take these `durations`. */
 function airline(kit: GuessMesh, ...durations: number[]) {
@@ -57,6 +57,47 @@ describe('a step that succeeds after it was aborted', () => {
     await assert.rejects(kit.result(), /no seat/)
     assert.deepEqual(await held(), [])
   })
+
+  it('is undone, and lets its job move, if its own retry times out during a deployment', async () => {
+    await using kit = await guessMesh({ deploys: true })
+    const { book, held } = airline(kit, 1_200, 1_200)
+    await kit.start((ctx, { step, child }) =>
+      Promise.all([
+        book(ctx, { timeout: 1_000, retries: 1 }).catch(() => 'by train'),
+        step('plan', { ms: 1_500 }).then(() => child('mail'))
+      ])
+    )
+    await kit.pass(1_100)
+    assert.deepEqual([await kit.result(10_000), await held()], [['by train', 'mail'], []])
+  })
+
+  const stops = {
+    'a cancellation': (book) => book(),
+    'a timeout': (book) => book({ timeout: 500 }).catch(() => {}),
+    'a lost race': (book, ctx) => ctx.race([book(), ctx.sleep('deadline', 500)])
+  }
+  for (const [name, run] of Object.entries(stops)) {
+    async function stopAfter(kit: GuessMesh, timeout?: number) {
+      const { book } = airline(kit, 5_000)
+      await kit.start((ctx) => run((options) => book(ctx, options), ctx))
+      await kit.mesh.advance(1_000)
+      await kit.cancel()
+      await kit.mesh.advance(500)
+      await kit.mesh.run(kit.mesh.nodes[1]!.stop({ timeout }))
+    }
+
+    it(`is undone before its worker has stopped, after ${name}`, async () => {
+      await using kit = await guessMesh()
+      await stopAfter(kit)
+      assert.deepEqual(kit.calls, ['book', 'release'])
+    })
+
+    it(`is reported if it outlasts the drain, after ${name}`, async () => {
+      await using kit = await guessMesh()
+      await stopAfter(kit, 1_000)
+      assert.match(kit.dropped(), /"book" was aborted.*may not be undone/)
+    })
+  }
 
   inEach(KEPT, 'is undone if it succeeds late and its own retry then fails', async (kit) => {
     const seats = new Set()
@@ -172,4 +213,17 @@ describe('a step that succeeds after it was aborted', () => {
       })
     }
   }
+
+  it('is not overtaken by the next job of its key while its worker stops', async () => {
+    await using kit = await jobsMesh({ voters: 1, workers: 2 })
+    const written: number[] = []
+    const work = ({ data }, ctx) => aborts.race(ctx, () => kit.mesh.sleep(data).then(() => written.push(data)))
+    await kit.workers[0].agent('worker', { receive: { work } })
+    for (const ms of [8_000, 100]) await kit.front.send('worker', ms, { ...REPLICATED, key: 'page' })
+    await kit.mesh.advance(2_000)
+    await kit.workers[1].agent('worker', { receive: { work } })
+    await kit.mesh.run(kit.workers[0].stop())
+    await kit.until(() => written.length === 2)
+    assert.deepEqual(written, [8_000, 100])
+  })
 })

@@ -72,7 +72,7 @@ export class Execution {
   start(call: Call): void {
     const run = this.#run
     if (!this.#residency.claim()) run.await(call, 'slot')
-    else if (run.mustMove && run.mayMove(call)) run.awaitMove(call)
+    else if (run.mustMove && run.mayMove(call) && !this.#late.dependsOn(call)) run.awaitMove(call)
     else this.startHere(call)
   }
 

@@ -33,6 +33,11 @@ export class LateValues {
     return this.#late.size > 0
   }
 
+  /** Whether a late value is undone only if this call fails. The run stays for that, so the call cannot move. */
+  dependsOn({ key }: Call): boolean {
+    return this.#late.entries().some(([{ call }, { phase }]) => call.key === key && phase !== 'undoing')
+  }
+
   onTimedOut(late: LateCall): void {
     if (late.call.spec.undo !== undefined) this.#late.set(late, { phase: 'running' })
   }
@@ -83,7 +88,7 @@ export class LateValues {
     const run = this.#run
     const { journal } = run
     const { call } = late
-    if (run.state !== 'ended' && run.calls.all().some(({ key }) => key === call.key)) return
+    if (run.state !== 'ended' && run.calls.all().some(({ key, outcome }) => key === call.key && !outcome)) return
     if (this.#undone.has(call.idempotencyKey)) this.onEnded(late)
     else if (journal.outcomeOf(call.key)?.details.kind === 'value') {
       run.reportLoss(
