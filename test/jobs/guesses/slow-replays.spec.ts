@@ -163,7 +163,121 @@ describe('a step whose namesake fails after it has lost a race', () => {
     })
 })
 
+describe('a timeout around a helper that connects first', () => {
+  const review =
+    (kit: GuessMesh, slowRuns: number[]) =>
+    async (ctx, { step }) => {
+      const connected = kit.io(slowRuns.includes(kit.runs()) ? 30_000 : 10)
+      const approval = await kit.within(
+        connected.then(() => ctx.waitFor('approve')),
+        2_000
+      )
+      const verdict = await step(approval ? 'publish' : 'archive')
+      await ctx.waitFor('go')
+      return verdict
+    }
+  for (const [slowRuns, expected] of [
+    [[2, 3], 'publish'],
+    [[2, 3, 4], 'ERR_REPLAY_DIVERGED']
+  ] as [number[], string][])
+    inEach(REPLAYED, `pays for no fallback if it expires in ${slowRuns.length} replays`, async (kit) => {
+      await kit.start(review(kit, slowRuns))
+      await kit.notify('approve')
+      await kit.pass(5_000)
+      await kit.notify('go')
+      assert.deepEqual([await kit.result().catch(({ code }) => code), kit.calls], [expected, ['publish']])
+    })
+
+  inEach(REPLAYED, 'fails its job if the helper is a step and each replay is slow', async (kit) => {
+    await kit.start(async (ctx, { step }) => {
+      const large = connect(kit).then(() => step('large'))
+      if ((await kit.within(large, 3_000)) === undefined) await step('small')
+      await ctx.waitFor('go')
+    })
+    await kit.pass(8_000)
+    await kit.notify('go')
+    await assert.rejects(kit.result(), {
+      code: 'ERR_REPLAY_DIVERGED',
+      message: /so slow in reaching "(outer\/)?large"/
+    })
+    assert.deepEqual(kit.calls, ['large'])
+  })
+
+  it('is told from a step that a deployment has added after the connection', async () => {
+    await using kit = await guessMesh()
+    const version =
+      (names: string[]) =>
+      async (ctx, { step }) => {
+        await kit.io(2_000)
+        for (const name of names) await step(name)
+        await ctx.waitFor('go')
+      }
+    await kit.start(version(['draft']))
+    await kit.parked()
+    await kit.deploy(version(['audit', 'draft']))
+    await kit.notify('go')
+    await kit.result()
+    assert.deepEqual([kit.calls, kit.runs()], [['draft', 'audit'], 2])
+  })
+})
+
+describe('a stored call that is queued at a limiter behind a later outcome', () => {
+  it('does not make later races look like changed code', async () => {
+    await using kit = await guessMesh({ deploys: true })
+    await kit.start(async (ctx, { step }) => {
+      const limit = pLimit(1)
+      const read = (item, ms) => kit.io(ms).then(() => limit(() => step(item, { ms: 300 })))
+      const [first, second] = kit.runs() === 1 ? [50, 1_000] : [1_000, 50]
+      void step('watch', { ms: 2_000 })
+      await Promise.all([read('a', first), read('b', second)])
+      if (kit.runs() > 1) void step('log')
+      const draft =
+        (await Promise.race([step('large', { ms: 400 }), kit.io(100)])) ?? (await step('small', { ms: 900 }))
+      await ctx.waitFor('go')
+      return draft
+    })
+    await kit.pass(8_000)
+    await kit.notify('go')
+    assert.equal(await kit.result(), 'small')
+  })
+})
+
 describe('the replay for an undo', () => {
+  for (const ms of [0, 30_000])
+    inEach(ALL, `gives the handler its later values first, ${ms} ms apart`, async (kit) => {
+      await kit.start(async (ctx, { step }) => {
+        const paid: string[] = []
+        const order = await ctx.step('order', () => 'order', { undo: () => kit.pay(`refund ${order}: ${paid}`) })
+        for (const item of ['a', 'b']) {
+          if (ms > 0 && kit.runs() > 1) await kit.io(ms)
+          paid.push(await step(item))
+        }
+        await ctx.waitFor('go')
+      })
+      await kit.pass(3_000)
+      await kit.cancel()
+      await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+      assert.deepEqual([kit.calls, kit.eventsOf('job-replay-stalled')], [['a', 'b', 'refund order: a,b'], []])
+    })
+
+  it('gives up a later value that a deployment has renamed', async () => {
+    await using kit = await guessMesh()
+    const version =
+      (name) =>
+      async (ctx, { step }) => {
+        await ctx.step('book', () => 'seat', { undo: () => kit.pay('release') })
+        await step(name)
+        await ctx.waitFor('go')
+      }
+    await kit.start(version('mail'))
+    await kit.parked()
+    await kit.deploy(version('notify'))
+    await kit.cancel()
+    await assert.rejects(kit.result(), { code: 'ERR_ABORTED' })
+    assert.deepEqual(kit.calls, ['mail', 'release'])
+    assert.partialDeepStrictEqual(kit.eventsOf('job-replay-stalled'), [{ step: 'mail' }])
+  })
+
   it('reaches a nested step that is queued at a limiter behind a later outcome', async () => {
     await using kit = await guessMesh()
     await kit.start(async (ctx) => {

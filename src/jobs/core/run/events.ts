@@ -110,6 +110,7 @@ export type RunEvent =
         | 'review'
         | 'check-idle'
         | 'check-waits'
+        | 'check-undo'
         | 'calls-changed'
         | 'waits-changed'
         | 'undo-stalled'

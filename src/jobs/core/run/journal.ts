@@ -349,6 +349,12 @@ export class Journal {
     return this.#stored(from, to, outer).filter((entry) => isMissed(entry) && !this.#mayBeAbandoned(entry))
   }
 
+  /** The stored values that a replay is expected to reach, oldest first. */
+  valuesToReplay(): Entry[] {
+    const stored = this.#stored(0, this.loaded, '')
+    return [...stored.filter((entry) => isOutcome(entry) && isValue(entry) && !this.#mayBeAbandoned(entry))]
+  }
+
   /** Whether a later retry has removed an error or race before the entry, and so may have taken another path. */
   #mayBeAbandoned({ name, position }: Entry): boolean {
     return this.#retries.some(

@@ -261,6 +261,8 @@ export class RunMachine {
       case 'replay-ended':
         run.needsReview = true
         return this.#undo.onHandlerEnded(event.error)
+      case 'check-undo':
+        return this.#undo.check()
       case 'undo-stalled':
         return this.#undo.onStalled()
       case 'undone':
@@ -332,7 +334,7 @@ export class RunMachine {
   #onCallsChanged(): void {
     const { calls } = this.run
     this.#admission.onCallsChanged()
-    if (this.run.work === 'seeking-undo') this.#undo.onCallsChanged()
+    this.#undo.onCallsChanged()
     if (calls.someAwait('nested')) for (const call of calls.awaiting('nested')) this.#execution.retryAfterNested(call)
     if (this.#late.isBusy) this.#late.review()
   }

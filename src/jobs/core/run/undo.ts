@@ -18,8 +18,9 @@ export const UNDONE: MeshError = new MeshError(
 const RESTARTED = new MeshError('ERR_POSTPONED', 'The next step to undo needs another replay of the handler.')
 
 /**
- * An `undo` is a closure, so the handler is replayed until it has passed them all. The functions then run one at a time,
- * latest step first. The first error ends the attempt, and the leader decides whether to repeat or skip that step.
+ * An `undo` is a closure, so the handler is replayed until it has passed them all, and has had the stored values that
+ * they may read. The functions then run one at a time, latest step first. The first error ends the attempt, and the
+ * leader decides whether to repeat or skip that step.
  *
  * A retry may have taken another path than the attempt that stored a step. The replay therefore follows the outcomes
  * as they were when the latest step to undo was stored, and a step of an earlier path gets a replay of its own.
@@ -36,6 +37,8 @@ export class Undo {
   #pending: Entry[] = []
   readonly #missing = new Set<Entry | undefined>()
   readonly #found = new Map<Entry, Call>()
+  /** Set once every `undo` is found: the stored values whose calls may be still to come, and the ms to wait for each. */
+  #catchUp: { readonly values: Entry[]; readonly patience: number } | undefined
   /** The stored outcomes of the outer steps that the replay has entered. */
   readonly #outers = new Map<Call, Entry | undefined>()
   /** The calls without an outcome that were passed over since the last one with an outcome. */
@@ -94,7 +97,11 @@ export class Undo {
     if (run.work === 'undoing') return false
     if (outcome !== undefined) this.#passed = 0
     if (call.spec.undo !== undefined && isCertain && this.#missing.delete(outcome)) this.#found.set(outcome!, call)
-    if (this.#missing.size === 0) this.#begin()
+    if (this.#missing.size === 0) {
+      this.#catchUp ??= { values: run.journal.valuesToReplay(), patience: this.#patience() }
+      this.onIdle()
+      this.onCallsChanged()
+    }
     const prefix = `${call.spec.name}/`.slice(0, SHOWN_CHARS)
     const isOuter = this.#missing.values().some((entry) => entry!.name.startsWith(prefix))
     if (isOuter) this.#outers.set(call, run.journal.outcomeOf(outcome?.key ?? ''))
@@ -112,13 +119,37 @@ export class Undo {
   onHandlerEnded(error: unknown): void {
     this.handlerEnd = { error: this.#isRejecting ? undefined : error }
     this.onIdle()
+    this.onCallsChanged()
   }
 
   /** The function of an outer step may be queued at a limiter, whose permit a call has that cannot end before it. */
   onCallsChanged(): void {
-    const { calls } = this.#run
-    if (this.#outers.size > 0 && calls.someRun() && (calls.someAwait('undo') || this.#blockingSteps().length > 0))
+    const { calls, work } = this.#run
+    if (work !== 'seeking-undo') return
+    if (this.#catchUp !== undefined) this.#run.defer({ kind: 'check-undo' })
+    else if (this.#outers.size > 0 && calls.someRun() && (calls.someAwait('undo') || this.#blockingSteps().length > 0))
       this.onIdle()
+  }
+
+  /** The handler has reacted to its latest outcome. */
+  check(): void {
+    if (this.#run.work === 'seeking-undo' && this.#owedValue() === undefined) this.#begin()
+  }
+
+  /** A stored value that the handler is still to get, once every `undo` is found. */
+  #owedValue(): Entry | undefined {
+    const { journal, calls } = this.#run
+    const later = this.#catchUp?.values
+    if (later === undefined) return undefined
+    // A step stands for its nested calls, unless the replay is running its function.
+    const entered = Array.from(calls.awaiting('function'), ({ spec }) => spec.name)
+    const isCalled = (entry: Entry): boolean =>
+      journal.isCalled(entry, entered.findLast((name) => entry.name.startsWith(`${name}/`)) ?? '')
+    while (later.length > 0 && (this.handlerEnd !== undefined || isCalled(later.at(-1)!))) later.pop()
+    return (
+      later.at(-1) ??
+      calls.all().find(({ outcome }) => outcome !== undefined && outcome.details.kind !== 'error')?.outcome
+    )
   }
 
   /** The outer steps whose running functions keep later outcomes from their turns. */
@@ -129,15 +160,21 @@ export class Undo {
     )
   }
 
-  /** The replay stands still. It may be awaiting plain code, whose earlier duration a stored race shows. */
+  /** The replay stands still. */
   onIdle(): void {
     const run = this.#run
     if (run.work !== 'seeking-undo' || this.#isStalled) return
-    const reached = new Set(run.journal.outcomes().flatMap(({ name, isReached }) => (isReached ? [name] : [])))
-    const ms = run.journal.races().reduce((most, { name, ms }) => (reached.has(name) ? most : Math.max(most, ms)), 0)
-    const patience = this.#missing.has(this.#pending.at(-1)) ? PATIENCE_MS + Math.min(2 * ms, TIMER_LEAD_MS) : 0
+    const patience = this.#catchUp?.patience ?? (this.#missing.has(this.#pending.at(-1)) ? this.#patience() : 0)
     this.#isStalled = true
     run.setTimer(this, STALL_MS + patience, { kind: 'undo-stalled' })
+  }
+
+  /** The replay may be awaiting plain code, whose earlier duration a stored race shows. */
+  #patience(): number {
+    const { journal } = this.#run
+    const reached = new Set(journal.outcomes().flatMap(({ name, isReached }) => (isReached ? [name] : [])))
+    const ms = journal.races().reduce((most, { name, ms }) => (reached.has(name) ? most : Math.max(most, ms)), 0)
+    return PATIENCE_MS + Math.min(2 * ms, TIMER_LEAD_MS)
   }
 
   /**
@@ -150,6 +187,8 @@ export class Undo {
     const added = [...run.calls.awaiting('undo')].findLast(({ kind, wait }) => kind !== 'child' && !wait?.names.length)
     const isLater = ({ isReached, position }: Entry): boolean => !isReached && position >= added!.seen
     this.#endStall()
+    const owed = this.#owedValue()
+    if (owed !== undefined) run.warn({ kind: 'job-replay-stalled', step: owed.name })
     const blocking = this.#missing.has(next) && run.calls.active > 0 ? this.#blockingSteps() : []
     if (blocking.length > 0) {
       run.warn({ kind: 'job-replay-stalled', step: next.name })
@@ -188,6 +227,7 @@ export class Undo {
 
   #begin(): void {
     this.#run.work = 'undoing'
+    this.#endStall()
     this.#rejectHeld()
     this.#undoNext()
   }
