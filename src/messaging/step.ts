@@ -235,6 +235,8 @@ export type CallTiming = 'timed' | 'crossed'
 export interface ChildCall {
   readonly agent: string
   readonly type: string | undefined
+  readonly tenant: string | undefined
+  readonly key: string | undefined
   readonly data: unknown
   /** Resolves once the voters have the child. One that had failed by the time `failedBy` runs again. */
   submit(

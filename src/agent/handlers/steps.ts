@@ -178,7 +178,8 @@ export class Steps {
       const [, finishedAt = 0, hasOtherData = false] = (propertyOf(receipt, EXISTING) as ExistingJob | undefined) ?? []
       return { result, hasOtherData, finishedAt }
     }
-    return (await step.follow(this.#runner.child(step, { agent, type: rest.type, data, submit }))) as T
+    const child = { agent, type: rest.type, tenant: rest.tenant, key: rest.key, data, submit }
+    return (await step.follow(this.#runner.child(step, child))) as T
   }
 }
 

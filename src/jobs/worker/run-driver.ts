@@ -634,14 +634,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
 }
 
 /** Data that cannot be sent has no copy. Its submission reports that. */
-function snapshotOf({ agent, type, data: given }: ChildCall): { data?: Value; digest: Uint8Array } {
+function snapshotOf({ agent, type, tenant, key, data: given }: ChildCall): Partial<LiveCall> {
   try {
     const data = encodeValue(given, 'job', Number.POSITIVE_INFINITY)
     const canonical = canonicalData(data)
-    return {
-      data,
-      digest: digestOf(Buffer.concat([Buffer.from(JSON.stringify([agent, type, canonical.code])), canonical.data]))
-    }
+    const digestWith = (...fields: unknown[]): Uint8Array =>
+      digestOf(Buffer.concat([Buffer.from(JSON.stringify([agent, type, canonical.code, ...fields])), canonical.data]))
+    const digest = digestWith()
+    return { data, digest, identity: (tenant ?? key) === undefined ? digest : digestWith(tenant, key) }
   } catch {
     return { digest: EMPTY }
   }

@@ -630,6 +630,28 @@ describe('children that share a name', () => {
     )
   })
 
+  for (const option of ['tenant', 'key'])
+    inEach(
+      REPLAYED,
+      `keep their results if only their ${option} differs, and a replay reverses their order`,
+      async (kit) => {
+        let reports = 0
+        await kit.mesh.nodes[0]!.agent('reporter', { receive: { report: () => ++reports } })
+        await kit.start(async (ctx) => {
+          const report = async (team, n) => {
+            await kit.io(kit.runs() === 1 ? 500 * n + 1 : 1_000 - 500 * n)
+            return ctx.child('report', 'reporter', 'May', { type: 'report', [option]: team })
+          }
+          const results = await Promise.all(['red', 'blue'].map(report))
+          await ctx.waitFor('go')
+          return results
+        })
+        await kit.pass(5_000)
+        await kit.notify('go')
+        assert.deepEqual([await kit.result(), reports], [[1, 2], 2])
+      }
+    )
+
   it('keep their results if the worker crashes as the first one starts, and a replay reverses their order', async () => {
     await using kit = await guessMesh()
     const work = async (_, ctx) => {

@@ -92,6 +92,8 @@ export class Call {
   readonly wait: WaitSpec | undefined
   /** Identifies a child's agent, type and data, or a step's inputs. */
   digest: Uint8Array | undefined
+  /** For a child: the same, with the tenant and key that its options set. Only the child's note stores it. */
+  identity: Uint8Array | undefined
 
   state: CallState = 'admitting'
   awaits: Awaited | undefined

@@ -42,9 +42,8 @@ export class Children {
     const { spec, key } = call
     const taken = this.#takenBy(call)
     const own = taken.has(key) ? undefined : journal.childOf(key)
-    if (own !== undefined && Buffer.compare(own.details.digest, call.digest!) === 0)
-      return this.#take(call, key, 'data')
-    const twins = journal.childrenWith(spec.name, call.digest!)
+    const twins = this.#twinsOf(call)
+    if (own !== undefined && isTwin(call, own)) return this.#take(call, key, 'data')
     const twin = twins.find((stored) => !taken.has(stored.key) && this.#isSibling(call, stored))
     if (twin !== undefined) return this.#take(call, twin.key, 'data')
     if (!journal.isUndo && twins.some((stored) => taken.get(stored.key) === 'number')) return 'swapped'
@@ -54,6 +53,13 @@ export class Children {
     if (!hasWaited && (isPatient || spec.sharesName)) return isPatient ? PATIENCE_MS : 0
     if (isPatient) this.#recorder.note('unstable children', call, {}, false)
     return this.#take(call, key, 'number')
+  }
+
+  #twinsOf(call: Call): Entry[] {
+    const digests = [...new Set([call.identity!, call.digest!])]
+    return digests
+      .flatMap((digest) => this.#run.journal.childrenWith(call.spec.name, digest))
+      .filter((stored) => isTwin(call, stored))
   }
 
   /** Outer steps with one name may have several paths, for example after an undo. Only a note has that of its child. */
@@ -67,10 +73,10 @@ export class Children {
 
   /** A displaced child gets a key from its data, which no number can collide with. */
   #freeKey(call: Call): string {
-    const { spec, digest } = call
+    const { spec, identity } = call
     let { key } = call
     for (let n = 0; this.#takenBy(call).has(key); n++)
-      key = this.#run.keyOf(`${spec.outer!.path} ${seriesOf(spec.name)} ${hexOf(digest!)} ${n}`)
+      key = this.#run.keyOf(`${spec.outer!.path} ${seriesOf(spec.name)} ${hexOf(identity!)} ${n}`)
     return key
   }
 
@@ -83,7 +89,7 @@ export class Children {
     call.key = key
     call.spec.name = stored?.name ?? call.spec.name
     if (isNew && (isDisplaced || journal.noteCount < MAX_NOTES))
-      this.#recorder.note(`child ${key}`, call, { digest: call.digest!, byteTypes: this.#callerOf(call) })
+      this.#recorder.note(`child ${key}`, call, { digest: call.identity!, byteTypes: this.#callerOf(call) })
     return 'matched'
   }
 
@@ -92,4 +98,8 @@ export class Children {
     const caller = outer === undefined ? spec.outer! : scope
     return this.#taken.get(caller) ?? this.#taken.set(caller, new Map()).get(caller)!
   }
+}
+
+function isTwin({ identity, digest }: Call, { details }: Entry): boolean {
+  return Buffer.compare(details.digest, details.kind === 'race' ? identity! : digest!) === 0
 }
