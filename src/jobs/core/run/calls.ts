@@ -252,6 +252,8 @@ export class Scope extends ScopeHistory {
 
   /** The call with the latest outcome, until the caller makes its next call. */
   last: Call | undefined
+  /** The call within which the attempt was ended. The retry counts it as open, even if its function has returned since. */
+  endedBy: Call | undefined
   /** The last round of its order whose calls were compared with the journal. */
   comparedRound = -1
   /** A caller outside this node has ended before it had its latest outcome. */

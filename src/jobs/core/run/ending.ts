@@ -169,7 +169,10 @@ export class Ending {
       .filter(isGivenUp)
       .reduce((highest, { seen }) => Math.max(highest, seen), 0)
     const scopes = [root]
-    for (let call = within; call !== undefined; call = call.outer) if (call.inner !== undefined) scopes.push(call.inner)
+    for (let call = within; call !== undefined; call = call.outer) {
+      call.scope.endedBy = call
+      if (call.inner !== undefined) scopes.push(call.inner)
+    }
     this.#retry = { scopes, cause: { error, step: this.blamed, isPostponed, isTransient, hasTimedOut, givenUp } }
     if (!hasTimedOut) this.wakers = run.waits.retryWakers(this.#isEarly ? run.leaderTime : undefined)
   }

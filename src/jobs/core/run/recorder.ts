@@ -205,7 +205,7 @@ export class Recorder {
     )
     return scope.planRetry(
       journal,
-      scope.open,
+      scope.endedBy ? new Set(scope.open).add(scope.endedBy) : scope.open,
       finality.finalBelow(scope.name, (key) => pending.has(key)),
       cause
     )
