@@ -426,7 +426,6 @@ describe('job-replay-changed', () => {
   }
 
   const fallbacks = {
-    'another step': (step) => step('small'),
     'a constant': () => 'template',
     'a return': () => 'gave up'
   }
@@ -436,7 +435,7 @@ describe('job-replay-changed', () => {
         (await kit.within(
           connect(kit).then(() => step('large')),
           3_000
-        )) ?? fallback(step)
+        )) ?? fallback()
       assert.equal((await skipped(kit, write))[0], 'job large')
     })
   }
@@ -694,6 +693,40 @@ describe('children that share a name', () => {
     await kit.pass(2_000)
     await kit.result()
     assert.equal(kit.calls.length, 3)
+  })
+})
+
+describe('job-step-ambiguous', () => {
+  const rivals = {
+    'parallel waits with one name that begin after plain I/O': [1, (_, wait) => wait],
+    'no wait that follows the loser of a race': [0, (ctx, wait) => ctx.race([wait, ctx.sleep('nap', 10)])]
+  } as const
+  for (const [name, [count, use]] of Object.entries(rivals))
+    it(`reports ${name}`, async () => {
+      await using kit = await guessMesh()
+      await kit.start((ctx) =>
+        Promise.all([100, 500].map((ms) => kit.io(ms).then(() => use(ctx, ctx.waitFor('answer')))))
+      )
+      await kit.mesh.advance(2_000)
+      assert.equal(kit.eventsOf('job-step-ambiguous').length, count)
+    })
+})
+
+describe('an outer step that repeats a failed one, and postpones its job', () => {
+  it('continues without running the failed one again', async () => {
+    await using kit = await guessMesh()
+    kit.failures['try 0'] = 1
+    await kit.start(async (ctx, { step }) => {
+      for (let n = 0; ; n++) {
+        const write = async () => {
+          const draft = await step(`try ${n}`)
+          return kit.runs() === 1 ? ctx.postpone(1_000) : draft
+        }
+        const [outcome] = await Promise.allSettled([ctx.step('write', write)])
+        if (outcome.status === 'fulfilled' || n === 1) return outcome.value
+      }
+    })
+    assert.deepEqual([await kit.result(), kit.calls], ['try 1', ['try 0', 'try 1']])
   })
 })
 

@@ -81,6 +81,8 @@ export class Admission {
     const scope = (call.scope = this.#scopeOf(call))
     const { order } = scope
     call.beganAt = run.now
+    call.gapMs = run.now - scope.activeAt
+    scope.activeAt = run.now
     call.seen = spec.timing === 'crossed' ? scope.seenBefore : scope.seen
     call.groupSeen = scope.oldest?.groupSeen ?? call.seen
     call.ordinal = order.calls
@@ -100,7 +102,7 @@ export class Admission {
     order.isInBatch = true
     if (rivalAt !== undefined && !run.isOnlyReplayed(call) && !run.isFrozen(call))
       call.racedMs = run.now - Math.max(scope.beganAt, rivalAt - TIMER_LEAD_MS)
-    if (call.dependsOnTiming && spec.overlaps && call.kind === 'step')
+    if (call.dependsOnTiming && spec.overlaps && (call.kind === 'step' || hasAwaitedNamesake(call)))
       run.warn({ kind: 'job-step-ambiguous', step: spec.name })
   }
 
@@ -118,7 +120,7 @@ export class Admission {
 
   #scopeOf({ spec, outer }: Call): Scope {
     const { calls, now } = this.#run
-    if (outer !== undefined) return (outer.inner ??= new Scope(outer.spec.name, now))
+    if (outer !== undefined) return (outer.inner ??= new Scope(outer.spec.name, now, outer.startedAt))
     // An undo must not wait for the outcomes and races of a handler that stands still.
     return spec.undoes === undefined ? calls.root : Object.assign(new Scope('', now), { key: spec.path })
   }
@@ -365,6 +367,15 @@ export class Admission {
 /** The call, if a timer had beaten it and nothing else has waited for its outcome. */
 function loserOf(call: Call | undefined): Call | undefined {
   return call?.kind !== 'wait' && call?.spec.interest?.isBeaten && call.spec.interest.isOnlyRaced ? call : undefined
+}
+
+/** Whether the caller still awaits an earlier wait for the same notification. The loser of a race does not count. */
+function hasAwaitedNamesake({ wait, scope }: Call): boolean {
+  const name = wait?.names[0]
+  return (
+    name !== undefined &&
+    scope.waits.values().some((other) => other.wait!.names[0] === name && other.spec.interest!.isAwaited)
+  )
 }
 
 function swapped({ spec, kind }: Call): MeshError {

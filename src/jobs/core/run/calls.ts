@@ -35,7 +35,7 @@ const STATES = {
   twin: 'waiting',
   /** Proof that the replay is still on the job's path. */
   path: 'waiting',
-  /** The end of an overdue hold, which may have caused it. */
+  /** A stored call that is late, which may have caused it. */
   hold: 'waiting',
   /** The rest of the replay, because the replay's timing may have caused it. */
   'catch-up': 'waiting',
@@ -117,6 +117,8 @@ export class Call {
   round = 0
   stage: Stage | undefined
   beganAt = 0
+  /** How long its caller had been without a call or an outcome by then. */
+  gapMs = 0
   /** The end of the journal when it was looked up. */
   firstPosition = 0
   /** A timer or other I/O may have triggered it, so a replay could make it in another order. */
@@ -245,6 +247,8 @@ export class Scope extends ScopeHistory {
   /** When its caller began or made its first call, and when the call with its latest outcome began. */
   beganAt: number
   lastBeganAt = 0
+  /** When its caller began, or last made a call or got an outcome. */
+  activeAt: number
   /** The highest position among the outcomes of its calls. */
   lastPosition = -1
   /** A replay need not wait for any stored error below this position. */
@@ -259,10 +263,11 @@ export class Scope extends ScopeHistory {
   /** A caller outside this node has ended before it had its latest outcome. */
   hasCrossed = false
 
-  constructor(name: string, now: number) {
+  constructor(name: string, now: number, activeAt: number = now) {
     super()
     this.name = name
     this.beganAt = now
+    this.activeAt = activeAt
   }
 
   /** Whether the caller is reacting to this outcome. */

@@ -83,6 +83,7 @@ export class Delivery {
       const nested = isError ? call.inner?.blame(error)[0]?.source : undefined
       const child = kind === 'child' && error instanceof RemoteError ? error.child : undefined
       scope.lastBeganAt = call.beganAt
+      scope.activeAt = run.now
       scope.last = call
       scope.settle(outcome, call, journal.isNew(outcome), error, nested ?? { step: spec.name, child })
     }

@@ -414,6 +414,7 @@ export class RunMachine {
     const { run } = this
     run.journal.load(entries)
     run.work = 'running'
+    run.calls.root.activeAt = run.now
     run.origin = this.#originOf(reply)
     run.finality.parkedAt = run.finality.notedParkedAt
     this.#resume(reply, askedAt, run.facts.continues)

@@ -75,8 +75,10 @@ export class Order<Call> {
   readonly #called = new Set<string>()
   /** The steps that were open at a stored race. Undefined if one of the races does not list them. */
   #rivals: Set<string> | undefined = new Set()
-  /** The caller is `doubtful` once it has made a new call, and has `changed` once a hold has expired. */
-  #path: 'same' | 'doubtful' | 'changed' = 'same'
+  /** The caller has made a new call. */
+  #hasLeftPath = false
+  /** The races whose holds have expired, and whose calls have not come since. */
+  #missing: Entry[] | undefined
   #isCalling = false
 
   /**
@@ -98,7 +100,13 @@ export class Order<Call> {
 
   /** The caller has done something that no earlier attempt has stored. */
   leftPath(): void {
-    if (this.#path === 'same') this.#path = 'doubtful'
+    this.#hasLeftPath = true
+  }
+
+  /** A call that comes after its hold has expired was only late, for example behind the held call at a limiter. */
+  get #hasChanged(): boolean {
+    while (this.#missing?.length && this.hasReached(this.#missing.at(-1)!)) this.#missing.pop()
+    return Boolean(this.#missing?.length)
   }
 
   isOverdue(now: number): boolean {
@@ -157,7 +165,7 @@ export class Order<Call> {
     if (before !== undefined && next?.isReady) this.heldAt = now
     if (!next?.isReady || (!next.isFree && this.#isHeld(next, now, expired))) return undefined
     if (this.held?.entry.details.kind !== 'race') this.held = undefined
-    const awaited = this.#path === 'changed' ? undefined : overlaps.awaitedBy(next)
+    const awaited = this.#hasChanged ? undefined : overlaps.awaitedBy(next)
     if (awaited === undefined) return next
     const { entry, ms } = awaited
     const since = before?.entry === entry ? before.since : now
@@ -175,18 +183,18 @@ export class Order<Call> {
     for (let hold = this.#holds.first; hold !== undefined && hold.at <= at; hold = this.#holds.first) {
       const { race, mayBeNested } = hold
       const hasNumber = race.details.ordinal < this.calls
-      const path = hasNumber ? this.#path : 'same'
-      const until = since + (path === 'same' ? race.ms : 0) + (mayBeNested ? OVERDUE_MS : PATIENCE_MS)
-      const isOver =
-        this.#path === 'changed'
-          ? hasNumber || this.#called.has(idOf(race.name, race.details.ordinal))
-          : (mayBeNested && hasNumber) || this.hasReached(race)
+      const hasChanged = this.#hasChanged
+      const mayBeReplaced = hasNumber && (hasChanged || this.#hasLeftPath)
+      const until = since + (mayBeReplaced ? 0 : race.ms) + (mayBeNested ? OVERDUE_MS : PATIENCE_MS)
+      const isOver = hasChanged
+        ? hasNumber || this.#called.has(idOf(race.name, race.details.ordinal))
+        : (mayBeNested && hasNumber) || this.hasReached(race)
       if (isOver) since = now
       else if (until > now) {
         this.held = { entry: race, since, until }
         return true
       } else {
-        if (!mayBeNested) this.#path = 'changed'
+        if (!mayBeNested) (this.#missing ??= []).push(race)
         expired.push(race)
       }
       this.#holds.remove(hold)

@@ -30,6 +30,7 @@ export interface CallSpec {
 /** How the handler uses a call's promise. `CallInterest` in `messaging/call-interest.ts` infers it. */
 export interface Interest {
   readonly isWanted: boolean
+  readonly isAwaited: boolean
   readonly isBlocking: boolean
   readonly isUnused: boolean
   readonly isRaced: boolean

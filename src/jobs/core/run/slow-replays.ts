@@ -9,6 +9,9 @@ import type { Run } from './run.ts'
 
 export const MAX_SLOW_REPLAYS = 3
 
+/** A call that comes this long after its caller's last one may be the answer to a plain timeout. */
+const MIN_TIMEOUT_MS = 500
+
 const USE_STORED_TIMERS = `Replace plain timers with the job's sleep() or a step's "timeout"`
 const AWAIT_ALL_ERRORS = 'Use Promise.allSettled() for steps that share a limiter'
 
@@ -22,7 +25,7 @@ interface Straggler {
 export class SlowReplays {
   readonly #run: Run
   readonly #recorder: Recorder
-  /** The calls that await a `hold`, each with the entry that the hold awaits. */
+  /** The calls that await a `hold`, each with the entry of the late call. */
   readonly #suspects = new Map<Call, Entry>()
   /** Set in the last replay, whose new calls then wait until it has reached the job's waits. */
   #straggler: Straggler | undefined
@@ -51,7 +54,10 @@ export class SlowReplays {
   #examine(call: Call, stored: Entry | undefined): void {
     const run = this.#run
     const { scope, key, spec } = call
-    const overdue = stored === undefined && call.dependsOnTiming ? scope.overdueHold(run.now) : undefined
+    const overdue =
+      stored === undefined && call.dependsOnTiming
+        ? (scope.overdueHold(run.now) ?? this.#timedOutBefore(call))
+        : undefined
     if (stored === undefined && this.#missesWaitAfter(this.#straggler?.entry)) run.await(call, 'catch-up', PATIENCE_MS)
     else if (this.#missesWaitAfter(overdue)) {
       this.#suspects.set(call, overdue!)
@@ -140,6 +146,14 @@ export class SlowReplays {
   get #latest(): Entry | undefined {
     const { journal } = this.#run
     return journal.outcomesInOrder().findLast(({ position }) => position < journal.loaded)
+  }
+
+  /** The stored call that the job had made in place of this new one. Its helper may have timed out while connecting. */
+  #timedOutBefore({ scope, seen, gapMs, key, spec }: Call): Entry | undefined {
+    const { journal, facts } = this.#run
+    if (gapMs < MIN_TIMEOUT_MS + facts.adapter.roundTripMs) return undefined
+    const hasBegun = journal.childOf(key) !== undefined || journal.mayHaveParkedIn(spec.name)
+    return hasBegun ? undefined : journal.missedNext(seen, scope.name)
   }
 
   /** An outcome of an earlier attempt, below this position, that the caller has asked for and has not had. */
