@@ -55,6 +55,22 @@ describe('a gateway that drains while the value of an outer step is being saved'
   })
 })
 
+describe('a gateway that is joining the mesh', () => {
+  it('leaves a job to its live holder, which stores a step that has outlived its outer one', async () => {
+    await using kit = await workerMesh('a')
+    await kit.submit()
+    const { send } = await kit.begin('a')
+    await send('a', { op: 'step', call: 1, name: 'outer' })
+    await send('a', { op: 'step', call: 2, name: 'loser', frame: '1.0' })
+    await send('a', { op: 'return', frame: '1.0' })
+    await kit.start('b')
+    await send('b', { op: 'return', frame: '2.0', data: 'paid' })
+    await kit.world.time.advance(1_000)
+    const { steps } = (await kit.run(kit.jobs.get('worker', 'job', { steps: true })))!
+    assert.partialDeepStrictEqual(steps, [{ name: 'outer/loser', value: 'paid' }])
+  })
+})
+
 describe('the rotation of pulls between gateways', () => {
   it('leaves a pull that has just arrived to the next rotation', async () => {
     await using kit = await workerMesh('a', 'b')

@@ -91,7 +91,9 @@ export class AssignmentRouter {
       // The leader ignores the failure of an assignment that has just moved, and its former holder cannot tell.
       if (answer?.status === 204 && (action === 'fail' || action === 'postpone')) accepted = answer
       else if (!mayMove) return answer
-      const next: string | undefined = await this.#takeOver(key, caller, ticket, holder)
+      // A joining gateway learns of a live holder while it asks the leader. Only that holder knows if the job may move.
+      const onlyAsks = this.#host.isLeaving || (tried === 0 && answer === undefined && this.#isJoining)
+      const next: string | undefined = await this.#takeOver(key, caller, ticket, onlyAsks ? undefined : holder)
       if (next === OLD_LEADER) return answer ?? gone()
       if (next === undefined) return accepted ?? (answer?.status === GONE ? answer : gone())
       if (next === holder && this.#host.isLeaving) break
@@ -102,9 +104,11 @@ export class AssignmentRouter {
 
   /** A gateway that is joining or leaving also misses live peers. A worker on the command route repeats its request. */
   #hasStopped(holder: string, { commands }: JobTicket): boolean {
-    const { clock, departures } = this.#components
-    const isUnsure = this.#host.isLeaving || clock.monotonic() - this.#startedAt < JOIN_MS
-    return departures.isAbsent(holder) && !(commands && isUnsure)
+    return this.#components.departures.isAbsent(holder) && !(commands && (this.#host.isLeaving || this.#isJoining))
+  }
+
+  get #isJoining(): boolean {
+    return this.#components.clock.monotonic() - this.#startedAt < JOIN_MS
   }
 
   async #apply(key: string, request: WorkerRequest): Promise<WorkerAnswer> {
@@ -169,8 +173,8 @@ export class AssignmentRouter {
     }
   }
 
-  /** Resolves with the assignment's holder, or with undefined if the attempt is over. */
-  #takeOver(key: string, caller: string, ticket: JobTicket, former: string): Promise<string | undefined> {
+  /** Resolves with the assignment's holder, or with undefined if the attempt is over. Without `from`, nothing moves. */
+  #takeOver(key: string, caller: string, ticket: JobTicket, from: string | undefined): Promise<string | undefined> {
     const { clock, takeOver } = this.#components
     const open = this.#takeovers.get(key)
     if (open !== undefined) return open
@@ -179,7 +183,7 @@ export class AssignmentRouter {
       agent: ticket.agent,
       id: ticket.job!,
       key,
-      from: this.#host.isLeaving ? undefined : former,
+      from,
       instance: () => this.#host.instanceOf(caller, ticket),
       isReplayed: ticket.commands === true,
       isWanted: () => clock.monotonic() < deadline
