@@ -70,3 +70,9 @@ for (const [scenario, patterns] of SCENARIOS) {
     })
   })
 }
+
+describe('a cancellation that a new leader commits together with a report of the job', () => {
+  it('lets no step begin after the undo [slow]', async () => {
+    await play(waitInterruptions, 880_602, 880_602)
+  })
+})

@@ -524,7 +524,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     send.closed = send.attemptsMade
     const index = this.record(send, 'cancelled')
     this.#runner.traceOutcome(send, undefined, 'cancelled')
-    if (send.attempt?.ended === false) this.#runner.cancel(send)
+    this.#stopRun(send)
     if (this.#sends.get(send.row) === send) this.#settle(send)
     return index
   }
@@ -542,9 +542,15 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const send = this.#sends.get(row)
     if (!send?.gone) this.#holdKey(row, send)
     if (send === undefined) return
+    if (!send.gone) this.#stopRun(send)
     this.#sends.delete(row)
-    if (!send.gone && send.attempt?.ended === false) this.#runner.cancel(send)
     this.#settle(send)
+  }
+
+  /** An adopted attempt has no message to cancel. Its worker is asked for a report, whose verdict ends the run. */
+  #stopRun(send: JobSend): void {
+    if (send.attempt?.ended === false) this.#runner.cancel(send)
+    else if (send.adoptedAt !== undefined) this.gate.proceed(send.row)
   }
 
   /** The job ends without an outcome from its worker, which may be in the middle of a step. */

@@ -122,7 +122,11 @@ export class ReportHandler {
       if (row === FORBIDDEN) continue
       if (row === NONE || table.rows.sequence[row] !== sequences[i] || table.rows.status[row] === Status.succeeded) {
         verdicts[i] = Verdict.done
-      } else if (verdicts[i] === Verdict.keep && !table.isQueued(row)) verdicts[i] = Verdict.drop
+      } else if (verdicts[i] === Verdict.keep) {
+        // The job may have ended while the report was being committed.
+        const isOver = !table.isQueued(row) || (table.undoing.has(row) && !header.undoes?.includes(i))
+        if (isOver) verdicts[i] = Verdict.drop
+      }
       if (verdicts[i] === Verdict.drop && runs[i]!.phase === 'running' && jobContinues(state, row))
         verdicts[i] = Verdict.moved
       const inbox = runs[i]!.steps?.awaited && table.inboxes.get(row)

@@ -139,8 +139,8 @@ export class StartGate {
   }
 
   /**
-   * Tells the job's worker to repeat its request for the quota of the step with this key, or without a key for the
-   * run's place. A failed call is ignored, because the worker also polls.
+   * Tells the job's worker to repeat its request for the quota of the step with this key, or without a key to
+   * report the run, which asks for its place. A failed call is ignored, because the worker also polls.
    */
   proceed(row: number, key = ''): void {
     const { channel, sending } = this.#components

@@ -108,3 +108,25 @@ describe('a wait two steps deep', () => {
     )
   })
 })
+
+describe('a job that is cancelled after a change of leader', () => {
+  for (const ms of [0, 300, 600])
+    it(`begins no step once cancel() has resolved, ${ms} ms later in its worker's reports`, async () => {
+      await using kit = await guessMesh()
+      const { promise, resolve } = Promise.withResolvers<void>()
+      await kit.start(async (_, { step }) => {
+        await step('plan')
+        await promise
+        await step('pay')
+      })
+      await kit.until(() => kit.calls.includes('plan'))
+      await kit.mesh.advance(500)
+      const { jobs } = await kit.mesh.restart(0)
+      await kit.mesh.advance(10_000 + ms)
+      await kit.mesh.run(jobs.cancel('worker', 'job'))
+      await kit.mesh.advance(100)
+      resolve()
+      await kit.mesh.advance(2_000)
+      assert.deepEqual(kit.calls, ['plan'])
+    })
+})
