@@ -196,7 +196,7 @@ function scenarioOf(name: string, createCluster: (sim: SimulationRun) => Cluster
       const nemesis = new Nemesis(cluster)
       using observer = new UndoObserver()
       cluster.ledger.isUndoing = (id) => observer.isUndoing(id)
-      observer.onParked = (id, awaited) => cluster.ledger.parked(id, awaited)
+      observer.onParked = (...parked) => cluster.ledger.parked(...parked)
       try {
         await nemesis.run()
         await cluster.stop()

@@ -164,11 +164,11 @@ export class Ledger {
     return job.last
   }
 
-  parked(id: string, awaited: readonly string[]): void {
+  parked(id: string, awaited: readonly string[], dueInMs: number): void {
     const attempt = this.jobs.values().find((job) => job.id === id)?.last
     if (attempt?.isLost !== false) return
     attempt.hasParked = true
-    this.waits.parked(attempt, awaited)
+    this.waits.parked(attempt, awaited, dueInMs)
   }
 
   isCancelled(path: string): boolean {

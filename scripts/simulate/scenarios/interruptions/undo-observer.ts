@@ -4,8 +4,8 @@ import { JobTable } from '../../../../src/jobs/core/job-table.ts'
 import { AGENT } from './program.ts'
 
 export class UndoObserver implements Disposable {
-  /** Gets the names of the sleeps and notifications that the job waits for. */
-  onParked: ((id: string, names: readonly string[]) => void) | undefined
+  /** Gets the names of the sleeps and notifications that the job waits for, and the ms until its first deadline. */
+  onParked: ((id: string, names: readonly string[], dueInMs: number) => void) | undefined
   /** Those of crashed voters stay, because no job of a program runs again after its undo. */
   readonly #tables = new Set<JobTable>()
   readonly #apply = JobTable.prototype.apply
@@ -28,7 +28,7 @@ export class UndoObserver implements Disposable {
       const parked = item.setbacks?.parked
       if (parked === undefined || this.#parkings.has(`${time} ${item.id}`)) continue
       this.#parkings.add(`${time} ${item.id}`)
-      this.onParked?.(item.id, [...parked.notifications, ...parked.sleeps])
+      this.onParked?.(item.id, [...parked.notifications, ...parked.sleeps], parked.until - time)
     }
   }
 

@@ -7,6 +7,7 @@
  */
 
 import type { JobRecord } from '../../../../src/index.ts'
+import { MAX_UNCERTAINTY_MS } from '../../../../src/jobs/core/run/wait-flow.ts'
 import type { Notification } from './interpreter.ts'
 import type { MainLedger, ObservedAttempt, ObservedJob } from './observed.ts'
 import { namesOf, type Place, type Wait } from './program.ts'
@@ -34,7 +35,7 @@ interface BegunWait {
   /** The attempt that has begun it last. */
   attempt: ObservedAttempt
   /** When an attempt first parked with it, which stores the deadline unless its worker crashes. */
-  parked?: { readonly at: number; readonly attempt: ObservedAttempt }
+  parked?: { readonly at: number; readonly attempt: ObservedAttempt; readonly dueInMs: number }
   hasEnded: boolean
 }
 
@@ -79,11 +80,11 @@ export class WaitLedger {
   }
 
   /** A parked handler may begin further waits, which are not among the `awaited` names. */
-  parked(attempt: ObservedAttempt, awaited?: readonly string[]): void {
+  parked(attempt: ObservedAttempt, awaited?: readonly string[], dueInMs = 0): void {
     const ledger = this.#ledger
     for (const begun of this.#waits.values())
       if (begun.attempt === attempt && (awaited?.includes(begun.names[0]!) ?? true))
-        begun.parked ??= { at: ledger.now(), attempt }
+        begun.parked ??= { at: ledger.now(), attempt, dueInMs }
     ledger.note(`${attempt.process} parks ${attempt.job.data.path}`)
     ledger.onEvent?.(attempt, true)
   }
@@ -119,7 +120,9 @@ export class WaitLedger {
     ledger.must(taken.takenBy === undefined, 'a notification is taken once', path, { ...taken })
     taken.takenBy = path
     if (parked === undefined || parked.attempt.isLost || wait.ms === undefined) return
-    const lateMs = taken.sentAt - (parked.at + wait.ms + CLOCK_ERROR_MS)
+    // After a slow read of the leader's clock, a worker stores a later deadline, so that the wait cannot end early.
+    const dueInMs = Math.max(wait.ms, Math.min(parked.dueInMs, wait.ms + MAX_UNCERTAINTY_MS))
+    const lateMs = taken.sentAt - (parked.at + dueInMs + CLOCK_ERROR_MS)
     ledger.must(lateMs <= 0, 'a wait takes no notification from after its deadline', path, { lateMs })
   }
 

@@ -14,7 +14,7 @@ import type { Turns } from './turns.ts'
 import { namesOf, type WaitEvent } from './waits.ts'
 
 /** Later waits would end late by the duration of a slow read, such as one during an election, so it is repeated once. */
-const MAX_UNCERTAINTY_MS = 250
+export const MAX_UNCERTAINTY_MS = 250
 
 /**
  * While the waits are busy, exactly one thing is pending that leads back to `advance`: the end of an iteration, a read
