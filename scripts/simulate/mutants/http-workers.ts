@@ -10,7 +10,7 @@ export const httpWorkers: readonly Mutant[] = [
     name: 'a gateway does not ask the leader for the holder of a job',
     soon: true,
     file: 'src/gateways/http2/workers/assignment-router.ts',
-    find: 'await this.#takeOver(key, caller, ticket, holder)',
+    find: 'await this.#takeOver(key, caller, ticket, onlyAsks ? undefined : holder)',
     replace: 'undefined'
   },
   {
