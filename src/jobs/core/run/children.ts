@@ -42,8 +42,8 @@ export class Children {
     const { spec, key } = call
     const taken = this.#takenBy(call)
     const own = taken.has(key) ? undefined : journal.childOf(key)
-    const twins = this.#twinsOf(call)
     if (own !== undefined && isTwin(call, own)) return this.#take(call, key, 'data')
+    const twins = this.#twinsOf(call)
     const twin = twins.find((stored) => !taken.has(stored.key) && this.#isSibling(call, stored))
     if (twin !== undefined) return this.#take(call, twin.key, 'data')
     if (!journal.isUndo && twins.some((stored) => taken.get(stored.key) === 'number')) return 'swapped'

@@ -61,8 +61,8 @@ export class RunMachine {
   readonly #undo: Undo
   readonly #admission: Admission
   readonly #held: RunEvent[] = []
-  /** The results of steps that wait for an earlier event, oldest first and with the leader's time. The steps count as running. */
-  #outpaced: { readonly event: EventOf<'produced'>; readonly at: number }[] | undefined
+  /** Results that came while a wait was ending, with the leader's time. Their steps still count as running. */
+  #heldResults: { readonly event: EventOf<'produced'>; readonly at: number }[] | undefined
   #isIdleCheckDue = false
 
   constructor(facts: RunFacts, env: RunEnvironment, now: number) {
@@ -118,8 +118,8 @@ export class RunMachine {
       if (this.#isSuspended && NEEDS_JOURNAL.has(next.kind)) this.#held.push(next)
       else this.#apply(next)
       if (this.#held.length > 0 && !this.#isSuspended) for (const held of this.#held.splice(0)) run.post(held)
-      while (this.#outpaced?.length && !this.#waitFlow.isEndingBy(this.#outpaced[0]!.at))
-        this.#onProduced(this.#outpaced.shift()!.event)
+      while (this.#heldResults?.length && !this.#waitFlow.isEndingBy(this.#heldResults[0]!.at))
+        this.#onProduced(this.#heldResults.shift()!.event)
     }
 
     if (run.needsReview && this.#waitFlow.isHeld && event.kind !== 'check-waits' && run.state !== 'ended')
@@ -174,7 +174,7 @@ export class RunMachine {
         return this.#execution.onChildDue(event.call)
       case 'produced':
         if (event.call.kind === 'step' && this.#waitFlow.isEndingBy(run.leaderTime))
-          return (this.#outpaced ??= []).push({ event, at: run.leaderTime })
+          return (this.#heldResults ??= []).push({ event, at: run.leaderTime })
         return this.#onProduced(event)
       case 'expired':
         return this.#delivery.abort(event.call, { kind: 'aborted', error: event.error })
