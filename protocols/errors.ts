@@ -130,6 +130,8 @@ export interface RetryOptions {
 /** What a worker knows about a failed run, with the options of its handler. */
 export interface RetryAdvice extends RetryOptions {
   readonly transient?: boolean | undefined
+  /** A call that has failed with the transient error had reported a use. */
+  readonly paid?: boolean | undefined
   /** The least delay before the next attempt, in ms. */
   readonly retryAfter?: number | undefined
   /** For a replicated job: the number of stored values that the run has reached. */

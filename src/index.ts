@@ -291,6 +291,7 @@ export type {
   JobError,
   JobFailureGroup,
   JobFilter,
+  JobHold,
   JobLimit,
   JobLimitOptions,
   JobPause,

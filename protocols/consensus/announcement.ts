@@ -9,7 +9,7 @@ export const ANNOUNCEMENT_KEY = 'control-plane'
 export const CONFIGURED_ID = ''
 
 /** The highest version of the companion groups' commands and snapshots that this release reads. */
-export const COMPANION_VERSION = 3
+export const COMPANION_VERSION = 4
 
 const MAX_COMPANIONS = 16
 

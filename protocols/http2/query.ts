@@ -168,6 +168,7 @@ export const PARAMETERS = {
     weight: ['number', "A named tenant's share of the starts. Other tenants have 1"]
   },
   unlimit: SELECTOR,
+  liftHolds: { agent: SELECTOR.agent, tenant: SELECTOR.tenant, resource: SELECTOR.resource },
   schedule: { data: ['boolean', "Include the data of the schedule's job"] }
 } as const satisfies Record<string, QueryParameters>
 

@@ -6,7 +6,17 @@ import { type MemberTypes, parseMembers } from './members.ts'
 
 const JOB_ROUTES = ['result', 'events', 'cancel', 'retry'] as const
 /** They are not under `/jobs`, where any segment may be the name of an agent or the id of a job. */
-const MESH_ROUTES = ['schedules', 'pauses', 'limits', 'counts', 'failures', 'retry-all', 'cancel-all', 'purge'] as const
+const MESH_ROUTES = [
+  'schedules',
+  'pauses',
+  'limits',
+  'holds',
+  'counts',
+  'failures',
+  'retry-all',
+  'cancel-all',
+  'purge'
+] as const
 
 export type ReplicatedRoute =
   | { readonly kind: 'list' }

@@ -14,6 +14,7 @@ const delay = f.optional(f.number(0, MAX_RETRY_AFTER))
 export const RETRY_ADVICE: f.Field<RetryAdvice | undefined> = f.lenient(
   f.map({
     transient: f.optional(f.flag),
+    paid: f.optional(f.flag),
     retryAfter: delay,
     steps: f.optional(f.count),
     maxRetries: f.optional(f.count),

@@ -7,7 +7,7 @@ import { EMPTY, malformed, readMap } from '../paged-groups/fields.ts'
 import { decodeBatch } from './batch-codec.ts'
 import { COMMAND_VERSION, MAX_TEXT_BYTES } from './constants.ts'
 import { readCode, readDataOf, writeValue } from './fields.ts'
-import { LIMIT } from './limits.ts'
+import { HOLD_SELECTOR, LIMIT } from './limits.ts'
 import {
   type Command,
   type CommandLimits,
@@ -22,7 +22,7 @@ import {
 import { readScheduleChange, readTick, writeScheduleChange, writeTick } from './schedule-codec.ts'
 
 /** `address` sets the agent and worker of the updates that follow. */
-const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6, limit: 7 } as const
+const Tag = { batch: 0, address: 1, worker: 2, reach: 3, schedule: 4, tick: 5, pause: 6, limit: 7, lift: 8 } as const
 /** Each kind of update has a tag from `byId` on, and one from `byAlias` on. */
 const UpdateTag = { byId: 16, byAlias: 32 } as const
 
@@ -50,6 +50,7 @@ export function encodeCommand(
     else if (section.kind === 'reach') out.number(Tag.reach).text(section.flow).number(section.reach)
     else if (section.kind === 'pause') out.number(Tag.pause).text(section.agent).text(section.type).text(section.owner)
     else if (section.kind === 'limit') out.number(Tag.limit).bytes(pack(LIMIT.encode(section.limit)))
+    else if (section.kind === 'lift') out.number(Tag.lift).bytes(pack(HOLD_SELECTOR.encode(section.selector)))
     else if (section.kind === 'worker')
       out.number(Tag.worker).text(section.agent).text(section.peer).number(Number(section.present))
     else {
@@ -106,6 +107,7 @@ export function updateOf({
     case 'notified':
     case 'spent':
     case 'budgeted':
+    case 'counted':
       return { kind, agent, id, sequence, attempt, worker, code, data, facts: setbacks }
     case 'purged':
     case 'woken':
@@ -156,6 +158,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
       items.push({ kind: 'worker', agent: text(), peer: text(), present: input.number(1) === 1 })
     else if (tag === Tag.pause) items.push({ kind: 'pause', agent: text(), type: text(), owner: text() })
     else if (tag === Tag.limit) items.push({ kind: 'limit', limit: parse(LIMIT, readMap(input), 'limit') })
+    else if (tag === Tag.lift) items.push({ kind: 'lift', selector: parse(HOLD_SELECTOR, readMap(input), 'selector') })
     else if (tag === Tag.reach) items.push({ kind: 'reach', flow: text(), reach: input.number() })
     else items.push(readUpdate(input, tag, agent, worker))
   }

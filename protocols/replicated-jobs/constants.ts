@@ -17,7 +17,10 @@ export const JOB_RETRY_AT_FEATURE = 'job-retry-at'
 export const JOBS_GROUP = 'jobs'
 
 /** The highest version of commands and snapshots. */
-export const COMMAND_VERSION = 3
+export const COMMAND_VERSION = 4
+
+/** The version that has last changed the format of a step. */
+export const STEP_VERSION = 3
 
 /** The calls of a client that need this release on every voter. */
 export const NEW_CALLS: readonly string[] = ['scan', 'restart', 'pause', 'pauses', 'definitions', 'run']

@@ -1,4 +1,4 @@
-/** The formats of tenants, limits, budgets and usage. Only version 3 has them. */
+/** The formats of tenants, limits, budgets and usage. They need version 3. */
 
 import * as b from '../envelope/control/binary-fields.ts'
 import * as f from '../envelope/control/fields.ts'
@@ -9,7 +9,8 @@ import {
   MAX_PERIOD_MS,
   MAX_RESOURCE_BYTES,
   MAX_RESOURCES,
-  MAX_TENANT_BYTES
+  MAX_TENANT_BYTES,
+  MAX_TEXT_BYTES
 } from './constants.ts'
 
 /** Amounts by resource. They may be fractions. */
@@ -54,21 +55,59 @@ export const STEP_USAGE = b.struct({
 
 export type StepUsage = Readonly<b.Infer<typeof STEP_USAGE>>
 
-/** A `StepUsage` and the key of its step, in an update. */
+/** The most characters in the name of a provider, and in the stem of a step's name. */
+export const MAX_LABEL_CHARS = 128
+
+const LABEL = f.optional(f.chars(MAX_LABEL_CHARS))
+
+/** A call may have resources from its estimate, from guesses and from its reports. */
+export const CALL_AMOUNTS: f.Field<Amounts> = f.list(
+  f.tuple(f.name(MAX_RESOURCE_BYTES), f.number(0)),
+  3 * MAX_RESOURCES
+)
+
+/** A `StepUsage` in an update. `used` replaces `granted`, which is what the call has counted so far. */
 export const REPORTED_USAGE = f.map({
-  key: f.string,
-  used: f.list(f.tuple(f.string, f.number(0))),
-  granted: f.list(f.tuple(f.string, f.number(0))),
+  /** The key of the step. */
+  key: f.text(MAX_TEXT_BYTES),
+  used: CALL_AMOUNTS,
+  granted: CALL_AMOUNTS,
   grantedAt: f.count,
-  holdMs: f.count
+  holdMs: f.count,
+  // Only version 4 reads the following.
+  /** Set unless the function has thrown. */
+  state: f.optional(f.oneOf(['running', 'returned'])),
+  provider: LABEL,
+  /** The stem of the step's name, and what the call has reported without having an estimate for it. */
+  stem: LABEL,
+  unestimated: f.optional(AMOUNTS)
 })
 
+export type ReportedUsage = Readonly<f.Infer<typeof REPORTED_USAGE>>
+
+/**
+ * An estimate that the user has not made. It delays a step, but never fails one. `reserved` is kept free while the call
+ * runs, and `assumed` counts if the call never reports.
+ */
+export type Guess = readonly [resource: string, reserved: number, assumed: number]
+
 /** A step asks for its estimate. `key` is that of the step, and `nonce` identifies the call of its function. */
-export const ESTIMATE = { key: f.name(64), nonce: f.count, uses: AMOUNTS }
+export const ESTIMATE = {
+  key: f.name(64),
+  nonce: f.count,
+  uses: AMOUNTS,
+  /** A step around it has an estimate. */
+  isNested: f.optional(f.flag),
+  // Only version 4 has the following.
+  guesses: f.optional(f.list<Guess>(f.tuple(f.name(MAX_RESOURCE_BYTES), AMOUNT, AMOUNT), MAX_RESOURCES)),
+  /** Set for the call of a model. Such a step has no nested calls, and is never free. */
+  provider: LABEL
+}
 
 export type Estimate = Readonly<f.MapShape<typeof ESTIMATE>>
 
 export type AcquireReply =
+  /** `uses` is what the call counts unless it reports otherwise. */
   | { readonly status: 'granted'; readonly at: number; readonly uses: Amounts }
   /** If it `stays`, the job is not parked. `pollMs` is set if no `proceed` will follow. */
   | { readonly status: 'wait'; readonly stays: boolean; readonly pollMs?: number }
@@ -82,6 +121,8 @@ export const SELECTOR = {
 }
 
 export type Selector = Readonly<f.MapShape<typeof SELECTOR>>
+
+export const HOLD_SELECTOR = f.map(SELECTOR)
 
 export const SETTINGS = f.map({
   concurrency: f.optional(f.integer(1)),
@@ -98,3 +139,6 @@ export const LIMIT = f.map({ ...SELECTOR, settings: f.optional(SETTINGS), owner:
 export type Limit = Readonly<f.Infer<typeof LIMIT>>
 
 export type LimitChange = { readonly kind: 'limit'; readonly limit: Limit }
+
+/** Ends the holds that the selector covers. Only version 4 has it. */
+export type HoldChange = { readonly kind: 'lift'; readonly selector: Selector }

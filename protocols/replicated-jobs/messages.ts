@@ -24,7 +24,9 @@ import {
   AMOUNTS,
   type Amounts,
   ESTIMATE,
+  type HoldChange,
   type LimitChange,
+  MAX_LABEL_CHARS,
   REPORTED_USAGE,
   SELECTOR,
   SETTINGS,
@@ -147,6 +149,8 @@ export const SETBACKS = {
   steps: optionalCount,
   /** The transient errors since the last progress: their number, the ms that they have taken, and the last due time. */
   outage: f.optional(f.tuple(f.count, f.count, f.count)),
+  /** How many of them were paid for. */
+  paid: optionalCount,
   /** The worker of the last failure, unless `failedOn` has it for that failure. */
   lastOn: f.optional(f.string),
   /** From `encodeHistory`. */
@@ -197,6 +201,8 @@ export const FACTS = {
   /** Without an estimate, the update counts a start of the job. */
   spent: { estimate: f.optional(f.map(ESTIMATE)) },
   budgeted: { budget: f.optional(AMOUNTS) },
+  /** `serial` is the `series` of the worker's corrections, and the number of this one. */
+  counted: { usage: f.optional(REPORTED_USAGE), serial: f.optional(f.tuple(f.count, f.count)) },
   /** The `name`, `key` and `nonce` of its call. */
   notified: { notification: f.optional(f.tuple(f.string, f.string, f.count)) }
 }
@@ -223,7 +229,9 @@ export const UPDATE_KINDS = [
   'notified',
   'spent',
   'budgeted',
-  'woken'
+  'woken',
+  // Only version 4 has the following.
+  'counted'
 ] as const
 
 export type UpdateKind = (typeof UPDATE_KINDS)[number]
@@ -261,6 +269,7 @@ export type Update =
   | ((FactUpdate<'progress'> | FactUpdate<'step'>) & { readonly position: number })
   | FactUpdate<'spent'>
   | FactUpdate<'budgeted'>
+  | FactUpdate<'counted'>
   | FactUpdate<'notified'>
   | (UpdateBase & { readonly kind: 'purged' })
   | (UpdateBase & { readonly kind: 'woken' })
@@ -366,6 +375,7 @@ export type Change =
   | ScheduleChange
   | PauseChange
   | LimitChange
+  | HoldChange
   /** Whether a worker may hold jobs of an agent. A new leader waits for its report. */
   | { readonly kind: 'worker'; readonly agent: string; readonly peer: string; readonly present: boolean }
   /** How many of a flow's oldest jobs the leader may have sent out. */
@@ -577,8 +587,10 @@ export interface StepsReply {
   readonly version?: number | undefined
   /** 0.3.0 leaves it out. It has no `unread`. */
   readonly inbox?: InboxReply | undefined
-  /** The job or an ancestor has a budget, so each step must ask for permission. */
+  /** A budget or a quota may hold a step without an estimate, so each step must ask for permission. */
   readonly hasBudget?: boolean | undefined
+  /** The group can have version 4, so the run may guess estimates, and sends its usage as `corrections`. */
+  readonly takesCorrections?: boolean | undefined
   /** A concurrency limit applies to the job. */
   readonly isLimited?: boolean | undefined
 }
@@ -598,6 +610,14 @@ export interface InboxReply {
   readonly unread: readonly StoredNotification[]
   readonly through: number
 }
+
+const CORRECTION = f.map({ agent: TEXT, id: TEXT, sequence: f.count, usage: REPORTED_USAGE, isLate: optionalFlag })
+
+/**
+ * Changes what one call of a step counts. It applies in any state of the job, and even after the run is over.
+ * `isLate` is set if the call has reported its first use after it had failed.
+ */
+export type Correction = Readonly<f.Infer<typeof CORRECTION>>
 
 const REPORT_HEADER = {
   /** The leadership that the worker believes to be current: the log index of its first command. */
@@ -623,6 +643,8 @@ const REPORT_HEADER = {
   renewals: f.optional(f.list(f.count, MAX_ITEMS)),
   /** The agent and id of the jobs with a key whose runs are over, but whose steps still execute. */
   settling: f.optional(f.list(f.tuple(TEXT, TEXT), MAX_ITEMS)),
+  /** The oldest corrections that no verdict has covered. They are numbered from `first` within a random `series`. */
+  corrections: f.optional(f.map({ series: f.count, first: f.count, items: f.list(CORRECTION, MAX_ITEMS) })),
   /** One entry for each run. */
   portables: f.optional(f.list(f.nullable(PORTABLE), MAX_ITEMS)),
   /**
@@ -795,8 +817,8 @@ export const OPERATIONS = {
   },
   /** The leader tells a worker how many notifications the job of its run has now. */
   notified: { agent: TEXT, id: TEXT, time: f.count, count: f.count },
-  /** A worker asks for the estimate of a step. `isNested` if a step around it has one. */
-  acquire: { ...ADDRESS, attempt: f.count, ...ESTIMATE, isNested: optionalFlag },
+  /** A worker asks for the estimate of a step, whose name has this `stem`. */
+  acquire: { ...ADDRESS, attempt: f.count, ...ESTIMATE, stem: f.optional(f.chars(MAX_LABEL_CHARS)) },
   /** The leader tells a worker to ask again: for the step with this `key`, or for the run's place if that is empty. */
   proceed: { agent: TEXT, id: TEXT, time: f.count, key: TEXT },
   /** A worker asks for the job that this attempt has parked, because its handler has gone on. */
@@ -849,6 +871,8 @@ export const OPERATIONS = {
   pauses: CALLERS,
   /** Without `settings`, it deletes the limit. */
   limit: { ...CALLERS, ...SELECTOR, settings: f.optional(SETTINGS) },
+  /** Ends the holds that the selector covers. */
+  lift: { ...CALLERS, ...SELECTOR },
   /** Lists the limits that follow the one with the key `after`. */
   limits: { ...CALLERS, after: f.optional(f.string) }
 }

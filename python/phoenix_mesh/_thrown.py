@@ -41,6 +41,16 @@ _NETWORK_CLASSES = frozenset(
         *("botocore.ResponseStreamingError", "botocore.IncompleteReadError"),
     }
 )
+# No request was sent, so the call has used nothing.
+_UNCONNECTED = frozenset(
+    {
+        *("builtins.ConnectionRefusedError", "socket.gaierror", "ssl.SSLCertVerificationError"),
+        *("urllib3.NewConnectionError", "urllib3.ConnectTimeoutError", "requests.ConnectTimeout"),
+        *("aiohttp.ClientConnectorError", "aiohttp.ConnectionTimeoutError"),
+        *("botocore.EndpointConnectionError", "botocore.ConnectTimeoutError"),
+    }
+    | {f"{name}.{kind}" for name in ("httpx", "httpx2") for kind in ("ConnectError", "ConnectTimeout", "PoolTimeout")}
+)
 # Clients wrap these mistakes in their network errors too.
 _MISTAKES = frozenset(
     {"ssl.SSLCertVerificationError", "aiohttp.ServerFingerprintMismatch"}
@@ -88,6 +98,7 @@ def _describe(error: BaseException, chars: int, outer: tuple[BaseException, ...]
         "retryAfter": _retry_after(error),
         **facts,
         "code": facts["code"] or _system_code(error),
+        "syscall": "connect" if _is_one_of(error, _NETWORK_CLASSES) and _wraps(error, _UNCONNECTED) else None,
     }
     described = _redact({name: one[:200] if isinstance(one, str) else one for name, one in described.items()})
     described |= {
@@ -128,11 +139,15 @@ def _is_retryable(error: BaseException) -> bool | None:
 
 def has_permanent_cause(error: BaseException) -> bool:
     """Whether a network error comes from a mistake that waiting cannot fix, such as an untrusted certificate."""
+    return _wraps(error, _MISTAKES)
+
+
+def _wraps(error: BaseException, names: frozenset[str]) -> bool:
     errors = [error]
     for one in errors:
         inner = (one.__cause__, at(one, "reason"), at(one, "kwargs.error"), *one.args)
         errors += [other for other in inner if isinstance(other, BaseException) and len(errors) < 256]
-    return any(_is_one_of(one, _MISTAKES) for one in errors)
+    return any(_is_one_of(one, names) for one in errors)
 
 
 def _is_one_of(error: BaseException, names: frozenset[str]) -> bool:

@@ -1,9 +1,12 @@
 /** Runs each call of a model as a step. */
 
-import { gateway, type LanguageModel, type LanguageModelUsage, wrapLanguageModel } from 'ai'
+import { gateway, type LanguageModel, wrapLanguageModel } from 'ai'
+import { statusOf } from '../../protocols/error-fields.ts'
 import { propertyOf } from '../../protocols/errors.ts'
-import type { StepContext } from '../messaging/step.ts'
+import { transientOf } from '../delivery/transient-error.ts'
+import { MODEL_CALL, type StepContext } from '../messaging/step.ts'
 import { digest } from './digest.ts'
+import { ModelMeter, usageOf } from './model-meter.ts'
 import { cutOff, Recording } from './recording.ts'
 import { relay } from './relay.ts'
 import type { Answer, Model, ModelParams, Settings, StreamPart } from './sdk-types.ts'
@@ -42,6 +45,7 @@ class ModelCall {
   readonly #host: ModelHost
   readonly #request: ModelRequest
   readonly #round: number
+  readonly #meter: ModelMeter
 
   constructor(model: Model, params: ModelParams, output: Settings['output'], host: ModelHost) {
     const { prompt, maxOutputTokens, abortSignal } = params
@@ -51,12 +55,13 @@ class ModelCall {
     this.#host = host
     this.#request = { provider: model.provider, modelId: model.modelId, prompt, maxOutputTokens }
     this.#round = host.calling(abortSignal)
+    this.#meter = new ModelMeter(params, this.#request, host.options)
   }
 
   async generate(): Promise<Answer> {
     const stored = await this.#step('generate', async (params, context) => {
       // The request holds the whole conversation, and the response's body repeats the answer.
-      const { request: _, response, ...answer } = await this.#model.doGenerate(params)
+      const { request: _, response, ...answer } = await this.#generate(params, context)
       const metadata = this.#metadataOf(response, context)
       const text = answer.content.map((part) => (part.type === 'text' ? part.text : '')).join('')
       await this.#accept(answer, answer.content, answer.structuredOutputText ?? text, metadata, context)
@@ -64,6 +69,16 @@ class ModelCall {
       return { ...answer, response: { ...metadata, ...(headers && { headers }) } }
     })
     return { ...stored, content: stored.content.map(withUrl) }
+  }
+
+  async #generate(params: ModelParams, context: Required<StepContext>): Promise<Answer> {
+    try {
+      return await this.#model.doGenerate(params)
+    } catch (error) {
+      // The answer was complete before its body broke off, or could not be read.
+      if (statusOf(error) === 200) this.#meter.reportServed(context, [])
+      throw error
+    }
   }
 
   /** Every error becomes a part of the stream, so that the SDK treats a stored error like the original. */
@@ -115,8 +130,13 @@ class ModelCall {
       await this.#accept(finish, recording.parts, recording.text, metadata, context)
       return [...recording.parts, { type: 'response-metadata', ...metadata }, finish]
     } catch (error) {
+      if (recording.isServed) this.#meter.reportServed(context, recording.parts)
+      else if (recording.isRejected) this.#meter.reportNothing(context)
       // The SDK retries only before the first output, and would see none before the stored copy of this error.
-      if (recording.hasOutput && propertyOf(error, 'isRetryable')) Reflect.set(error as object, 'isRetryable', false)
+      if (recording.hasOutput && propertyOf(error, 'isRetryable')) {
+        Reflect.set(error as object, 'retryable', transientOf(error, Date.now()) !== undefined)
+        Reflect.set(error as object, 'isRetryable', false)
+      }
       throw error
     } finally {
       progress.stop()
@@ -131,17 +151,18 @@ class ModelCall {
     const { provider, modelId } = this.#request
     const { abortSignal: given, headers: _, ...request } = this.#params
     const name = `${kind} ${options.name ?? `${modelId} ${digest(provider, modelId, request)}`}`
-    const uses = typeof options.uses === 'function' ? options.uses(this.#request) : options.uses
     const work = async (context: Required<StepContext>) => {
       const abortSignal = given === undefined ? context.signal : AbortSignal.any([context.signal, given])
       try {
+        if (abortSignal.aborted) this.#meter.reportNothing(context)
         abortSignal.throwIfAborted()
         return { key: context.idempotencyKey, answer: await call({ ...this.#params, abortSignal }, context) }
       } catch (error) {
         throw abortSignal.aborted ? abortSignal.reason : error
       }
     }
-    const { key, answer } = (await ctx.step(name, work, { uses })) as Awaited<ReturnType<typeof work>>
+    const stepOptions = { uses: this.#meter.uses, [MODEL_CALL]: this.#meter }
+    const { key, answer } = (await ctx.step(name, work, stepOptions)) as Awaited<ReturnType<typeof work>>
     this.#host.answered(key)
     return answer
   }
@@ -155,8 +176,7 @@ class ModelCall {
     context: Required<StepContext>
   ): Promise<void> {
     const usage = usageOf(counts)
-    const { used } = this.#host.options
-    context.used(used === undefined ? { tokens: usage.totalTokens } : used(usage, this.#request))
+    this.#meter.reportAnswer(context, usage, parts)
     if (finishReason === 'interrupted') throw cutOff()
     if (finishReason === 'error')
       throw new Error(`Model "${this.#request.modelId}" ended its answer with an error (${raw ?? 'no reason'}).`)
@@ -191,18 +211,4 @@ function withoutCookies(headers: ResponseHeaders): ResponseHeaders {
 function withUrl<Part extends StreamPart | Answer['content'][number]>(part: Part): Part {
   if ((part.type !== 'file' && part.type !== 'reasoning-file') || part.data.type !== 'url') return part
   return { ...part, data: { ...part.data, url: new URL(part.data.url) } }
-}
-
-function usageOf({ inputTokens: input, outputTokens: output }: Answer['usage']): LanguageModelUsage {
-  return {
-    inputTokens: input.total,
-    inputTokenDetails: {
-      noCacheTokens: input.noCache,
-      cacheReadTokens: input.cacheRead,
-      cacheWriteTokens: input.cacheWrite
-    },
-    outputTokens: output.total,
-    outputTokenDetails: { textTokens: output.text, reasoningTokens: output.reasoning },
-    totalTokens: (input.total ?? output.total) === undefined ? undefined : (input.total ?? 0) + (output.total ?? 0)
-  }
 }

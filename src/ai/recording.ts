@@ -1,10 +1,17 @@
 /** Turns a model's stream into a value that a step can store. */
 
 import { AISDKError } from 'ai'
+import { fieldAt } from '../../protocols/error-fields.ts'
 import { propertyOf } from '../../protocols/errors.ts'
 import type { StreamPart } from './sdk-types.ts'
 
 type Finish = Extract<StreamPart, { type: 'finish' }>
+
+/** The SDK gives an event with exactly such a message this status. */
+const STATUS_BY_MESSAGE: ReadonlyMap<string, number> = new Map([
+  ['internal server error', 500],
+  ...['overloaded', 'overloaded error', 'model overloaded', 'service unavailable'].map((text) => [text, 503] as const)
+])
 
 /**
  * Collects the parts of a stream, and joins its deltas. The SDK may have the first parts while they arrive. It gets
@@ -16,10 +23,13 @@ export class Recording {
   passed = 0
   /** The SDK has had content, which a retry within this attempt would repeat. */
   hasOutput = false
+  /** The provider has sent an error event. */
+  isRejected = false
   #finish: Finish | undefined
 
   /** Returns whether the SDK may have the part now. Throws the error of an error part. */
   add(part: StreamPart): boolean {
+    this.isRejected = part.type === 'error'
     if (part.type === 'error') throw errorOf(part.error)
     if (part.type === 'finish') this.#finish = part
     if (part.type === 'finish') return false
@@ -41,6 +51,11 @@ export class Recording {
     return this.#finish
   }
 
+  /** Whether the model has produced something, for which its provider charges. */
+  get isServed(): boolean {
+    return this.parts.some((part) => ('delta' in part ? part.delta !== '' : /^(tool-|file)/.test(part.type)))
+  }
+
   get text(): string {
     return this.parts.map((part) => (part.type === 'text-delta' ? part.delta : '')).join('')
   }
@@ -55,19 +70,28 @@ function isPlainDelta(part: StreamPart | undefined): part is Extract<StreamPart,
   return part !== undefined && 'delta' in part && part.providerMetadata === undefined
 }
 
-/** Providers report most errors within a stream as plain objects, which have the fields that show if they are transient. */
+/**
+ * Providers report most errors within a stream as plain objects. The SDK judges those only behind the step, and does not
+ * export that function, so this comes to the same verdict. A test compares the two.
+ */
 function errorOf(reported: unknown): unknown {
   if (reported instanceof Error) return reported
-  const source = propertyOf(reported, 'error') ?? reported
-  const [message, type, code, statusCode, isRetryable, data = reported] = [
-    'message',
-    'type',
-    'code',
-    'statusCode',
-    'isRetryable',
-    'data'
-  ].map((key) => propertyOf(source, key))
+  const source = [fieldAt(reported, 'response.error'), fieldAt(reported, 'error'), reported].find(
+    (one) => typeof one === 'object' && one !== null
+  )
+  const fields = (...keys: string[]): unknown[] =>
+    keys.flatMap((key) => [propertyOf(source, key), propertyOf(reported, key)]).filter((field) => field !== undefined)
+  const [message] = fields('message')
   const text = typeof message === 'string' ? message : String(JSON.stringify(reported))
+  const known = STATUS_BY_MESSAGE.get(text.trim().toLowerCase())
+  const status = fields('statusCode', 'status_code', 'status', 'code').find(
+    (field) => typeof field !== 'object' && /^[45]\d\d$/.test(String(field))
+  )
+  const statusCode = status === undefined ? known : Number(status)
+  const isRetryable =
+    fields('isRetryable', 'is_retryable').find((field) => typeof field === 'boolean') ??
+    (known !== undefined || [408, 409, 429].includes(statusCode!) || statusCode! >= 500)
+  const [[type], [code], [data = reported]] = [fields('type'), fields('code'), fields('data')]
   return streamError(text, { type, code, statusCode, isRetryable, data })
 }
 

@@ -19,9 +19,15 @@ export interface DurableOptions {
    * after a change of its prompt, tools or model. Give each conversation of a job its own name.
    */
   readonly name?: string | undefined
-  /** An estimate for each model call, such as `{ tokens: 4_000 }`. The call waits until the limits have room for it. */
+  /**
+   * An estimate for each model call, such as `{ tokens: 4_000 }`. The call waits until the limits have room for it. By
+   * default it is estimated from the request.
+   */
   readonly uses?: StepOptions['uses'] | ((request: ModelRequest) => StepOptions['uses'])
-  /** Converts the usage of a model call into the amounts to report. The default is `{ tokens: usage.totalTokens }`. */
+  /**
+   * Converts the usage of a model call into amounts. The default is `{ tokens: usage.totalTokens }`. It also converts
+   * estimates, so it must have no side effects.
+   */
   readonly used?:
     | ((usage: LanguageModelUsage, request: ModelRequest) => Readonly<Record<string, number | null | undefined>>)
     | undefined

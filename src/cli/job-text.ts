@@ -7,6 +7,7 @@ import type {
   JobAttempt,
   JobCounts,
   JobFailureGroup,
+  JobHold,
   JobLimit,
   JobPause,
   JobRecord,
@@ -64,6 +65,11 @@ export function selectorText(selector: LimitSelector): string {
     .join(', ')
 }
 
+function holdText({ tenant, provider }: JobHold): string {
+  const held = tenant === undefined ? 'no tenant' : selectorText({ tenant })
+  return provider === undefined ? held : `${held}, provider ${JSON.stringify(provider)}`
+}
+
 function amountsText(amounts: JobRecord['usage']): string | undefined {
   const texts = Object.entries(amounts ?? {}).map(([resource, amount]) => `${resource}:${formatAmount(amount)}`)
   return texts.join(', ') || undefined
@@ -87,7 +93,7 @@ export function countTable(counts: readonly JobCounts[]): string {
 
 export function limitTable(limits: readonly JobLimit[]): string {
   const rows = limits.flatMap((limit) => {
-    const { concurrency, rate, per = 1_000, weight, resource, heldUntil } = limit
+    const { concurrency, rate, per = 1_000, weight, resource, heldUntil, holds = [] } = limit
     const use = ({ running, waiting, used = 0 }: Omit<JobTenant, 'tenant'>, showsUsed = true): unknown[] => {
       return [resource === undefined ? running : '', waiting, rate && showsUsed ? formatAmount(used) : '']
     }
@@ -95,14 +101,15 @@ export function limitTable(limits: readonly JobLimit[]): string {
       concurrency && `concurrency ${concurrency}`,
       rate && `rate ${rate} per ${per} ms`,
       weight && `weight ${weight}`,
-      heldUntil && `held until ${formatTime(heldUntil)}`
+      holds.length === 0 && heldUntil && `held until ${formatTime(heldUntil)}`
     ]
     // A named tenant's row would repeat that of its limit.
     const tenants = limit.tenants.filter(({ tenant }) => tenant !== limit.tenant)
     return [
       [selectorText(limit), ...use(limit), settings.filter(Boolean).join(', ')],
       // A rate that all tenants share is not counted for each.
-      ...tenants.map((one) => [tenantCell(one), ...use(one, limit.tenant !== undefined)])
+      ...tenants.map((one) => [tenantCell(one), ...use(one, limit.tenant !== undefined)]),
+      ...holds.map((hold) => [`  ${holdText(hold)}`, '', '', '', `held until ${formatTime(hold.until)}`])
     ]
   })
   return tableOf(rows, 'limits', ['LIMIT', 'RUNNING', 'WAITING', 'USED', 'SETTINGS'], (row) => row)

@@ -53,6 +53,8 @@ export interface JobsWaitingEvent {
   count: number
   /** The only node that may take them, if there is one. */
   peer: string | undefined
+  /** For `failing`: the only tenant whose jobs are held. */
+  tenant?: string
   message: string
 }
 
@@ -74,6 +76,12 @@ const REPLICATED_WAIT_MESSAGES: typeof WAIT_MESSAGES = {
   'no-worker': 'No matching instance of the agent is running. Its replicated jobs wait for one until their ttl.',
   'no-handler':
     'No instance of the agent handles this type. Its replicated jobs wait for one until their ttl. Check their `type`, or deploy a worker that handles it.'
+}
+
+/** Narrows an event with the reason `failing` to one tenant. */
+export function ofTenant(event: JobsWaitingEvent, tenant: string): JobsWaitingEvent {
+  const message = event.message.replace('of this type', 'of this type and tenant')
+  return { ...event, tenant, message }
 }
 
 export function jobsWaiting(

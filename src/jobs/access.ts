@@ -110,7 +110,7 @@ export class JobAccess {
     const from = { peer: self, zone: authority.zoneOf(self) }
     const isAdmin = (except: NameTest): boolean =>
       policy.decideForHost('admin', from, CONTROL_PLANE, (name) => except(name) || !policy.binds(name, from)).allowed
-    const callers = ['schedule', 'pause', 'pauses', 'limit', 'limits', 'notify'].includes(op)
+    const callers = ['schedule', 'pause', 'pauses', 'limit', 'lift', 'limits', 'notify'].includes(op)
       ? policy.namesOf(from).filter(isCallers)
       : undefined
     return { callers, noAdmin: (isAdmin(() => false) && !isAdmin(isCallers)) || undefined }

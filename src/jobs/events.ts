@@ -48,6 +48,8 @@ export type JobEvent =
   | { kind: 'jobs-paused' | 'jobs-resumed'; agent: string; type: string | undefined; by: string; silent: string[] }
   /** Raised on the leader when a limit has been declared, changed or removed. `by` is as for a pause. */
   | { kind: 'job-limit-changed'; limit: LimitSelector; isRemoved: boolean; by: string }
+  /** Raised on the leader when `liftHolds()` has ended a hold. */
+  | { kind: 'job-holds-lifted'; selector: LimitSelector; by: string }
   /** Raised on the leader when the tick `at` fires late, in place of `count` earlier ones. It counts up to 1,000. */
   | { kind: 'schedule-missed'; name: string; count: number; since: number; at: number }
   /** Raised on the leader when a tick submits no job. `lastJob` is the id of the schedule's previous job. */

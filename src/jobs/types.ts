@@ -70,8 +70,20 @@ export interface LimitUse {
 export interface JobLimit extends LimitSelector, Readonly<Omit<JobLimitOptions, keyof WaitOptions>>, LimitUse {
   /** The 10 tenants with the most running and waiting work under the limit, largest first. */
   readonly tenants: readonly JobTenant[]
-  /** For a resource: the end of a provider's `Retry-After`, in ms since 1970. */
+  /** For a resource: the end of its longest hold, in ms since 1970. */
   readonly heldUntil?: number
+  /** The 10 longest holds, longest first. */
+  readonly holds?: readonly JobHold[]
+}
+
+/** A provider has answered 429, so the steps that use the resource wait. */
+export interface JobHold {
+  /** `'*'` if all tenants wait. Absent for the jobs without a tenant. */
+  readonly tenant?: string
+  /** For the calls of `durable()`: the provider and the model. */
+  readonly provider?: string
+  /** The end of the `Retry-After`, in ms since 1970. */
+  readonly until: number
 }
 
 /** The due and running jobs of one tenant. */
@@ -242,7 +254,15 @@ export interface Jobs {
   limit(selector: LimitSelector, options: JobLimitOptions): Promise<boolean>
   /** Removes the limit with exactly this selector. Resolves with false if there is none. */
   unlimit(selector: LimitSelector, options?: WaitOptions): Promise<boolean>
-  /** Lists the limits with their use. Under access rules, it lists those that the caller may change. */
+  /**
+   * Ends the holds that providers have asked for with a 429, and the retry delays of the jobs that were refused. Resolves
+   * with false if the selector covers none. It needs the same rights as `limit()`.
+   */
+  liftHolds(selector: Omit<LimitSelector, 'type'>, options?: WaitOptions): Promise<boolean>
+  /**
+   * Lists the limits with their use. A resource that is held without a limit has an entry without settings. Under access
+   * rules, it lists those that the caller may change.
+   */
   limits(options?: WaitOptions): Promise<JobLimit[]>
   /**
    * Creates or replaces a recurring job. Repeating an equal definition changes nothing. Without a `timeout`, it waits

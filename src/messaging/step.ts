@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError, propertyOf, type RetryOptions } from '../../protocols/errors.ts'
 import { SHOWN_CHARS } from '../../protocols/replicated-jobs/constants.ts'
-import type { Amounts } from '../../protocols/replicated-jobs/limits.ts'
+import type { Amounts, Guess } from '../../protocols/replicated-jobs/limits.ts'
 import type { Parent } from '../../protocols/replicated-jobs/messages.ts'
 import type { CallInterest } from './call-interest.ts'
 
@@ -15,7 +15,7 @@ export interface StepContext {
   readonly idempotencyKey: string
   /**
    * Reports what this call has really used, such as `{ tokens: 1_234 }`. Repeated reports add up. They replace the
-   * estimate in `uses`, and count towards the job's `usage` and budget even if the call then throws. An amount that is
+   * estimate in `uses`, and count towards the job's `usage` and budget however the call ends. An amount that is
    * `undefined` or `null` counts as not reported.
    *
    * Only a test double may leave it out. A step's function gets a `Required<StepContext>`.
@@ -48,6 +48,16 @@ export interface StepOptions<Value = never> {
    * after the `undo` of all later steps.
    */
   readonly undo?: ((value: Value, context: Required<StepContext>) => unknown) | undefined
+}
+
+/** The key of a `ModelCallFacts` among the options of a step. */
+export const MODEL_CALL: unique symbol = Symbol('model call')
+
+export interface ModelCallFacts {
+  /** A 429 holds only the calls with the same provider. */
+  readonly provider: string
+  /** Called only if the step runs. Never throws. */
+  guesses(): readonly Guess[]
 }
 
 /** A child's id ends with this many characters of its key. */
@@ -99,6 +109,7 @@ export class Step {
   /** How often its function has failed before the current call, also in earlier attempts. */
   failedCalls = 0
   uses: Amounts | undefined
+  model: ModelCallFacts | undefined
   undo: ((value: unknown, context: StepContext) => unknown) | undefined
   /** For an undo: the positions of its step, and of that step's outer steps. */
   undoes: readonly number[] | undefined
@@ -127,6 +138,11 @@ export class Step {
   /** Whether another call has had its name so far. */
   get sharesName(): boolean {
     return this.#series.count > 1
+  }
+
+  /** Its `name` without those of its outer steps. */
+  get ownName(): string {
+    return this.outer?.name ? this.name.slice(this.outer.name.length + 1) : this.name
   }
 
   /** The step whose function is running this code. */

@@ -57,6 +57,7 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'pipeline-reconfigured': 'info',
   'jobs-resumed': 'info',
   'job-limit-changed': 'info',
+  'job-holds-lifted': 'info',
   'schedule-replaced': 'info',
   'certificate-reloaded': 'info',
   'revocation-list-applied': 'info',

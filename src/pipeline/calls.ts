@@ -12,6 +12,7 @@ import { attempted } from '../delivery/requests/outgoing-request.ts'
 import type { HeldItems } from '../delivery/sender/pools/held-items.ts'
 import { type Protect, Templates } from '../messaging/options/templates.ts'
 import { sourceOf } from '../messaging/source.ts'
+import { NO_TENANT } from '../routing/core/outlier-detector.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { PipelinePort } from './port.ts'
 
@@ -59,9 +60,9 @@ export function pipelineCalls(components: PipelineCallsComponents): PipelinePort
     },
     hold: (pipeline, { agent, name: type }, probe, signal) => {
       const template = templatesOf(pipeline).for(agent, { type })
-      if (!stalls.held.applies(template)) return undefined
+      if (!stalls.held.applies(template, NO_TENANT)) return undefined
       const released = Promise.withResolvers<void>()
-      stalls.held.add(template, {
+      stalls.held.add(template, NO_TENANT, {
         ticket: ++tickets,
         get gone(): boolean {
           return signal.aborted

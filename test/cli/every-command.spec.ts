@@ -204,6 +204,7 @@ describe('every command, against a live node [slow]', () => {
     },
     'jobs limit': inBothSessions(/^(limited|unchanged)/, '--agent', 'capped', '--concurrency', '2', ...PATIENT),
     'jobs unlimit': inBothSessions(/^no such limit/, '--agent', 'nobody', ...PATIENT),
+    'jobs lift-holds': inBothSessions(/^no such hold/, '--agent', 'nobody', ...PATIENT),
     'jobs limits': async (command) => {
       await node.jobs.limit({ resource: 'tokens' }, { rate: 5, ...WAIT })
       await inBothSessions(/^resource "tokens" +0 +0 +rate 5 per 1000 ms/m, ...PATIENT)(command)

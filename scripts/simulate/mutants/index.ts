@@ -29,6 +29,7 @@ import { replicatedTopics } from './replicated-topics.ts'
 import { resumption } from './resumption.ts'
 import { rollingUpdate } from './rolling-update.ts'
 import { slowLinks } from './slow-links.ts'
+import { spending } from './spending.ts'
 import { topicViews } from './topic-views.ts'
 import { totalOrder } from './total-order.ts'
 import type { Mutant } from './types.ts'
@@ -56,6 +57,7 @@ export const mutants: readonly Mutant[] = [
   ...replicatedJobs,
   ...jobSteps,
   ...jobLimits,
+  ...spending,
   ...interruptions,
   ...outages,
   ...httpWorkers,

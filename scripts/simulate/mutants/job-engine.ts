@@ -63,9 +63,9 @@ const lostBacklogs: readonly Mutant[] = [
   {
     ...OUTCOMES,
     name: 'a pool never counts as failing',
-    file: 'src/routing/core/outlier-detector.ts',
-    find: 'streak.failingSince = now',
-    replace: ''
+    file: 'src/routing/core/failure-streak.ts',
+    find: 'this.failingSince = now\n    return true',
+    replace: 'return false'
   },
   {
     ...OUTCOMES,
@@ -78,7 +78,7 @@ const lostBacklogs: readonly Mutant[] = [
     ...OUTCOMES,
     name: 'a probe that succeeds does not release the other jobs',
     file: 'src/delivery/sender/pools/held-items.ts',
-    find: 'if (!outliers?.isFailing(now))',
+    find: 'if (!outliers?.isFailing(now, party))',
     replace: 'if (false)'
   },
   {

@@ -53,8 +53,8 @@ export const jobLimits: readonly Mutant[] = [
     ...LIMITS,
     name: 'a budget ignores the steps in flight',
     file: 'src/jobs/core/usage-table.ts',
-    find: 'amount === 0 ? 0 : this.#inFlight(at, resource, key)',
-    replace: '0'
+    find: 'if (grant.key === except) continue',
+    replace: 'continue'
   },
   {
     ...LIMITS,

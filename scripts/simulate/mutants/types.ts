@@ -24,6 +24,7 @@ export type Invariant =
   | 'replicated jobs survive faults'
   | 'a step is paid for once'
   | 'limits hold and no tenant starves'
+  | 'a budget holds, and failures stay with their tenant'
   | 'an interruption changes nothing'
   | 'jobs outlast an outage'
   | 'the job of an HTTP worker outlives its gateway'

@@ -58,6 +58,7 @@ import { revocationLists } from './revocation-lists/revocation-lists.ts'
 import { revocations } from './revocations.ts'
 import { lateBroadcasts } from './slow-links/late-broadcasts.ts'
 import { slowLinks } from './slow-links/slow-links.ts'
+import { spending } from './spending/spending.ts'
 import { topicCycles } from './topic-cycles.ts'
 import { topicViews } from './topic-views/topic-views.ts'
 import { totalOrder } from './total-order/total-order.ts'
@@ -114,6 +115,7 @@ const claims: readonly Scenario[] = [
   crowdedJobs,
   jobSteps,
   jobLimits,
+  spending,
   interruptions,
   waitInterruptions,
   outages,

@@ -10,6 +10,7 @@ import { type Clock, MAX_TIMER_MS } from '../../base/ports.ts'
 import { childTarget } from '../../contracts/job-values.ts'
 import type { AgentContract } from '../../contracts/types.ts'
 import { hexDigestOf } from '../../delivery/sender/ids/digest.ts'
+import { markPaid } from '../../delivery/transient-error.ts'
 import { CallInterest, type OpenWait } from '../../messaging/call-interest.ts'
 import { checkWait } from '../../messaging/options/options.ts'
 import { PARENT, RERUN_FAILED_BY, type TurnOptions } from '../../messaging/options/replicated-options.ts'
@@ -18,6 +19,8 @@ import {
   type ChildCall,
   EXISTING,
   failedAtOf,
+  MODEL_CALL,
+  type ModelCallFacts,
   type NotificationCheck,
   Step,
   type StepContext,
@@ -93,6 +96,7 @@ export class Steps {
     const timeout = options?.timeout
     step.retries = options?.retries ?? 0
     step.uses = uses?.length ? uses : undefined
+    step.model = (options as { [MODEL_CALL]?: ModelCallFacts } | undefined)?.[MODEL_CALL]
     step.undo = options?.undo as Step['undo']
     if (isPlainSend(this.#item)) this.#host.stepNotStored(this.#item.message, name)
     // Every runner passes `used`.
@@ -214,16 +218,20 @@ function unstored(item: WorkItem, signal: AbortSignal, clock: Clock): StepRunner
   const failedBy = isReplay(item) ? Number.POSITIVE_INFINITY : undefined
   const contextOf = (step: Step): StepContext => ({
     signal: step.expiry ? AbortSignal.any([signal, step.expiry]) : signal,
-    idempotencyKey: keyOf(step.path, origin),
-    used: (amounts: UsedAmounts) => void usedAmounts(amounts)
+    idempotencyKey: keyOf(step.path, origin)
   })
   return {
     step: async (step, work) => {
-      const context = contextOf(step)
+      let isPaid = false
+      const used = (amounts: UsedAmounts): void => {
+        isPaid = usedAmounts(amounts).some(([, amount]) => amount > 0) || isPaid
+      }
+      const context = { ...contextOf(step), used }
       for (let failures = 1; ; failures++) {
         try {
           return await work(context)
         } catch (error) {
+          if (isPaid) markPaid(error)
           const delay = stepDelay(step, failures, error, clock.now(), NO_JITTER)
           if (delay === undefined || context.signal.aborted) throw error
           step.restart()

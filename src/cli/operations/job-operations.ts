@@ -49,7 +49,7 @@ export function jobOperations(node: Node): Operations {
       yield* counts
       yield await total
     })
-  const changeLimit = (action: 'limit' | 'unlimit'): Operation =>
+  const changeLimit = (action: 'limit' | 'unlimit' | 'liftHolds'): Operation =>
     call(async (options) => ({ changed: await node.jobs[action](...splitLimit(bounded(options))) }))
   return {
     jobs: list,
@@ -98,6 +98,7 @@ export function jobOperations(node: Node): Operations {
     'jobs.pauses': call((options) => node.jobs.pauses(options)),
     'jobs.limit': changeLimit('limit'),
     'jobs.unlimit': changeLimit('unlimit'),
+    'jobs.liftHolds': changeLimit('liftHolds'),
     'jobs.limits': call((options) => node.jobs.limits(options)),
     'jobs.schedule': call((options, name) => node.jobs.schedule(name, bounded(options) as ScheduleOptions)),
     'jobs.runSchedule': call((options, name) => node.jobs.runSchedule(name, options))

@@ -79,6 +79,8 @@ export const NO_HANDLER_GRACE_MS = 300_000
 export const LOST_FOLDER_GRACE_MS = 600_000
 /** The losses of contact that an item that is not durable survives for free. Each may have wasted a run. */
 export const MAX_FREE_LOSSES = 16
+/** The transient errors that cost no retry although they were paid for. With the retries, they outlast two minutes. */
+const MAX_PAID_FAILURES = 5
 /** A block of the event loop that an item has caused weighs as much as this many during which it merely ran. */
 const CAUSED_BLOCK = 3
 /** Bounds the memory of an item with a high retry limit. */
@@ -175,6 +177,8 @@ export class Charges {
   /** The most stored values that a failed attempt has reached. Steps with new names in each attempt do not raise it. */
   steps = 0
   outage: Outage | undefined
+  /** The transient errors since the last progress that were paid for. */
+  paid = 0
   /** When each worker was lost. A worker counts once, so a connection that keeps breaking is not a series of crashes. */
   #crashedOn: Map<string, number> | undefined
   /**
@@ -225,15 +229,15 @@ export class Charges {
     const hasAdvanced = steps > this.steps && Boolean(retryFor)
     // The ordinary retries are a better chance than a delay that would outlast the item.
     const mayWait = retryFor !== 0 && retryAfter < leftMs
-    const isTransient = advice.transient === true && mayWait
     const least = mayWait ? retryAfter : 0
     this.maxRetries = maxRetries === sent.maxRetries ? undefined : maxRetries
     this.steps = Math.max(this.steps, steps)
     if (hasAdvanced) {
       this.failedOn = this.failedOn.filter((other) => other !== worker)
-      this.retries = 0
+      this.retries = this.paid = 0
       this.outage = undefined
     }
+    const isTransient = advice.transient === true && mayWait && !(advice.paid && ++this.paid > MAX_PAID_FAILURES)
     const wait = isTransient ? this.#waitOut(failure, policy, least, now, random) : undefined
     this.lastOn = wait !== undefined || hasAdvanced ? worker : this.outage && this.lastOn
     if (wait !== undefined) return wait
@@ -252,7 +256,8 @@ export class Charges {
   #waitOut(failure: Failure, policy: RetryPolicy, least: number, now: number, random: Random): number | undefined {
     const { ranMs, isPoolFailing, leftMs = Number.POSITIVE_INFINITY } = failure
     const [errors, before, dueAt] = this.outage ?? [0, 0, now]
-    const spentMs = before + Math.max(0, Math.min(now - dueAt, isPoolFailing ? Number.POSITIVE_INFINITY : ranMs))
+    // A delay that was ended early counts only as far as it has passed.
+    const spentMs = Math.max(0, before + Math.min(now - dueAt, isPoolFailing ? Number.POSITIVE_INFINITY : ranMs))
     const rest = (policy.retryFor ?? 0) - spentMs
     if (rest <= 0 || leftMs <= 2 * PROVIDER_RETRY_BASE) return undefined
     const wait = Math.max(least, Math.min(transientDelay(policy, errors + 1, random), rest, leftMs / 2))
@@ -262,7 +267,9 @@ export class Charges {
 
   /** A handler that asks for a delay is polling, not failing. A worker that merely restarts an attempt asks for none. */
   postponed(delay: number | undefined): void {
-    if (delay) this.outage = undefined
+    if (!delay) return
+    this.outage = undefined
+    this.paid = 0
   }
 
   /** Sends later attempts to another worker, if there is one. */
@@ -277,7 +284,7 @@ export class Charges {
 
   /** Gives the item the retries of a new one. */
   restore(): void {
-    this.retries = this.steps = 0
+    this.retries = this.steps = this.paid = 0
     this.outage = undefined
     this.clearCrashes()
   }

@@ -54,6 +54,7 @@ const METHODS: Record<Route['kind'], readonly string[]> = {
   purge: ['POST'],
   counts: ['GET'],
   limits: ['GET', 'PUT', 'DELETE'],
+  holds: ['DELETE'],
   pauses: ['GET'],
   pause: ['PUT', 'DELETE'],
   run: ['POST'],

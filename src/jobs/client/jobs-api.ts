@@ -36,7 +36,7 @@ import type { JobAccess } from '../access.ts'
 import type { ControlReply } from '../leader/job-control.ts'
 import type { NotifyReply } from '../leader/notification-calls.ts'
 import type { FailuresReply } from '../leader/queries.ts'
-import { checkSelector, checkSettings } from '../limits/declaration.ts'
+import { checkHoldSelector, checkSelector, checkSettings } from '../limits/declaration.ts'
 import type { LimitsReply } from '../limits/limit-calls.ts'
 import { isFinished, needsNewLeader, noJob, seenOf } from '../records.ts'
 import { checkScheduleName, declarationOf } from '../schedules/declaration.ts'
@@ -421,6 +421,12 @@ export class JobsApi implements TurnJobs {
   async unlimit(selector: LimitSelector, options: WaitOptions = {}): Promise<boolean> {
     checkOptions(options)
     return this.#change({ op: 'limit', ...checkSelector(selector) }, options)
+  }
+
+  async liftHolds(selector: LimitSelector, options: WaitOptions = {}): Promise<boolean> {
+    checkOptions(options)
+    const call = { op: 'lift', ...checkHoldSelector(selector) } as const
+    return this.#change(call, options).catch(needsNewLeader('Lifting a hold', '0.5.0'))
   }
 
   async limits(options: WaitOptions = {}): Promise<JobLimit[]> {

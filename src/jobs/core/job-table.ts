@@ -32,6 +32,7 @@ import { PauseTable } from './pause-table.ts'
 import { Progress } from './progress.ts'
 import { NONE, RowList, Rows, Status } from './rows.ts'
 import { ScheduleTable } from './schedule-table.ts'
+import { Spending } from './spending/spending.ts'
 import { Steps } from './steps.ts'
 import { UsageTable } from './usage-table.ts'
 
@@ -151,6 +152,7 @@ export class JobTable {
   readonly stepBytes = new Shares()
   readonly family = new Family()
   readonly usage = new UsageTable(this.family, this.rows)
+  readonly spending: Spending = new Spending(this)
   readonly pages = new Map<number, number>()
   /** By agent, the peers that may hold its jobs. */
   readonly workers = new Map<string, Set<string>>()
@@ -256,7 +258,9 @@ export class JobTable {
     const version = versionOf(command.limits)
     if (this.version === 1 && version > 1) this.#upgrade()
     if (this.version < 3 && version >= 3) this.rivals.upgrade()
+    if (this.version < 4 && version >= 4) this.limits.holds.upgrade(time)
     this.version = Math.max(this.version, version)
+    this.spending.time = time
     this.retain(page)
     for (let left = MAX_SWEEP; left > 0 && this.due.next <= time; left--) this.#becomeDue(this.due.first)
     for (const [i, item] of items.entries()) {
@@ -265,6 +269,7 @@ export class JobTable {
       else if (item.kind === 'schedule') results[i] = this.schedules.change(item, page)
       else if (item.kind === 'pause') results[i] = this.pauses.change(item, time)
       else if (item.kind === 'limit') results[i] = this.limits.change(item.limit)
+      else if (item.kind === 'lift') results[i] = Number(this.spending.lift(item.selector))
       else if (item.kind === 'worker') this.setWorker(item.agent, item.peer, item.present)
       else if (item.kind === 'reach') this.#setReach(item.flow, item.reach)
       else results[i] = Number(this.#update(item, command, page, i))
@@ -450,7 +455,8 @@ export class JobTable {
       update.sequence > 0 && rows.sequence[recent] === update.sequence ? recent : this.find(update.agent, update.id)
     if (row === NONE || rows.sequence[row] !== update.sequence) return false
     if (kind === 'notified') return this.#notify(row, update, time, limits, page, item)
-    if (kind === 'spent') return this.#spend(row, update, time)
+    if (kind === 'spent') return this.spending.spend(row, update)
+    if (kind === 'counted') return this.spending.correct(row, update)
     if (kind === 'budgeted' || kind === 'woken') {
       if (kind === 'woken' ? !this.mayBeWoken(row) : rows.hasOnlyId(row)) return false
       if (kind === 'woken') this.#wake(row, time + limits.ttl)
@@ -465,7 +471,7 @@ export class JobTable {
     if (needsQueue && !this.isQueued(row)) return false
     if (needsQueue && update.attempt > 0 && rows.key[row] !== 0 && this.version > 2) this.rivals.started.add(row)
     if (kind === 'progress') return this.#addPart(row, update, page, item, limits)
-    if (kind === 'step') return this.#addStep(row, update, time, page, item)
+    if (kind === 'step') return this.#addStep(row, update, page, item)
     if (kind === 'cleared') return this.#clearSteps(row, page)
     // The update was decided before the cancellation of an ancestor was applied.
     if (this.undoing.size > 0 && this.undoing.has(row) && (kind === 'purged' || update.setbacks?.undo === undefined))
@@ -511,21 +517,6 @@ export class JobTable {
   #cancel(row: number, time: number, ttl: number): void {
     if (!this.isDecided(row) && !this.#beginUndo(row, Status.cancelled, time + ttl))
       this.#finish(row, Status.cancelled, time, 0)
-  }
-
-  /** Counts a start of the job, or grants the estimate of a step if the rates and the budgets have room for it. */
-  #spend(row: number, { attempt, facts }: UpdateOf<'spent'>, time: number): number {
-    const { usage, limits } = this
-    const estimate = facts?.estimate
-    if (estimate === undefined) limits.started(this.subjectOf(row), time)
-    else if (!this.isQueued(row)) return UpdateResult.ignored
-    else if (estimate.uses.length === 0) usage.dropEarlier(row, attempt)
-    else if (!usage.isGranted(row, estimate)) {
-      if (!this.undoing.has(row) && usage.excessOf(row, estimate) !== undefined) return UpdateResult.full
-      if (!limits.take(this.subjectOf(row), estimate.uses, time)) return UpdateResult.full
-      usage.grant(row, { ...estimate, at: time, attempt })
-    }
-    return UpdateResult.applied
   }
 
   /** Returns false if the job has nothing to undo. */
@@ -601,7 +592,7 @@ export class JobTable {
    * A run numbers its steps from the count that it has loaded. A position that is taken is therefore a repeated report
    * if the same worker stored the latest step. Otherwise the run has missed a step of another, and is refused.
    */
-  #addStep(row: number, update: UpdateOf<'step'>, time: number, page: number, item: number): boolean {
+  #addStep(row: number, update: UpdateOf<'step'>, page: number, item: number): boolean {
     const { agent, worker, position, data, facts } = update
     const steps = this.steps.get(row) ?? new Steps()
     const writer = keyFingerprint(agent, worker)
@@ -615,10 +606,7 @@ export class JobTable {
     this.#chargeStep(row, bytes)
     this.steps.set(row, steps)
     if (facts === undefined) return true
-    if (facts.usage !== undefined) {
-      this.usage.add(row, facts.usage.key, facts.usage.used)
-      this.limits.correct(this.subjectOf(row), facts.usage, time)
-    }
+    if (facts.usage !== undefined) this.spending.stepStored(row, facts.usage)
     if (facts.undoing) steps.undoable = Math.max(0, steps.undoable + (facts.undoing === 'has' ? 1 : -1))
     // The step has a copy of the notification.
     const taken = this.inboxes.get(row)?.take(facts.takes ?? 0)
@@ -679,6 +667,12 @@ export class JobTable {
     this.#setStatus(row, status)
   }
 
+  /** Ends the retry delay of a job, if that lasts at least until this time. */
+  endDelay(row: number, until: number): void {
+    const { status, dueAt } = this.rows
+    if (status[row] === Status.retrying && !this.parked.has(row) && dueAt[row]! >= until) this.#becomeDue(row)
+  }
+
   #becomeDue(row: number): void {
     const wasParked = this.resumesLater(row)
     this.#unlink(row)
@@ -729,7 +723,7 @@ export class JobTable {
       const flow = this.flowOf(row)
       this.observer?.leaving(flow, row)
       flow.queue.remove(rows, row)
-      if (this.usage.estimates.size > 0) this.usage.estimates.delete(row)
+      if (this.usage.estimates.size > 0) this.spending.giveUp(row)
       if (flow.queue.size === 0) flow.reach = DEFAULT_REACH
     }
   }

@@ -1,9 +1,11 @@
 /** The replicated state of all limits, and of what has been spent under their rates. */
 
 import { EACH_TENANT, LimitResult, MAX_LIMITS } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Amounts, Limit, Selector, Settings, StepUsage } from '../../../protocols/replicated-jobs/messages.ts'
+import type { Amounts, Estimate, Limit, Selector, Settings } from '../../../protocols/replicated-jobs/messages.ts'
 import { Shares } from '../../base/core/flow/fair-share.ts'
 import { RateWindow, sum } from './rate-window.ts'
+import { amountOf, reservedBy } from './spending/amounts.ts'
+import { HoldTable } from './spending/hold-table.ts'
 
 /** The limits with one agent, type and resource. Both maps go by tenant, which is empty for all jobs together. */
 export interface Scope {
@@ -31,12 +33,30 @@ export interface Bound {
   readonly rate: Limit | undefined
 }
 
+/** A step spends `amount` under the bound, once the rate has `room` left. */
+export interface Need {
+  readonly bound: Bound
+  readonly amount: number
+  readonly room: number
+}
+
+/** A guess may be far too high, so it waits only while the rate is used up: less than this part of it is left. */
+const LEAST_ROOM = 1e-9
 const SWEEP_MS = 60_000
 const NO_BOUNDS: readonly Bound[] = []
 const NO_WINDOW = new RateWindow()
 
 export function scopeKey({ agent = '', type = '', resource = '' }: Selector): string {
   return `${agent.length} ${type.length} ${resource.length} ${agent}${type}${resource}`
+}
+
+/** Reverses `scopeKey` for a scope with a resource. Throws for any other text. */
+export function selectorIn(key: string): { agent: string | undefined; resource: string } {
+  const [prefix = '', agentLength] = /^(\d+) 0 \d+ /.exec(key) ?? []
+  const end = prefix.length + Number(agentLength)
+  const selector = { agent: key.slice(prefix.length, end) || undefined, resource: key.slice(end) }
+  if (scopeKey(selector) !== key) throw new RangeError('a hold has no valid scope')
+  return selector
 }
 
 export function selectorOf({ agent, type, tenant, resource }: Selector): Selector {
@@ -46,8 +66,7 @@ export function selectorOf({ agent, type, tenant, resource }: Selector): Selecto
 /** Only commands change it, and reading it changes nothing. Times are ms since 1970. */
 export class LimitTable {
   readonly scopes: Map<string, Scope> = new Map()
-  /** The ends of providers' `Retry-After`, by the key of a scope with a resource and without a type. */
-  readonly holds: Map<string, number> = new Map()
+  readonly holds: HoldTable = new HoldTable()
   readonly #owners = new Shares()
 
   get size(): number {
@@ -64,7 +83,7 @@ export class LimitTable {
     if (known !== undefined) this.#owners.add(known.owner, -1)
     if (settings !== undefined) this.put(limit)
     else {
-      this.holds.delete(scope!.key)
+      if (limit.resource !== undefined && limit.type === undefined) this.holds.deleteScope(limit)
       if (scope!.limits.delete(tenant) && scope!.limits.size === 0) this.scopes.delete(scope!.key)
     }
     return LimitResult.changed
@@ -93,45 +112,43 @@ export class LimitTable {
     return this.size === 0 ? 1 : weightIn(this.scopesOf(subject), subject.tenant)
   }
 
-  /** When the provider of a resource takes calls of the agent again, or 0. */
-  heldUntil(agent: string | undefined, resource: string): number {
-    if (this.holds.size === 0) return 0
-    return Math.max(this.holds.get(scopeKey({ agent, resource })) ?? 0, this.holds.get(scopeKey({ resource })) ?? 0)
-  }
-
   started(subject: Subject, now: number): void {
     for (const bound of this.boundsOf(subject)) spend(bound, 1, now)
   }
 
-  /** Spends all amounts, or returns false if one of them has to wait. */
-  take(subject: Subject, uses: Amounts, now: number): boolean {
-    const isFree = ([resource, amount]: Amounts[number]): boolean =>
-      this.heldUntil(subject.agent, resource) <= now &&
-      this.boundsOf(subject, resource).every((bound) => roomAt(bound, amount) <= now)
-    if (!uses.every(isFree)) return false
-    for (const [resource, amount] of uses)
-      for (const bound of this.boundsOf(subject, resource)) spend(bound, amount, now)
+  /** What the estimate needs under each rate that applies to it. */
+  needsOf(subject: Subject, estimate: Pick<Estimate, 'uses' | 'guesses'>): Need[] {
+    return reservedBy(estimate).flatMap(([resource, amount], i) =>
+      this.boundsOf(subject, resource).map((bound) => {
+        const isGuess = i >= estimate.uses.length
+        return { bound, amount, room: isGuess ? Math.min(amount, LEAST_ROOM * bound.rate!.settings!.rate!) : amount }
+      })
+    )
+  }
+
+  /** Spends the whole estimate, or returns false if a part of it has to wait. */
+  take(subject: Subject, estimate: Estimate, now: number): boolean {
+    const needs = this.needsOf(subject, estimate)
+    if (needs.some(({ bound, room }) => roomAt(bound, room) > now)) return false
+    if (!this.holds.pass(this.holds.on(subject, estimate, now), now)) return false
+    for (const { bound, amount } of needs) spend(bound, amount, now)
     return true
   }
 
-  /** Replaces a step's estimate by what it has used. An estimate without a report stays. */
-  correct(subject: Subject, { used, granted, grantedAt, holdMs }: StepUsage, now: number): void {
-    const estimates = new Map(granted)
+  /** Replaces what a call has spent at the time `at` by what it has used. A resource without a figure stays. */
+  correct(subject: Subject, spent: Amounts, used: Amounts, at: number, now: number): void {
     for (const [resource, amount] of used) {
-      const excess = amount - (estimates.get(resource) ?? 0)
+      const excess = amount - amountOf(spent, resource)
       for (const bound of this.boundsOf(subject, resource)) {
         if (excess > 0) spend(bound, excess, now)
-        else if (bound.rate !== undefined) windowOf(bound).refund(-excess, grantedAt, now, periodOf(bound))
+        else if (bound.rate !== undefined) windowOf(bound).refund(-excess, at, now, periodOf(bound))
       }
     }
-    if (holdMs === 0) return
-    for (const [key, until] of this.holds) if (until <= now) this.holds.delete(key)
-    for (const [resource] of granted) {
-      // Other teams may use the same name for another provider, unless a limit says that all agents share it.
-      const shared = scopeKey({ resource })
-      const key = this.scopes.has(shared) ? shared : scopeKey({ agent: subject.agent, resource })
-      this.holds.set(key, Math.max(this.holds.get(key) ?? 0, now + holdMs))
-    }
+  }
+
+  /** Whether a limit says that all agents share the resource. Other teams may use its name for another provider. */
+  isShared(resource: string): boolean {
+    return this.scopes.has(scopeKey({ resource }))
   }
 }
 

@@ -1,15 +1,18 @@
 /** Decides which of the steps that wait for resources goes next. Its state is in the leader's memory. */
 
-import type { Amounts, Selector } from '../../../protocols/replicated-jobs/messages.ts'
+import { EACH_TENANT } from '../../../protocols/replicated-jobs/constants.ts'
+import type { Estimate, Selector } from '../../../protocols/replicated-jobs/messages.ts'
 import { DeadlineHeap, type Due } from '../../base/core/collections/deadline-heap.ts'
 import { FairQueue, Lane } from '../../base/core/flow/fair-queue.ts'
 import type { JobTable } from './job-table.ts'
-import { type Bound, roomAt, type Subject, selectorOf } from './limit-table.ts'
+import { type Need, roomAt, type Subject, selectorOf } from './limit-table.ts'
 import { sum } from './rate-window.ts'
+import { reservedBy } from './spending/amounts.ts'
+import type { Hold } from './spending/hold-table.ts'
 
 /** How long room is kept for an invited step. Its job may need a worker, a slot and a replay first. */
 const INVITATION_MS = 5_000
-/** How often a tenant that is at its own limit is looked at, because a refund may have made room. */
+/** How often a tenant that is at its own limit or held is looked at, because a refund or a probe may have freed it. */
 const RECHECK_MS = 500
 
 export interface QuotaQueueComponents {
@@ -25,13 +28,13 @@ export interface QuotaQueueComponents {
 export interface Ask extends Due {
   readonly row: number
   readonly key: string
-  readonly uses: Amounts
+  readonly estimate: Estimate
   readonly subject: Subject
   /** Set while it waits for its invitation. */
   lane: AskLane | undefined
   /** Its job has come back too late for an invitation, and so must not be parked again. */
   isOverdue: boolean
-  /** The room that is kept for it, by the key of each bound. */
+  /** The room that is kept for it, by the key of each bound, and of each hold whose probe it is. */
   kept: (readonly [key: string, amount: number])[]
 }
 
@@ -39,7 +42,7 @@ class AskLane extends Lane {
   readonly group: Group
   /** The oldest job goes first, or the jobs with several steps would all finish at the end. */
   readonly asks = new DeadlineHeap<Ask>()
-  /** In the heap while the tenant is at its own limit. */
+  /** In the heap while the tenant is at its own limit, or held. */
   readonly recheck: Due & { lane: AskLane } = { at: 0, slot: -1, lane: this }
 
   constructor(group: Group, owner: string, tenant: string) {
@@ -48,7 +51,7 @@ class AskLane extends Lane {
   }
 }
 
-/** The steps of one flow that use the same resources. The groups of one priority take turns, and so do the tenants of each. */
+/** The steps of one flow that use the same resources and provider. The groups of one priority take turns, and so do the tenants of each. */
 interface Group {
   readonly key: string
   readonly rank: number
@@ -96,18 +99,22 @@ export class QuotaQueue {
   }
 
   /** Queues the step unless it is known. Returns whether it is invited. */
-  ask(row: number, key: string, uses: Amounts, now: number): boolean {
+  ask(row: number, estimate: Estimate, now: number): boolean {
+    const { key } = estimate
     const asks = this.#asks.get(row) ?? new Map<string, Ask>()
     let ask = asks.get(key)
-    if (ask !== undefined && String(ask.uses) !== String(uses)) {
+    if (ask !== undefined && shapeOf(ask.estimate) !== shapeOf(estimate)) {
       this.delete(row, key)
-      return this.ask(row, key, uses, now)
+      return this.ask(row, estimate, now)
     }
     if (ask === undefined) {
       const subject = this.#components.table.subjectOf(row)
       this.#asks.set(
         row,
-        asks.set(key, (ask = { row, key, uses, subject, lane: undefined, isOverdue: false, kept: [], at: 0, slot: -1 }))
+        asks.set(
+          key,
+          (ask = { row, key, estimate, subject, lane: undefined, isOverdue: false, kept: [], at: 0, slot: -1 })
+        )
       )
       this.#enqueue(ask, false)
     }
@@ -153,29 +160,32 @@ export class QuotaQueue {
     const { lanes } = group
     for (let lane = lanes.first; lane !== undefined; lane = lanes.first) {
       const ask = lane.asks.first!
-      if (this.#heldResource(ask, now) !== undefined) return false
+      const holds = this.#holdsOn(ask, now)
+      const closed = holds.filter(({ key, probeAt }) => probeAt > now || this.#kept.has(key))
+      if (closed.some(({ tenant }) => tenant === EACH_TENANT)) return false
       // An estimate above a rate that was lowered is invited, so that it gets its error.
-      const needs = this.#needsOf(ask).filter(([bound, amount]) => roomAt(bound, amount) < Number.POSITIVE_INFINITY)
-      const full = needs.filter(([bound, amount]) => !this.#fits(bound, amount, now)).map(([bound]) => bound)
+      const needs = this.#needsOf(ask).filter(({ bound, room }) => roomAt(bound, room) < Number.POSITIVE_INFINITY)
+      const full = needs.filter((need) => !this.#fits(need, now)).map(({ bound }) => bound)
       const mayRun = this.#components.mayRun(ask.row)
       // A job that cannot run is woken all the same, so that an autoscaler sees it. No room is kept for it.
       const isWoken = !mayRun && this.#components.table.flowOf(ask.row).queue.size === 0
-      if (!mayRun || full.some(({ tenant }) => tenant !== '')) {
+      if (!mayRun || closed.length > 0 || full.some(({ tenant }) => tenant !== '')) {
         lanes.deactivate(lane)
-        lane.recheck.at = now + RECHECK_MS
+        lane.recheck.at = Math.min(now + RECHECK_MS, ...closed.map(({ until }) => until))
         this.#rechecks.add(lane.recheck)
         if (isWoken) this.#components.invited(ask.row, ask.key)
         continue
       }
       for (const { key } of full) blocked.add(key)
-      if (needs.some(([{ key }]) => blocked.has(key))) return false
+      if (needs.some(({ bound }) => blocked.has(bound.key))) return false
       lanes.charge(
         lane,
-        ask.uses.reduce((cost, [, amount]) => cost + amount, 0)
+        reservedBy(ask.estimate).reduce((cost, [, amount]) => cost + amount, 0)
       )
       group.servedAt = ++this.#served
       this.#dequeue(ask)
-      ask.kept = needs.map(([{ key }, amount]) => [key, amount])
+      ask.kept = needs.map(({ bound, amount }) => [bound.key, amount])
+      for (const { key } of holds) ask.kept.push([key, 1])
       for (const [key, amount] of ask.kept) this.#kept.set(key, sum(this.#kept.get(key) ?? 0, amount))
       ask.at = now + INVITATION_MS
       this.#invitations.add(ask)
@@ -188,25 +198,22 @@ export class QuotaQueue {
   limitOf(row: number, now: number): Selector | undefined {
     const ask = this.#asksOf(row).find(({ lane }) => lane !== undefined)
     if (ask === undefined) return undefined
-    const resource = this.#heldResource(ask, now)
+    const resource = this.#holdsOn(ask, now)[0]?.resource
     const needs = this.#needsOf(ask)
-    const [bound] = needs.find(([one, amount]) => !this.#fits(one, amount, now)) ?? needs.at(-1) ?? []
+    const { bound } = needs.find((need) => !this.#fits(need, now)) ?? needs.at(-1) ?? {}
     return resource === undefined ? bound && selectorOf(bound.rate!) : { resource }
   }
 
-  #heldResource({ subject, uses }: Ask, now: number): string | undefined {
-    return uses.find(([resource]) => this.#components.table.limits.heldUntil(subject.agent, resource) > now)?.[0]
+  #holdsOn({ subject, estimate }: Ask, now: number): Hold[] {
+    return this.#components.table.limits.holds.on(subject, estimate, now)
   }
 
-  #needsOf({ subject, uses }: Ask): (readonly [Bound, number])[] {
-    const { limits } = this.#components.table
-    return uses.flatMap(([resource, amount]) =>
-      limits.boundsOf(subject, resource).map((bound) => [bound, amount] as const)
-    )
+  #needsOf({ subject, estimate }: Ask): Need[] {
+    return this.#components.table.limits.needsOf(subject, estimate)
   }
 
-  #fits(bound: Bound, amount: number, now: number): boolean {
-    return roomAt(bound, sum(amount, this.#kept.get(bound.key) ?? 0)) <= now
+  #fits({ bound, room }: Need, now: number): boolean {
+    return roomAt(bound, sum(room, this.#kept.get(bound.key) ?? 0)) <= now
   }
 
   #asksOf(row: number): Ask[] {
@@ -216,7 +223,7 @@ export class QuotaQueue {
   #enqueue(ask: Ask, isFirst: boolean): void {
     const { tenant } = ask.subject
     const { name, rank } = this.#components.table.flowOf(ask.row)
-    const key = JSON.stringify([name, ask.uses.map(([resource]) => resource)])
+    const key = JSON.stringify([name, ask.estimate.provider, reservedBy(ask.estimate).map(([resource]) => resource)])
     const group = this.#groups.get(key) ?? { key, rank, lanes: new FairQueue<AskLane>(), servedAt: this.#served }
     const owner = this.#components.ownerOf(ask.row)
     const lane = (ask.lane = group.lanes.get(owner, tenant) ?? group.lanes.add(new AskLane(group, owner, tenant)))
@@ -251,4 +258,9 @@ export class QuotaQueue {
     // Fractions may leave a remainder.
     if (this.#invitations.size === 0) this.#kept.clear()
   }
+}
+
+/** The amount of a guess may change with every report, which must not cost its step the turn. */
+function shapeOf({ uses, guesses = [], provider }: Estimate): string {
+  return JSON.stringify([uses, provider, guesses.map(([resource]) => resource)])
 }

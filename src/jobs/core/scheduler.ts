@@ -14,6 +14,8 @@ const RESUMES = -(2 ** 52)
 
 /** The urgent jobs that one search passes over because a limit has no room for them. */
 const MAX_PASSED = 16
+/** The held jobs of one flow, which its lanes share. Each lane may have one. */
+const MAX_HELD = 1_024
 
 /**
  * Why a job is loaded although its flow's window is full. A worker has `kept` its handler, for which the jobs in the
@@ -41,6 +43,8 @@ class JobLane extends Lane {
   readonly resuming = new RowList()
   /** The number of all its rows. */
   size = 0
+  /** Its taken jobs that are held because their party is failing. */
+  held = 0
 
   constructor(queue: FlowQueue, owner: string, tenant: string) {
     super(owner, tenant)
@@ -54,6 +58,8 @@ export class FlowQueue {
   readonly lanes: FairQueue<JobLane> = new FairQueue()
   /** The active lanes with a job that resumes. */
   readonly resuming: Set<JobLane> = new Set()
+  /** The lanes that have enough held jobs for a choice of probes. They supply no more. */
+  readonly blocked: Set<JobLane> = new Set()
   /** The urgent jobs that are not taken. They are in their lanes too. */
   urgent: Map<Urgency, Set<number>> | undefined
   /** The scopes with limits for its jobs. */
@@ -80,7 +86,7 @@ export class FlowQueue {
  * Invariants:
  * - Only a taken job has a place (see `Places`), and a job loses its place at the latest when it leaves the flow's
  *   queue.
- * - A lane with rows is active, unless it waits for a limit of its tenant.
+ * - A lane with rows is active, unless it waits for a limit of its tenant, or is blocked.
  */
 export class Scheduler {
   readonly places: Places<JobLane | FlowQueue>
@@ -106,18 +112,15 @@ export class Scheduler {
     })
   }
 
-  /**
-   * Returns the job to send next, or `NONE` if all have to wait. The caller then takes it. With `newest`, it is the last
-   * job of its lane. `now` is in ms since 1970.
-   */
-  next(queue: FlowQueue, now: number, newest = false): number {
+  /** Returns the job to send next, or `NONE` if all have to wait. The caller then takes it. `now` is in ms since 1970. */
+  next(queue: FlowQueue, now: number): number {
     const { table, awaits } = this.#components
     const { flow, lanes, scopes } = queue
     if (table.pauses.size > 0 && table.pauses.covers(flow)) return NONE
     for (let onlyResuming = false; ; ) {
       const lane = onlyResuming ? queue.resuming.values().next().value : lanes.first
       if (lane === undefined) return NONE
-      const row = lane.resuming.size > 0 ? lane.resuming.head : newest ? lane.rows.tail : lane.rows.head
+      const row = lane.resuming.size > 0 ? lane.resuming.head : lane.rows.head
       const bounds = boundsIn(scopes, lane.tenant)
       if (bounds.length === 0) return row
       if (awaits(flow.agent)) return NONE
@@ -143,6 +146,35 @@ export class Scheduler {
     return NONE
   }
 
+  /** Like `next`, for the newest job of the blocked lanes in turn. A bad batch then cannot hold up the jobs behind it. */
+  nextProbe(queue: FlowQueue, now: number): number {
+    const { table, awaits } = this.#components
+    const { blocked } = queue
+    if (table.pauses.covers(queue.flow) || (queue.scopes.length > 0 && awaits(queue.flow.agent))) return NONE
+    for (const lane of blocked.values().take(Math.min(blocked.size, MAX_PASSED))) {
+      const rows = lane.resuming.size > 0 ? lane.resuming : lane.rows
+      blocked.delete(lane)
+      blocked.add(lane)
+      if (rows.size > 0 && lane.held < 2 * maxHeld(queue) && this.#refusal(rows.tail, now) === undefined)
+        return rows.tail
+    }
+    return NONE
+  }
+
+  /** A taken job begins or ceases to be held. */
+  countHeld(row: number, change: 1 | -1): void {
+    const lane = this.#lanes[row]!
+    const { queue } = lane
+    lane.held += change
+    if (lane.held >= maxHeld(queue)) {
+      queue.blocked.add(lane)
+      this.#deactivate(lane)
+    } else if (queue.blocked.delete(lane)) {
+      this.#activate(lane)
+      this.#components.unblocked(queue)
+    }
+  }
+
   /** Sets the urgency of a queued job, until it leaves the queue. */
   hasten(row: number, urgency: Urgency | undefined): void {
     const queue = this.#lanes[row]?.queue
@@ -166,7 +198,7 @@ export class Scheduler {
   /** Takes the job that `next` has returned, and gives it a place. */
   take(row: number): void {
     const lane = this.#lanes[row]!
-    lane.queue.lanes.charge(lane, 1)
+    if (!lane.queue.blocked.has(lane)) lane.queue.lanes.charge(lane, 1)
     lane.queue.servedAt = ++this.#served
     this.skip(row)
     if (lane.queue.resuming.delete(lane)) lane.queue.resuming.add(lane)
@@ -324,6 +356,7 @@ export class Scheduler {
 
   #activate(lane: JobLane): void {
     const { queue, rows, resuming, tenant, slot } = lane
+    if (queue.blocked.has(lane)) return
     if (resuming.size > 0) queue.resuming.add(lane)
     if (slot < 0 && rows.size + resuming.size > 0) queue.lanes.activate(lane, weightIn(queue.scopes, tenant))
   }
@@ -352,4 +385,8 @@ export class Scheduler {
     // An array with a large gap would become a dictionary.
     while (this.#lanes.length < size) this.#lanes.push(undefined)
   }
+}
+
+function maxHeld({ lanes }: FlowQueue): number {
+  return Math.ceil(MAX_HELD / lanes.size)
 }

@@ -4,11 +4,19 @@ import type { Amounts, Estimate } from '../../../protocols/replicated-jobs/messa
 import type { Family } from './family.ts'
 import { sum } from './rate-window.ts'
 import { NONE, type Rows } from './rows.ts'
+import { amountOf, reservedBy } from './spending/amounts.ts'
 
 type Totals = Map<number, Map<string, number>>
 
-/** `at` is in ms since 1970. */
-type Grant = Estimate & { readonly at: number; readonly attempt: number }
+/** The estimate of a call in flight. `at` is in ms since 1970. */
+export interface Grant extends Estimate {
+  readonly at: number
+  readonly attempt: number
+  /** What the call would count if it ended now, once it has reported something. */
+  readonly reported?: Amounts | undefined
+}
+
+type InFlight = Record<'inFlight' | 'ending' | 'blocking', number>
 
 /** A budget that has no room for a step. `row` is the job that has the budget. */
 export interface Excess {
@@ -17,9 +25,11 @@ export interface Excess {
   readonly budget: number
   readonly used: number
   readonly inFlight: number
+  /** The calls in flight may use less than their estimates, and the step would then fit. */
+  readonly mayPass: boolean
 }
 
-/** All maps go by row. Invariant: a job's total has the usage of each step that it or a descendant has stored. */
+/** All maps go by row. Invariant: a job's total has the usage of each call that it or a descendant has ended. */
 export class UsageTable {
   readonly own: Totals = new Map()
   readonly total: Totals = new Map()
@@ -42,33 +52,56 @@ export class UsageTable {
     return this.budgets.size > 0 && this.#lineage(row).some((at) => this.budgets.has(at))
   }
 
-  /** Whether an ancestor has a step in flight. */
-  hasEstimateAbove(row: number): boolean {
-    return this.#lineage(row).some((at) => at !== row && this.estimates.has(at))
+  budgetsOf(row: number): string[] {
+    return this.budgets.size === 0 ? [] : this.#lineage(row).flatMap((at) => [...(this.budgets.get(at)?.keys() ?? [])])
   }
 
-  /** Undefined if the step may run. A step without an estimate is refused only by a budget that is exceeded already. */
-  excessOf(row: number, { key, uses }: Estimate): Excess | undefined {
-    for (const at of this.budgets.size === 0 ? [] : this.#lineage(row)) {
+  /**
+   * Undefined if the step may run. A step waits for the calls in flight if it would fit without them. Only the user's
+   * estimates fail a step. Otherwise the budget has to be exceeded already, or used up for the call of a model. With
+   * `mayUseAny`, the step also waits for the resources that it has no estimate for.
+   */
+  excessOf(row: number, estimate: Estimate, mayUseAny: boolean): Excess | undefined {
+    const lineage = this.budgets.size === 0 ? [] : this.#lineage(row)
+    // Steps that hold estimates may be awaiting this one.
+    const isEnclosed = estimate.isNested === true || lineage.some((at) => at !== row && this.estimates.has(at))
+    let wait: Excess | undefined
+    for (const at of lineage) {
       for (const [resource, budget] of this.budgets.get(at) ?? []) {
-        const amount = amountOf(uses, resource)
+        const [stated, amount] = [amountOf(estimate.uses, resource), amountOf(reservedBy(estimate), resource)]
         const used = this.total.get(at)?.get(resource) ?? 0
-        const inFlight = amount === 0 ? 0 : this.#inFlight(at, resource, key)
-        if (sum(sum(used, inFlight), amount) > budget) return { row: at, resource, budget, used, inFlight }
+        const { inFlight, ending, blocking } = this.#inFlight(
+          at,
+          amount > 0 || mayUseAny ? resource : '',
+          estimate.key,
+          isEnclosed
+        )
+        const excess = { row: at, resource, budget, used, inFlight, mayPass: false }
+        if (sum(sum(used, inFlight), amount) <= budget) continue
+        const isUsedUp = used >= budget && amount > 0 && estimate.provider !== undefined
+        if (isUsedUp || sum(sum(used, stated > 0 ? blocking : 0), stated) > budget) return excess
+        if (ending > 0) wait ??= { ...excess, mayPass: true }
       }
     }
-    return undefined
+    return wait
   }
 
-  #inFlight(root: number, resource: string, except: string): number {
-    let total = 0
-    for (const [row, estimates] of this.estimates) {
+  /** `ending` is the part that a step can wait for, and `blocking` what the user's estimates reserve of the rest. */
+  #inFlight(root: number, resource: string, except: string, isEnclosed: boolean): InFlight {
+    const totals = { inFlight: 0, ending: 0, blocking: 0 }
+    for (const [row, estimates] of resource === '' ? [] : this.estimates) {
       let at = row
       while (at !== root && at !== NONE) at = this.#family.parentOf(at)
       if (at === NONE) continue
-      for (const { key, uses } of estimates.values()) if (key !== except) total = sum(total, amountOf(uses, resource))
+      for (const grant of estimates.values()) {
+        if (grant.key === except) continue
+        const amount = Math.max(amountOf(reservedBy(grant), resource), amountOf(grant.reported ?? [], resource))
+        totals.inFlight = sum(totals.inFlight, amount)
+        if (!isEnclosed || grant.provider !== undefined) totals.ending = sum(totals.ending, amount)
+        else totals.blocking = sum(totals.blocking, amountOf(grant.uses, resource))
+      }
     }
-    return total
+    return totals
   }
 
   /** Whether this very call has its estimate already. */
@@ -89,20 +122,17 @@ export class UsageTable {
     )
   }
 
-  /** The estimates of a lost attempt stay until a later one asks, because its worker may come back with their steps. */
-  dropEarlier(row: number, attempt: number): void {
-    const estimates = this.estimates.get(row)
-    for (const grant of estimates?.values() ?? []) if (grant.attempt < attempt) estimates!.delete(grant.key)
-    if (estimates?.size === 0) this.estimates.delete(row)
-  }
-
-  /** The step with this key is stored. */
-  add(row: number, key: string, used: Amounts): void {
+  /** The call is no longer in flight. */
+  release(row: number, key: string): void {
     const estimates = this.estimates.get(row)
     if (estimates?.delete(key) && estimates.size === 0) this.estimates.delete(row)
-    if (used.every(([, amount]) => amount === 0)) return
-    addTo(this.own, row, used)
-    for (const at of this.#lineage(row)) if (!this.#rows.hasOnlyId(at)) addTo(this.total, at, used)
+  }
+
+  /** An amount may be negative. */
+  add(row: number, amounts: Amounts): void {
+    if (amounts.every(([, amount]) => amount === 0)) return
+    if (!this.#rows.hasOnlyId(row)) addTo(this.own, row, amounts)
+    for (const at of this.#lineage(row)) if (!this.#rows.hasOnlyId(at)) addTo(this.total, at, amounts)
   }
 
   /** The job's steps are discarded. They still count for its ancestors. */
@@ -117,10 +147,6 @@ export class UsageTable {
     for (let at = row; at !== NONE; at = this.#family.parentOf(at)) rows.push(at)
     return rows
   }
-}
-
-export function amountOf(amounts: Amounts, resource: string): number {
-  return amounts.find(([name]) => name === resource)?.[1] ?? 0
 }
 
 function addTo(totals: Totals, row: number, amounts: Amounts): void {

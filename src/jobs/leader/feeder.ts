@@ -1,7 +1,6 @@
 /** Loads the jobs that the scheduler chooses into the dispatcher, a window at a time. */
 
 import { toRemoteShape } from '../../../protocols/errors.ts'
-import { jobOperationOf } from '../../../protocols/jobs/operations.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { InheritedKeys } from '../core/inherited-keys.ts'
 import type { Flow } from '../core/job-table.ts'
@@ -20,7 +19,7 @@ const BYPASS_JOBS = 64
 const REPORT_GRACE_MS = 300
 /** How long a job whose page cannot be read is passed over. */
 const UNREADABLE_RETRY_MS = 5_000
-/** A failing flow also loads its newest jobs as probes, so that a bad batch cannot hold up the jobs behind it. */
+/** How many of the newest jobs of its blocked lanes a flow loads as probes. */
 const PROBES = { jobs: 8, intervalMs: 1_000 }
 /** How long a flow without a free slot leaves its places to other flows. */
 const YIELD_MS = 50
@@ -30,7 +29,7 @@ export class Feeder {
   readonly #components: Dispatching
   readonly #windows = new Map<Flow, Window>()
   readonly #wakeup: Wakeup
-  /** The limited flows that have more jobs than their windows have grown to. */
+  /** The contended flows that have more jobs than their windows have grown to. */
   readonly #growing = new Set<Window>()
   /** Undefined once the workers of earlier leaders have reported. */
   #inherited: InheritedKeys | undefined
@@ -95,6 +94,7 @@ export class Feeder {
     const now = this.#components.clock.monotonic()
     const { roster, scheduler, dispatcher } = this.#components
     let loaded: Map<Occupancy | undefined, JobSend[]> | undefined
+    const unstarted = (window: Window): JobSend[] => (loaded ??= dispatcher.gate.unstarted()).get(window) ?? []
     if (roster.silent.size === 0) this.#inherited = undefined
     for (const window of this.#windows.values()) {
       const { queue, held } = window
@@ -106,14 +106,14 @@ export class Feeder {
         window.retryAt = Number.POSITIVE_INFINITY
         void this.#release(window, window.unreadable.splice(0))
       }
-      if (!this.#isFailing(window, now)) {
-        window.probes = 0
-        const sends =
-          window.size !== undefined && window.jobs > 0 && (loaded ??= dispatcher.gate.unstarted()).get(window)
-        if (sends) this.#trim(window, sends, now)
-      } else if (now >= window.probesAt) [window.probes, window.probesAt] = [PROBES.jobs, now + PROBES.intervalMs]
+      if (now >= window.probesAt) [window.probes, window.probesAt] = [PROBES.jobs, now + PROBES.intervalMs]
+      const sends = window.size !== undefined && window.jobs > 0 ? unstarted(window) : []
+      window.isPinned = sends.length > 0 && sends.every(({ wanted }) => (wanted?.peer ?? wanted?.key) !== undefined)
+      if (sends.length > 0) this.#trim(window, sends, now)
       if (queue.taken < queue.flow.queue.size) this.#wake(window)
     }
+    for (const window of this.#growing.size > 0 ? this.#windows.values() : [])
+      if (window.jobs > 0 && this.#isOutranked(window)) dispatcher.gate.recall(unstarted(window))
     if (scheduler.places.wakeAt < Number.POSITIVE_INFINITY) this.#schedule()
   }
 
@@ -154,33 +154,27 @@ export class Feeder {
     return !this.#stopped && this.#windows.get(window.queue.flow) === window
   }
 
-  #isFailing({ queue: { flow } }: Window, now: number): boolean {
-    return this.#components.sending.router.isFailing({ name: flow.agent, operation: jobOperationOf(flow.type) }, now)
-  }
-
   #fill(window: Window): void {
     const { clock, roster, scheduler } = this.#components
     const { queue } = window
     if (!this.#isOpen(window) || window.waiting) return
     if (window.held !== undefined && clock.monotonic() - roster.since < REPORT_GRACE_MS) return
+    this.#growing.delete(window)
     if (queue.scopes.length > 0 && this.#mustYield(window)) return
-    const demand = this.#demandOf(window)
+    const demand = this.#isOutranked(window) ? 0 : this.#demandOf(window)
     const jobs = Math.min(demand, Math.max(MINIMUM.jobs, TOTAL.jobs / this.#windows.size))
     const bytes = Math.max(MINIMUM.bytes, TOTAL.bytes / this.#windows.size)
-    for (const now = clock.now(); ; ) {
-      const isProbe = window.jobs >= jobs || window.bytes >= bytes
-      if (isProbe && (window.probes === 0 || window.jobs >= 2 * MAX_JOBS)) {
-        if (queue.scopes.length > 0 && window.jobs < MAX_JOBS && scheduler.next(queue, now) !== NONE)
-          this.#growing.add(window)
-        if (queue.urgent !== undefined) this.#fillBypasses(window, bytes / 4, now)
-        return
-      }
-      const row = scheduler.next(queue, now, isProbe)
-      if (row === NONE) return
-      if (!this.#reaches(window, row)) return
-      if (isProbe) window.probes--
-      if (!this.#take(window, row, window)) return
+    const now = clock.now()
+    while (window.jobs < jobs && window.bytes < bytes) {
+      let row = scheduler.next(queue, now)
+      if (row === NONE && queue.blocked.size === 0) return
+      if (row === NONE && window.probes > 0 && (row = scheduler.nextProbe(queue, now)) !== NONE) window.probes--
+      if (row === NONE) break
+      if (!this.#reaches(window, row) || !this.#take(window, row, window)) return
     }
+    if (window.size !== undefined && window.jobs < MAX_JOBS && scheduler.next(queue, now) !== NONE)
+      this.#growing.add(window)
+    if (queue.urgent !== undefined) this.#fillBypasses(window, bytes / 4, now)
   }
 
   #fillBypasses(window: Window, bytes: number, now: number): void {
@@ -220,11 +214,20 @@ export class Feeder {
     return stored !== undefined
   }
 
+  /**
+   * Whether a flow of a higher priority has jobs for the same handler that its small window keeps back. The workers know
+   * nothing of those, and would give their slots to this flow.
+   */
+  #isOutranked({ queue: { flow } }: Window): boolean {
+    const goesFirst = ({ queue: { flow: other }, isPinned }: Window): boolean =>
+      other.rank < flow.rank && other.agent === flow.agent && other.type === flow.type && !isPinned
+    return this.#growing.size > 0 && this.#growing.values().some(goesFirst)
+  }
+
   /** Whether the room under its limits is for another flow: one that has a free slot, or a higher priority. */
   #mustYield(window: Window): boolean {
     const now = this.#components.clock.monotonic()
     const { flow, scopes } = window.queue
-    this.#growing.delete(window)
     const goesFirst = (other: Window): boolean =>
       other.queue.flow.rank < flow.rank &&
       other.isGrowing(now) &&
@@ -243,11 +246,9 @@ export class Feeder {
     dispatcher.gate.recall([...blocking, ...surplus])
   }
 
-  /** A failing pool needs a wide choice of probes. Its jobs hold no places while they wait. */
   #demandOf(window: Window): number {
-    const { clock, dispatcher } = this.#components
+    const { dispatcher } = this.#components
     if (window.size === undefined && !window.queue.isContended) return MAX_JOBS
-    if (this.#isFailing(window, clock.monotonic())) return MAX_JOBS
     if (window.size === undefined)
       dispatcher.gate.recall(window.onContended((window.jobs > 0 && dispatcher.gate.unstarted().get(window)) || []))
     return window.size!

@@ -13,10 +13,12 @@ import type {
   Portable,
   RunFailure,
   Setbacks,
+  StoredStep,
   Transition,
   Value
 } from '../../../protocols/replicated-jobs/messages.ts'
-import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
+import { NO_DETAILS } from '../../../protocols/replicated-jobs/messages.ts'
+import { BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { ShortLivedMap } from '../../base/core/collections/short-lived-map.ts'
 import { type Outcome, outcomeOfError } from '../../delivery/core/failure-policy.ts'
 import { hasCode } from '../../delivery/failures.ts'
@@ -83,6 +85,7 @@ const BLOCKS_WORKERS = new MeshError(
 const ABORT_WAIT_MS = 2_000
 /** The least time that a job has to start again after its worker has stopped or died. */
 const MOVE_MS = 60_000
+const MAX_PAID_LATE = 16_384
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
@@ -98,6 +101,8 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   readonly keepers: Keepers
   /** The running jobs that only wait. */
   readonly idle: Set<JobSend> = new Set()
+  /** The sequence numbers of the jobs with a failed call that has reported a use later. Their next failure counts as paid. */
+  readonly paidLate: Set<number> = new BoundedSet(MAX_PAID_LATE)
   readonly #components: JobDispatcherComponents
   readonly #templates: JobTemplates
   readonly #runner: AttemptRunner<JobSend>
@@ -298,11 +303,21 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   }
 
   /** The job's worker has reported these new steps. */
-  stepsEnded({ template, attempt }: JobSend, steps: readonly Uint8Array[]): void {
-    const outliers = this.#components.sending.router.outliersOf(template)
-    if (!outliers?.hasStreak || attempt === undefined) return
-    for (const { name, details } of steps.map(decodeStep))
-      if ((details?.kind ?? 'value') === 'value') outliers.stepSucceeded(seriesOf(name), attempt.began)
+  stepsEnded(send: JobSend, steps: readonly StoredStep[]): void {
+    const { router, links } = this.#components.sending
+    const { template, attempt } = send
+    const now = links.iteration.monotonic
+    const outliers = router.outliersOf(template)
+    if (outliers === undefined || attempt === undefined) return
+    for (const { name, ms, details: { kind, dueAt, notification } = NO_DETAILS } of steps) {
+      if (kind === 'value' || kind === 'error') send.hasAdvanced = kind === 'value' && notification === 0
+      const began = Math.max(attempt.began, now - ms)
+      if (kind === 'value' && outliers.hasFailures) outliers.stepSucceeded(seriesOf(name), began, now, send)
+      // The step retries by itself and frees its slot meanwhile, so only the streak keeps more jobs from starting.
+      if (kind !== 'error' || dueAt === 0) continue
+      router.itemFailed(attempt.member, template, send.id, began, now, send)
+      outliers.stepFailed(seriesOf(name), now, send, true)
+    }
   }
 
   /** What the holder's latest report says about the run's waits. */
@@ -393,6 +408,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   ): void {
     const { row, worker, attempt, attempts, wakes, draft, retryAt } = send
     this.gate.started(send)
+    send.hasEndedTurn = send.isResumed && send.hasAdvanced && !send.skipsRetry && !awaited.quota
     if (attempt?.ended === false) this.#runner.end(attempt, error)
     send.wakes = [(wakes?.[0] ?? 0) + 1, attempts]
     send.closed = attempts
@@ -429,6 +445,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const outcome = hasCode(error, 'ERR_TTL') ? this.#foundExpired(send) : outcomeOfError(error)
     send.answered = outcome === 'failed' || outcome === 'postponed'
     if (send.answered) this.#noteWaits(send)
+    if (outcome === 'failed') send.wasPaid = this.paidLate.delete(send.sequence)
     if (outcome === 'failed') send.error = boundedError({ ...toRemoteShape(error), child: childOf(error) })
     if (outcome !== 'not-started' && (outcome !== 'shed' || send.recorded.kind === 'running'))
       this.#log(send, LOGGED_AS[outcome] ?? 'failed', outcome === 'postponed' ? undefined : error, trace)
@@ -456,7 +473,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const transient = adviceOf(error)?.transient || undefined
     send.log = withAttempt(send.log, { attempt, worker, startedAt, endedAt, outcome, ...failure, transient })
     if (outcome === 'failed' && traced?.step !== undefined)
-      router.outliersOf(send.template)?.stepFailed(seriesOf(traced.step))
+      router.outliersOf(send.template)?.stepFailed(seriesOf(traced.step), clock.monotonic(), send)
     send.startedAt = undefined
     send.failedStep = outcome === 'failed' ? traced?.step : undefined
     if (outcome === 'interrupted' || outcome === 'crashed') this.#allowResuming(send)
@@ -565,6 +582,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   #settle(send: JobSend): void {
     send.aborting?.resolve(false)
+    if (send.heldFrom !== undefined) this.#unhold(send)
     this.#components.scheduler.places.release(send.row)
     if (send.attempt !== undefined) this.#runner.sender.end(send.attempt, undefined, 'neutral')
     this.#runner.settle(send)
@@ -598,7 +616,23 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
 
   // ---- AttemptRunnerOwner ------------------------------------------------------------------------------------------
 
+  /** A held job leaves its window, so that it keeps no other tenant's job out. */
+  held(send: JobSend): void {
+    send.heldFrom = { window: send.window }
+    this.#components.scheduler.countHeld(send.row, 1)
+    send.leaveWindow()
+  }
+
+  #unhold(send: JobSend): void {
+    send.heldFrom = undefined
+    this.#components.scheduler.countHeld(send.row, -1)
+  }
+
   ready(send: JobSend): void {
+    if (send.heldFrom !== undefined) {
+      ;(send.window = send.heldFrom.window)?.enter(send.bytes)
+      this.#unhold(send)
+    }
     if (send.startsOnce && send.bound !== undefined) {
       // Only the link may have failed, so the worker gets a lease in which to report the run.
       this.adopt(send, send.recorded.worker, send.attempts)
@@ -725,7 +759,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     const now = Math.floor(clock.now())
     if (send.kept?.[0] !== peer) this.keepers.release(send, false)
     if ((send.retryAt ?? 0) <= now) {
-      send.skipsRetry &&= stalls.held.applies(send.template)
+      send.skipsRetry &&= stalls.held.applies(send.template, send)
       send.retryAt = send.skipsRetry ? now + OUTAGE_HOLD_MS : undefined
     }
     const { retryAt, draft, row } = send

@@ -90,6 +90,12 @@ export class JobSend extends PendingSend {
   /** The instance that sent that report, once this node knows it. */
   adoptedFrom: Member | undefined
   override tenant = ''
+  /** It has waited at the voters before. It stays as it is when the open attempt parks. */
+  override isResumed = false
+  override hasEndedTurn = false
+  override wasPaid = false
+  /** The latest outcome that its run has reported is a value. */
+  hasAdvanced = false
   /** Its submission cannot be read, and `id` is an alias. */
   isAlias = false
   /** Its worker is to return it, unless it has started. */
@@ -111,6 +117,8 @@ export class JobSend extends PendingSend {
   /** Whether the draft has its data, and the window that counts the job. */
   hasData = true
   window: Occupancy | undefined
+  /** Set while it is held because its party is failing: the window to which it returns. */
+  heldFrom: { readonly window: Occupancy | undefined } | undefined
 
   constructor(template: Template, draft: Draft, row: number, sequence: number, time: number, recorded = NO_ATTEMPT) {
     const key = draft.extra?.key
@@ -134,13 +142,14 @@ export class JobSend extends PendingSend {
     this.log = setbacks?.history
     if (setbacks === undefined) return
     this.wakes = setbacks.wakes
+    this.isResumed = setbacks.wakes !== undefined
     this.undo = setbacks.undo
     this.redoneAt = setbacks.redoneAt
     this.kept = setbacks.kept
     this.retryAt = setbacks.retryAt
     this.waits = setbacks.waits
-    const { retries, crashes, failedOn = [], blocks = 0, steps = 0, lastOn, maxRetries, outage } = setbacks
-    const charges = { failedOn, blocks, steps, lastOn, maxRetries, outage }
+    const { retries, crashes, failedOn = [], blocks = 0, steps = 0, lastOn, maxRetries, outage, paid = 0 } = setbacks
+    const charges = { failedOn, blocks, steps, lastOn, maxRetries, outage, paid }
     this.setbacks = new Setbacks(Object.assign(new Charges(retries, crashes), charges))
   }
 
@@ -152,6 +161,10 @@ export class JobSend extends PendingSend {
 
   override get overtakes(): boolean {
     return this.kept !== undefined
+  }
+
+  override get runs(): number {
+    return this.shown(this.attempts) - 1
   }
 
   override get position(): number {
@@ -205,6 +218,7 @@ export class JobSend extends PendingSend {
       hasUpdates: this.hasUpdates,
       setbacks,
       tenant: this.tenant,
+      isResumed: this.isResumed,
       resumeBy: this.resumeBy,
       wakes: this.wakes,
       undo: this.undo,
@@ -270,7 +284,7 @@ export class JobSend extends PendingSend {
     const { closed, error, bound, coordinated, home, portable, log, unreached, wakes, undo, redoneAt } = this
     if (closed === 0 && (this.setbacks ?? bound ?? error ?? log ?? portable ?? unreached) === undefined)
       return undefined
-    const { retries, crashes, blocks, failedOn, steps, lastOn, maxRetries, outage } = this.history.charges
+    const { retries, crashes, blocks, failedOn, steps, lastOn, maxRetries, outage, paid } = this.history.charges
     const charged = { retries, crashes, blocks, failedOn, steps: steps || undefined, lastOn, maxRetries, outage }
     return {
       ...charged,
@@ -281,6 +295,7 @@ export class JobSend extends PendingSend {
       home,
       portable,
       history: log,
+      ...(paid > 0 && { paid }),
       ...(unreached && { unreached }),
       ...(wakes && { wakes }),
       ...(undo && { undo }),

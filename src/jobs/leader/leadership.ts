@@ -7,8 +7,8 @@ import type { Timer } from '../../base/ports.ts'
 import type { Flow, TableObserver } from '../core/job-table.ts'
 import { Status } from '../core/rows.ts'
 import { Scheduler } from '../core/scheduler.ts'
-import { listLimits, setLimit } from '../limits/limit-calls.ts'
-import { describeLimits, sortedLimits } from '../limits/limit-use.ts'
+import { liftHolds, listLimits, setLimit } from '../limits/limit-calls.ts'
+import { describeLimits, listedLimits } from '../limits/limit-use.ts'
 import { Quotas } from '../limits/quotas.ts'
 import type { JobState, StoredJob } from '../replica/job-state.ts'
 import { ScheduleCalls } from '../schedules/schedule-calls.ts'
@@ -165,6 +165,8 @@ export class Leadership implements TableObserver {
         return queries.scan(isWanted, () => listPauses(this.#term, peer, call))
       case 'limit':
         return setLimit(this.#term, peer, call)
+      case 'lift':
+        return liftHolds(this.#term, peer, call)
       case 'limits':
         return queries.scan(isWanted, () => listLimits(this.#term, peer, call))
       default:
@@ -173,7 +175,7 @@ export class Leadership implements TableObserver {
   }
 
   limits(): JobLimit[] {
-    return describeLimits(this.#term, sortedLimits(this.#state.table.limits))
+    return describeLimits(this.#term, listedLimits(this.#state.table.limits, this.#term.clock.now()))
   }
 
   #tick(): void {

@@ -80,6 +80,12 @@ export class JobProposer extends Proposer<Section> {
     this.upgrade(3)
   }
 
+  /** The same for version 4. */
+  requireCorrections(what: string): void {
+    if (this.version < 4) throw new MeshError('ERR_UNSUPPORTED', olderVoter(what, '0.5.0'))
+    this.upgrade(4)
+  }
+
   /** Call before adding a change that only version 2 has. Throws like `requireVoters`. */
   requireUpgrade(what: string): void {
     if (this.#wanted === 1) this.requireVoters(what)

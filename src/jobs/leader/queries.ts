@@ -420,14 +420,14 @@ export class Queries {
     return isPaused ? { state, paused: true } : { state }
   }
 
-  #poolStatusOf(row: number): Pick<WireRecord, 'missing' | 'poolFailing'> {
+  #poolStatusOf(row: number, isResumed: boolean): Pick<WireRecord, 'missing' | 'poolFailing'> {
     const { state, sending } = this.#components
     const { agent, type } = state.table.flowOf(row)
     const { router, clock } = sending
     const [route, now] = [{ name: agent, operation: jobOperationOf(type) }, clock.monotonic()]
     return {
       ...(!router.handles(route, now, undefined) && { missing: router.hosts(agent, undefined) ? 'handler' : 'worker' }),
-      ...(router.isFailing(route, now) && { poolFailing: true })
+      ...(router.isFailing(route, now, { tenant: state.table.tenantOf(row), isResumed }) && { poolFailing: true })
     }
   }
 
@@ -459,7 +459,7 @@ export class Queries {
       id: job.id,
       type: attributes.type,
       ...this.#statusOf(row),
-      ...(name === 'waiting' && this.#poolStatusOf(row)),
+      ...(name === 'waiting' && this.#poolStatusOf(row, update?.setbacks?.wakes !== undefined)),
       ...(awaited && {
         waitingFor: { notifications: awaited.notifications, sleeps: awaited.sleeps, until: timeOf(awaited.until) }
       }),

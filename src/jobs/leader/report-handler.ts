@@ -3,18 +3,22 @@
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import {
+  MAX_RESOURCES,
   MAX_STEP_BYTES,
   MAX_UNREACHED,
   maxStepBytes,
   RECORD_OVERHEAD,
   Verdict
 } from '../../../protocols/replicated-jobs/constants.ts'
+import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type {
   Facts,
   ReportHeader,
   ReportReply,
   RunOutcome,
-  RunReport
+  RunReport,
+  StepUsage,
+  StoredStep
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { isUndoStep } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeRuns } from '../../../protocols/replicated-jobs/report-codec.ts'
@@ -24,6 +28,8 @@ import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { NONE, Status } from '../core/rows.ts'
+import { amountOf } from '../core/spending/amounts.ts'
+import { stemOf } from '../core/spending/past-reports.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
 import { jobContinues, nameSteps } from './step-reader.ts'
@@ -73,6 +79,7 @@ export class ReportHandler {
       if (i < runs.length && access.mayHost(peer, runs[i]!.agent)) dispatcher.keys.usesState(runs[i]!.agent, peer)
     for (const [agent, id] of header.settling ?? [])
       if (access.mayHost(peer, agent)) dispatcher.gate.settling.hold(table.find(agent, id), peer)
+    if (header.corrections !== undefined) this.#correct(peer, header.corrections)
     const rows = new Int32Array(runs.length)
     const sequences = new Float64Array(runs.length)
     const verdicts = new Uint8Array(runs.length).fill(Verdict.drop)
@@ -145,6 +152,20 @@ export class ReportHandler {
       takesAllNames: true,
       ...news,
       ...(places.length > 0 && { places })
+    }
+  }
+
+  /** They precede the steps of their report, so that a budget has them before the next step asks. */
+  #correct(worker: string, { series, first, items }: NonNullable<ReportHeader['corrections']>): void {
+    const { proposer, access, dispatcher } = this.#components
+    // A voter was rolled back since the runs began. Their steps then count.
+    if (proposer.version < 4) return
+    proposer.upgrade(4)
+    for (const [i, { usage, isLate, ...address }] of items.entries()) {
+      const facts = { usage, serial: [series, first + i] as [number, number] }
+      if (!access.mayHost(worker, address.agent)) continue
+      proposer.add({ kind: 'counted', ...address, attempt: 0, worker, ...NO_VALUE, facts })
+      if (isLate) dispatcher.paidLate.add(address.sequence)
     }
   }
 
@@ -256,14 +277,15 @@ export class ReportHandler {
     const fits =
       hasRoom || (stored <= MAX_STEP_BYTES && unsaved.length === 1 && decodeStep(unsaved[0]!).details?.kind === 'retry')
     if (!fits || state.version === 1) return Verdict.full
+    const decoded = unsaved.map(decodeStep)
     if (bytes > 0) {
       send.announceSteps()
-      dispatcher.stepsEnded(send, unsaved)
+      dispatcher.stepsEnded(send, decoded)
     }
     const { sequence, worker } = send
     const code = DataCode.bytes
     for (const [i, data] of unsaved.entries()) {
-      const facts = withShownAttempt(send, factsOf(data))
+      const facts = withShownAttempt(send, factsOf(decoded[i]!))
       const index = proposer.add({
         kind: 'step',
         agent,
@@ -301,12 +323,22 @@ export class ReportHandler {
 }
 
 /** What the table must know about a step, which it does not decode. */
-function factsOf(step: Uint8Array): Facts<'step'> | undefined {
-  const { key, details } = decodeStep(step)
+function factsOf({ key, name, details }: StoredStep): Facts<'step'> | undefined {
   if (details === undefined) return undefined
   if (details.notification > 0) return { takes: details.notification }
-  const usage = details.usage && { usage: { ...details.usage, key } }
+  const usage = details.usage && { usage: reportOf(key, name, details.kind === 'value', details.usage) }
   return details.hasUndo || isUndoStep(details) ? { ...usage, undoing: details.hasUndo ? 'has' : 'is' } : usage
+}
+
+/** The usage of a worker that sends corrections equals its `granted`, so it changes nothing. */
+function reportOf(key: string, name: string, hasReturned: boolean, usage: StepUsage): Facts<'step'>['usage'] {
+  const unestimated = usage.used.filter(([resource, amount]) => amount > 0 && amountOf(usage.granted, resource) === 0)
+  return {
+    ...usage,
+    key,
+    ...(hasReturned && { state: 'returned' }),
+    ...(unestimated.length > 0 && { stem: stemOf(name), unestimated: unestimated.slice(0, MAX_RESOURCES) })
+  }
 }
 
 function withShownAttempt<T>(send: JobSend, facts: T): T | { shownAttempt: number } {

@@ -3,7 +3,7 @@
 import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
-import { COMMAND_VERSION, RECORD_OVERHEAD } from '../../../protocols/replicated-jobs/constants.ts'
+import { RECORD_OVERHEAD, STEP_VERSION } from '../../../protocols/replicated-jobs/constants.ts'
 import { type AttemptError, decodeTrace, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
 import type {
   Call,
@@ -68,7 +68,7 @@ export async function loadSteps(
   const { agent, from, version = 2 } = call
   const mayHost = access.mayHost(peer, agent)
   if (mayHost) proposer.requireUpgrade(STEP_CALLS)
-  const upgrades = mayHost && proposer.upgrade(Math.min(version, COMMAND_VERSION)) > state.version
+  const upgrades = mayHost && proposer.upgrade(Math.min(version, STEP_VERSION)) > state.version
   // The previous attempt may have steps on their way into the log.
   await Promise.all([upgrades ? proposer.tick() : proposer.committed, confirm()])
   if (mayHost && version > 2) await checkUnstored(state, call)
@@ -85,7 +85,8 @@ export async function loadSteps(
     count,
     isFull,
     version: state.version,
-    hasBudget: state.table.usage.hasBudget(row),
+    hasBudget: state.table.usage.hasBudget(row) || state.table.spending.limitedReports(row).length > 0,
+    takesCorrections: proposer.version > 3,
     isLimited: scheduler.isLimited(row),
     ...(state.table.undoing.has(row) && { isUndoing: true }),
     steps: [] as Uint8Array[]

@@ -58,9 +58,11 @@ export class Window implements Occupancy {
   retryAt = Number.POSITIVE_INFINITY
   /** The window waits for a page, or for a longer reach. */
   waiting = false
-  /** While the pool is failing: how many probe jobs may be loaded beyond `size`, and when that allowance is renewed. */
+  /** How many probes may be loaded from its blocked lanes, and when that allowance is renewed. */
   probes = 0
   probesAt = 0
+  /** All its loaded jobs need particular workers, so the others may be free. */
+  isPinned = false
   /** It loads no job before this time. */
   yieldsUntil = 0
   #bypasses: Partial<Record<Urgency, Bypass>> | undefined
@@ -97,7 +99,7 @@ export class Window implements Occupancy {
 
   /** Whether its pool seems to have free slots, so that only the size of the window holds its jobs back. */
   isGrowing(now: number): boolean {
-    return this.probes === 0 && now - this.#lateAt > SATURATED_MS
+    return now - this.#lateAt > SATURATED_MS
   }
 
   isLate({ since }: JobSend, now: number): boolean {

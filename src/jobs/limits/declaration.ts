@@ -30,6 +30,12 @@ export function checkSelector(selector: Selector): Selector {
 }
 
 /** Throws `ERR_CONFIG`. */
+export function checkHoldSelector(selector: Selector): Selector {
+  if (selector?.type !== undefined) throw optionError('type', 'a hold covers all types of its agent. Leave it out.')
+  return checkSelector(selector)
+}
+
+/** Throws `ERR_CONFIG`. */
 export function checkSettings({ tenant, resource }: Selector, { concurrency, rate, per, weight }: Settings): Settings {
   const isWithin = (value: unknown, min: number, max: number): boolean =>
     typeof value === 'number' && value >= min && value <= max

@@ -1,4 +1,4 @@
-/** The leader's side of the calls that set, remove and list limits. */
+/** The leader's side of the calls that set, remove and list limits, and that lift holds. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { LimitResult, MAX_LIMITS } from '../../../protocols/replicated-jobs/constants.ts'
@@ -8,8 +8,8 @@ import { selectorOf } from '../core/limit-table.ts'
 import { awaitRecalls } from '../leader/pause-calls.ts'
 import type { Serving } from '../leader/queries.ts'
 import type { JobLimit } from '../types.ts'
-import { checkSelector, checkSettings } from './declaration.ts'
-import { describeLimits, keyOf, sortedLimits } from './limit-use.ts'
+import { checkHoldSelector, checkSelector, checkSettings } from './declaration.ts'
+import { describeLimits, keyOf, listedLimits } from './limit-use.ts'
 
 const PAGE_LIMITS = 200
 
@@ -44,10 +44,23 @@ export async function setLimit(parts: Serving, peer: string, call: CallOf<'limit
   return true
 }
 
+/** Resolves with whether the call has ended a hold. */
+export async function liftHolds(parts: Serving, peer: string, call: CallOf<'lift'>): Promise<boolean> {
+  const { clock, state, access, proposer, confirm, emit } = parts
+  const selector = checkHoldSelector(selectorOf(call))
+  const by = access.pauser(peer, call, selector.agent ?? CONTROL_PLANE, 'Lifting a hold')
+  if (state.table.limits.holds.active(clock.now()).length === 0) return confirm().then(() => false)
+  proposer.requireCorrections('Lifting a hold')
+  const index = proposer.add({ kind: 'lift', selector })
+  const isLifted = (await proposer.committed).results[index] === 1
+  if (isLifted) emit({ kind: 'job-holds-lifted', selector, by })
+  return isLifted
+}
+
 /** Call within `Queries.scan`. */
 export function listLimits(parts: Serving, peer: string, call: CallOf<'limits'>): LimitsReply {
   const { state, access } = parts
-  const shown = sortedLimits(state.table.limits)
+  const shown = listedLimits(state.table.limits, parts.clock.now())
     .values()
     .filter((limit) => keyOf(limit) > (call.after ?? ''))
     .filter(({ agent = CONTROL_PLANE }) => !access.hasRules || access.mayPause(peer, call, agent))

@@ -2,11 +2,13 @@
 
 import { EACH_TENANT } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Limit } from '../../../protocols/replicated-jobs/limits.ts'
-import { boundsIn, type LimitTable, type Scope, scopeKey, selectorOf, usedBy } from '../core/limit-table.ts'
+import { boundsIn, type LimitTable, scopeKey, selectorOf, usedBy } from '../core/limit-table.ts'
 import { sum } from '../core/rate-window.ts'
 import type { FlowQueue } from '../core/scheduler.ts'
+import { reservedBy } from '../core/spending/amounts.ts'
+import type { Hold } from '../core/spending/hold-table.ts'
 import type { Dispatching } from '../leader/job-dispatcher.ts'
-import type { JobLimit, JobTenant } from '../types.ts'
+import type { JobHold, JobLimit, JobTenant } from '../types.ts'
 import type { Quotas } from './quotas.ts'
 
 const SHOWN_TENANTS = 10
@@ -27,8 +29,15 @@ export function keyOf(limit: Limit): string {
   return [limit.resource, limit.agent, limit.type, limit.tenant].join('\0')
 }
 
-export function sortedLimits({ scopes }: LimitTable): Limit[] {
-  const keyed = [...scopes.values().flatMap(({ limits }) => limits.values())].map((limit) => ({
+/** Sorted by `keyOf`. A held resource that has no limit of its own scope is listed without settings. */
+export function listedLimits({ scopes, holds }: LimitTable, now: number): Limit[] {
+  const unlimited = new Map<string, Limit>()
+  for (const { agent, resource, tenant } of holds.active(now)) {
+    const declared = scopes.get(scopeKey({ agent, resource }))?.limits.values() ?? []
+    if (![...declared].some((limit) => shows(limit, tenant)))
+      unlimited.set(scopeKey({ agent, resource }), { agent, resource, owner: '' })
+  }
+  const keyed = [...scopes.values().flatMap(({ limits }) => limits.values()), ...unlimited.values()].map((limit) => ({
     limit,
     key: keyOf(limit)
   }))
@@ -38,22 +47,26 @@ export function sortedLimits({ scopes }: LimitTable): Limit[] {
 export function describeLimits(parts: Parts, limits: readonly Limit[]): JobLimit[] {
   const { table } = parts.state
   const now = parts.clock.now()
-  const tallies = limits.length === 0 ? new Map<Scope, Tally>() : tallyScopes(parts)
+  const tallies = limits.length === 0 ? new Map<string, Tally>() : tallyScopes(parts)
+  const allHolds = Map.groupBy(table.limits.holds.active(now), scopeKey)
   return limits.map((limit) => {
     const { agent, tenant: selected, resource, settings } = limit
-    const scope = table.limits.scopes.get(scopeKey(limit))!
-    const tally = tallies.get(scope) ?? new Tally()
+    const scope = table.limits.scopes.get(scopeKey(limit))
+    const tally = tallies.get(scopeKey(limit)) ?? new Tally()
     const usedOf = (counted: string): number => {
-      const bound = boundsIn([scope], counted).find(({ tenant }) => tenant === counted)
+      const bound = scope && boundsIn([scope], counted).find(({ tenant }) => tenant === counted)
       return bound === undefined ? 0 : usedBy(bound, now)
     }
     const isNamed = selected !== undefined && selected !== EACH_TENANT
-    const names = isNamed ? [selected] : [...new Set([...tally.keys(), ...scope.windows.keys()])]
+    const names = isNamed ? [selected] : [...new Set([...tally.keys(), ...(scope?.windows.keys() ?? [])])]
     const all = names
       .filter((tenant) => tenant !== '' || selected === undefined)
       .map((tenant) => ({ tenant, running: 0, waiting: 0, ...tally.get(tenant), used: usedOf(tenant) }))
     const total = (member: 'running' | 'waiting' | 'used'): number => all.reduce((n, use) => sum(n, use[member]), 0)
-    const heldUntil = resource === undefined ? 0 : table.limits.heldUntil(agent, resource)
+    const holds = (resource === undefined ? [] : [...new Set([agent, undefined])])
+      .flatMap((holder) => allHolds.get(scopeKey({ agent: holder, resource })) ?? [])
+      .filter(({ tenant }) => shows(limit, tenant))
+      .sort((a, b) => b.until - a.until)
     return {
       ...selectorOf(limit),
       ...settings,
@@ -61,9 +74,18 @@ export function describeLimits(parts: Parts, limits: readonly Limit[]): JobLimit
       waiting: total('waiting'),
       used: selected === undefined ? usedOf('') : total('used'),
       tenants: largest(selected && settings!.rate ? all : all.map(({ used: _, ...use }) => use)),
-      ...(heldUntil > now && { heldUntil })
+      ...(holds.length > 0 && { heldUntil: holds[0]!.until, holds: holds.slice(0, SHOWN_TENANTS).map(describeHold) })
     }
   })
+}
+
+/** Whether the limit's entry has the holds of this tenant. */
+function shows({ tenant = EACH_TENANT }: Limit, held: string): boolean {
+  return tenant === EACH_TENANT || held === EACH_TENANT || held === tenant
+}
+
+function describeHold({ tenant, provider, until }: Hold): JobHold {
+  return { ...(tenant && { tenant }), ...(provider && { provider }), until }
 }
 
 /** The largest tenants of each agent. */
@@ -75,16 +97,18 @@ export function tenantsByAgent(parts: Parts): Map<string, JobTenant[]> {
   return new Map(Array.from(tallies, ([agent, tally]) => [agent, largest([...tally.values()])]))
 }
 
-function tallyScopes(parts: Parts): Map<Scope, Tally> {
-  const { limits } = parts.state.table
-  const tallies = new Map<Scope, Tally>()
-  const add = (scopes: readonly Scope[], tenant: string, running: number, waiting: number): void => {
-    for (const scope of scopes)
-      (tallies.get(scope) ?? tallies.set(scope, new Tally()).get(scope)!).add(tenant, running, waiting)
+/** By the key of each scope. */
+function tallyScopes(parts: Parts): Map<string, Tally> {
+  const tallies = new Map<string, Tally>()
+  const tallyOf = (key: string): Tally => tallies.get(key) ?? tallies.set(key, new Tally()).get(key)!
+  visitJobs(parts, ({ scopes }, tenant, running, waiting) => {
+    for (const { key } of scopes) tallyOf(key).add(tenant, running, waiting)
+  })
+  for (const { subject, estimate } of parts.quotas.queue.waiting()) {
+    const { agent, type, tenant } = subject
+    for (const [resource] of reservedBy(estimate))
+      for (const scope of [{ agent, type }, { agent }, {}]) tallyOf(scopeKey({ ...scope, resource })).add(tenant, 0, 1)
   }
-  visitJobs(parts, ({ scopes }, tenant, running, waiting) => add(scopes, tenant, running, waiting))
-  for (const { subject, uses } of parts.quotas.queue.waiting())
-    for (const [resource] of uses) add(limits.scopesOf(subject, resource), subject.tenant, 0, 1)
   return tallies
 }
 

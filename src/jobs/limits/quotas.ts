@@ -1,12 +1,12 @@
 /** The leader's queues of the steps that wait for their `uses`. */
 
-import { UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
+import { MAX_RESOURCES, UpdateResult } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
-import type { AcquireReply, Estimate, Selector } from '../../../protocols/replicated-jobs/limits.ts'
+import type { AcquireReply, Estimate, Guess, Selector } from '../../../protocols/replicated-jobs/limits.ts'
 import type { CallOf } from '../../../protocols/replicated-jobs/messages.ts'
 import { QuotaQueue } from '../core/quota-queue.ts'
-import { sum } from '../core/rate-window.ts'
-import { amountOf } from '../core/usage-table.ts'
+import { amountOf, assumedFor, reservedBy } from '../core/spending/amounts.ts'
+import type { Grant } from '../core/usage-table.ts'
 import type { Dispatching } from '../leader/job-dispatcher.ts'
 import type { ParkedJobs } from '../leader/parked-jobs.ts'
 import { checkAttempt } from '../leader/step-reader.ts'
@@ -41,11 +41,10 @@ export class Quotas {
 
   async acquire(peer: string, call: CallOf<'acquire'>): Promise<AcquireReply> {
     const { clock, state, proposer, dispatcher } = this.#components
-    const { agent, id, attempt, key, nonce, uses } = call
+    const { agent, id, attempt, key, nonce } = call
     const { table } = state
     const row = checkAttempt(this.#components, peer, { ...call, version: 3 })
-    const estimate = { key, nonce, uses }
-    const at = Math.floor(clock.now())
+    const now = Math.floor(clock.now())
     proposer.requireWaits('A step with "uses"')
     const spend = async (asked: Estimate): Promise<number | undefined> => {
       const address = { agent, id, sequence: table.rows.sequence[row]!, attempt, worker: peer }
@@ -53,27 +52,44 @@ export class Quotas {
       return (await proposer.committed).results[index]
     }
     if (table.usage.hasEarlier(row, attempt))
-      return spend({ ...estimate, uses: [] }).then(() => this.acquire(peer, call))
+      return spend({ key, nonce, uses: [] }).then(() => this.acquire(peer, call))
     const known = table.usage.estimates.get(row)?.get(key)
     // The step of an HTTP worker goes on while its job moves to another gateway.
-    if (known !== undefined && (known.nonce === nonce || dispatcher.get(row)?.portable))
-      return { status: 'granted', at: known.at, uses: known.uses }
+    if (known !== undefined && (known.nonce === nonce || dispatcher.get(row)?.portable)) return granted(known)
+    const estimate = this.#estimateOf(row, call)
     const refusal = this.#refusal(row, estimate)
     if (refusal !== undefined) {
       this.queue.delete(row, key)
-      // Steps that hold estimates may be awaiting this one.
-      const mayWait = refusal.mayPass && !call.isNested && !table.usage.hasEstimateAbove(row)
-      return mayWait ? { status: 'wait', stays: true, pollMs: BUDGET_POLL_MS } : this.#explain(refusal)
+      return refusal.mayPass ? { status: 'wait', stays: true, pollMs: BUDGET_POLL_MS } : this.#explain(refusal)
     }
-    if (uses.length === 0) return { status: 'granted', at, uses }
-    if (!this.queue.ask(row, key, uses, at)) return { status: 'wait', stays: this.queue.isOverdue(row, key) }
+    if (reservedBy(estimate).length === 0) {
+      this.queue.delete(row, key)
+      return { status: 'granted', at: now, uses: [] }
+    }
+    if (!this.queue.ask(row, estimate, now)) return { status: 'wait', stays: this.queue.isOverdue(row, key) }
     const result = await spend(estimate)
     if (result === UpdateResult.full && this.#refusal(row, estimate) === undefined) {
       this.queue.putBack(row, key)
       return { status: 'wait', stays: this.queue.isOverdue(row, key) }
     }
     this.queue.delete(row, key)
-    return result === UpdateResult.applied ? { status: 'granted', at, uses } : this.acquire(peer, call)
+    if (result !== UpdateResult.applied) return this.acquire(peer, call)
+    return granted(table.usage.estimates.get(row)?.get(key) ?? { ...estimate, at: now })
+  }
+
+  /** Adds guesses for the limited resources that such a step has reported before. A group of version 3 takes none. */
+  #estimateOf(row: number, { key, nonce, uses, isNested, guesses = [], provider, stem }: CallOf<'acquire'>): Estimate {
+    const { state, proposer } = this.#components
+    const own = { key, nonce, uses, ...(isNested && { isNested }) }
+    const all = [
+      ...guesses,
+      ...state.table.spending.limitedReports(row, stem).map(([name, amount]): Guess => [name, amount, 0])
+    ]
+    const resources = [...uses, ...all].map(([resource]) => resource)
+    if (resources.length === 0 || proposer.version < 4) return own
+    proposer.upgrade(4)
+    const added = all.filter(([resource], i) => resources.indexOf(resource) === uses.length + i).slice(0, MAX_RESOURCES)
+    return { ...own, ...(added.length > 0 && { guesses: added }), ...(provider !== undefined && { provider }) }
   }
 
   #refusal(row: number, estimate: Estimate): Refusal | undefined {
@@ -89,14 +105,14 @@ export class Quotas {
         }
       }
     }
-    const excess = table.undoing.has(row) ? undefined : table.usage.excessOf(row, estimate)
+    const excess = table.spending.excessOf(row, estimate)
     if (excess === undefined) return undefined
-    const { resource, budget, used, inFlight } = excess
+    const { resource, budget, used, inFlight, mayPass } = excess
     const needs = amountOf(estimate.uses, resource)
     const use = `${used} used${inFlight > 0 ? `, ${inFlight} in running steps` : ''}${needs > 0 ? `, and ${needs} more needed` : ''}`
     const why = (job: string): string =>
       `${job} has a budget of ${budget} for "${resource}", with ${use}. Retry that job with a larger budget.`
-    return { code: 'ERR_BUDGET_EXCEEDED', row: excess.row, why, mayPass: sum(used, needs) <= budget }
+    return { code: 'ERR_BUDGET_EXCEEDED', row: excess.row, why, mayPass }
   }
 
   async #explain({ code, row, why }: Refusal): Promise<AcquireReply> {
@@ -126,11 +142,14 @@ export class Quotas {
   }
 }
 
+function granted(grant: Omit<Grant, 'attempt'>): AcquireReply {
+  return { status: 'granted', at: grant.at, uses: assumedFor(grant) }
+}
+
 interface Refusal {
   readonly code: Extract<AcquireReply, { status: 'refused' }>['code']
   /** The job that the message names. */
   readonly row: number
-  /** The steps in flight may use less than their estimates, and the step would then fit. */
   readonly mayPass?: boolean
   why(job: string): string
 }

@@ -1,17 +1,19 @@
 /** The part of the job table's snapshot that has its tenants, limits and usage. */
 
 import type { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
-import { parse } from '../../../protocols/envelope/control/fields.ts'
+import * as f from '../../../protocols/envelope/control/fields.ts'
 import { pack } from '../../../protocols/envelope/messagepack/messagepack.ts'
 import { readMap } from '../../../protocols/paged-groups/fields.ts'
-import { MAX_TEXT_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
-import { binaryAmounts, DECIMAL, LIMIT } from '../../../protocols/replicated-jobs/limits.ts'
+import { EACH_TENANT, MAX_TEXT_BYTES } from '../../../protocols/replicated-jobs/constants.ts'
+import { binaryAmounts, CALL_AMOUNTS, DECIMAL, ESTIMATE, LIMIT } from '../../../protocols/replicated-jobs/limits.ts'
 import type { JobTable } from '../core/job-table.ts'
-import { scopeKey } from '../core/limit-table.ts'
+import { scopeKey, selectorIn } from '../core/limit-table.ts'
 import { RateWindow } from '../core/rate-window.ts'
 import { NONE } from '../core/rows.ts'
 
 const AMOUNTS = binaryAmounts()
+/** What version 4 adds to an estimate in flight. */
+const GRANT = f.map({ guesses: ESTIMATE.guesses, provider: ESTIMATE.provider, reported: f.optional(CALL_AMOUNTS) })
 
 /** `positions` has each row's position in the snapshot. */
 export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Array): void {
@@ -29,8 +31,10 @@ export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Ar
   out.number(usage.estimates.size)
   for (const [row, estimates] of usage.estimates) {
     out.number(positions[row]!).number(estimates.size)
-    for (const { key, nonce, at, attempt, uses } of estimates.values())
+    for (const { key, nonce, at, attempt, uses, ...more } of estimates.values()) {
       AMOUNTS.write(out.text(key).number(nonce).number(at).number(attempt), uses)
+      if (table.version > 3) out.bytes(pack(GRANT.encode(more)))
+    }
   }
   out.number(limits.scopes.size)
   for (const scope of limits.scopes.values()) {
@@ -42,8 +46,33 @@ export function writeLimits(out: ByteWriter, table: JobTable, positions: Int32Ar
       for (const [time, amount] of entries) DECIMAL.write(out.number(time), amount)
     }
   }
-  out.number(limits.holds.size)
-  for (const [key, until] of limits.holds) out.text(key).number(until)
+  out.number(limits.holds.all.size)
+  for (const hold of limits.holds.all.values()) {
+    out.text(scopeKey(hold)).number(hold.until)
+    if (table.version < 4) continue
+    out.text(hold.provider).text(hold.tenant).number(hold.since).number(hold.probeAt).number(hold.jobs.length)
+    for (const { row, sequence, until } of hold.jobs)
+      out
+        .number(table.rows.sequence[row] === sequence ? positions[row]! : 0)
+        .number(sequence)
+        .number(until)
+  }
+  if (table.version > 3) writeSpending(out, table)
+}
+
+function writeSpending(out: ByteWriter, { limits, spending }: JobTable): void {
+  out.number(limits.holds.streaks.size)
+  for (const [key, tenants] of limits.holds.streaks) {
+    out.text(key).number(tenants.length)
+    for (const tenant of tenants) out.text(tenant)
+  }
+  out.number(spending.serials.size)
+  for (const [series, serial] of spending.serials) out.number(series).number(serial)
+  out.number(spending.reports.types.size)
+  for (const [key, stems] of spending.reports.types) {
+    out.text(key).number(stems.size)
+    for (const [stem, amounts] of stems) AMOUNTS.write(out.text(stem), amounts)
+  }
 }
 
 /** For each job with a tenant: its distance from the last such job, and its tenant as for an owner. 0 ends the list. */
@@ -63,7 +92,7 @@ function writeTenants(out: ByteWriter, table: JobTable, positions: Int32Array): 
 }
 
 export function readLimits(input: ByteReader, table: JobTable): void {
-  const { rows, tenants, limits, usage, rivals } = table
+  const { rows, tenants, limits, usage, rivals, spending } = table
   const { started, deadlines } = rivals
   const times = <T>(read: () => T, least = 0): T[] => Array.from({ length: input.number(input.left, least) }, read)
   const row = (): number => input.number(rows.size - 1)
@@ -83,12 +112,13 @@ export function readLimits(input: ByteReader, table: JobTable): void {
         nonce: input.number(),
         at: input.number(),
         attempt: input.number(),
-        uses: AMOUNTS.read(input)
+        uses: AMOUNTS.read(input),
+        ...(table.version > 3 && f.parse(GRANT, readMap(input), 'estimate'))
       })
     )
   })
   times(() => {
-    const declared = times(() => parse(LIMIT, readMap(input), 'limit'), 1)
+    const declared = times(() => f.parse(LIMIT, readMap(input), 'limit'), 1)
     if (declared.some(({ settings }) => settings === undefined)) throw new RangeError('a limit has no settings')
     for (const limit of declared) limits.put(limit)
     const scope = limits.scopes.get(scopeKey(declared[0]!))!
@@ -99,5 +129,17 @@ export function readLimits(input: ByteReader, table: JobTable): void {
       times(() => window.entries.push([input.number(), DECIMAL.read(input)]))
     })
   })
-  times(() => limits.holds.set(text(), input.number()))
+  times(() => {
+    const { agent, resource } = selectorIn(text())
+    const until = input.number()
+    const unprobed = { agent, resource, until, provider: '', tenant: EACH_TENANT, since: 0, probeAt: until, jobs: [] }
+    if (table.version < 4) return limits.holds.put(unprobed)
+    const more = { provider: text(), tenant: text(), since: input.number(), probeAt: input.number() }
+    const jobs = times(() => ({ row: input.number(rows.size), sequence: input.number(), until: input.number() }))
+    limits.holds.put({ ...unprobed, ...more, jobs })
+  })
+  if (table.version < 4) return
+  times(() => limits.holds.streaks.set(input.text(8 * MAX_TEXT_BYTES), times(text)))
+  times(() => spending.serials.set(input.number(), input.number()))
+  times(() => spending.reports.types.set(text(), new Map(times(() => [text(), AMOUNTS.read(input)] as const))))
 }

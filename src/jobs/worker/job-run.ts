@@ -285,6 +285,10 @@ export class JobRun implements Inbound, Lease, JobOutput, ReportedRun, Attempt {
     this.#blockedMs ??= this.#host.lapseSince(this.#startedAt!, this.timeout!)
   }
 
+  get continuesElsewhere(): boolean {
+    return this.portable !== undefined && this.dropped && (this.hasMoved || this.#host.isStopping)
+  }
+
   get cancelled(): boolean {
     const hasEnded = this.needsClaim && this.phase === 'ended'
     return this.dropped || this.withdrawn || hasEnded || this.#current.lease?.cancelled === true

@@ -4,8 +4,8 @@ import type { AttributeSet } from '../../../protocols/envelope/header/attributes
 import type { WireMessage } from '../../../protocols/envelope/header/wire-message.ts'
 import { msOf } from '../../../protocols/envelope/message/iso-time.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
-import { COMMAND_VERSION, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
-import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
+import { STEP_VERSION, Verdict } from '../../../protocols/replicated-jobs/constants.ts'
+import type { AcquireReply } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
   BlockedRun,
   Call,
@@ -39,11 +39,13 @@ import { needsNewLeader, STEP_CALLS } from '../records.ts'
 import { timeOf } from '../values.ts'
 import { Claims } from './claims.ts'
 import { CommitRecords, runKey } from './commit-records.ts'
+import { Corrections } from './corrections.ts'
 import { JobCall } from './job-call.ts'
 import { JobRun, type ReportedRun, type RunHost, withoutResult } from './job-run.ts'
 import { ParkedRuns } from './parked-runs.ts'
 import { Reporter, type WorkerFacts } from './reporter.ts'
 import { resumedMessage } from './resumed-message.ts'
+import type { EstimateRequest } from './run-driver.ts'
 import { runEnvironment } from './run-environment.ts'
 import { SettlingRuns } from './settling-runs.ts'
 
@@ -89,6 +91,7 @@ export class JobWorker implements RunHost {
   readonly records: CommitRecords
   readonly parked: ParkedRuns<JobRun>
   readonly environment: RunEnvironment
+  readonly corrections: Corrections
   readonly #components: JobWorkerComponents
   readonly #runs = new ShortLivedMap<string, ReportedRun>()
   readonly #settling = new SettlingRuns()
@@ -121,9 +124,11 @@ export class JobWorker implements RunHost {
       (run) => this.#reporter.report(run),
       () => this.#reporter.movedAt
     )
+    this.corrections = new Corrections(clock, this.random, () => this.#reporter.schedule())
     this.#reporter = new Reporter({
       clock,
       client,
+      corrections: this.corrections,
       interval: Math.min(MAX_REPORT_INTERVAL_MS, limits.deliveryTimeout / REPORTS_PER_LEASE),
       lease: limits.deliveryTimeout,
       lapsed: (run) => {
@@ -148,9 +153,10 @@ export class JobWorker implements RunHost {
     }
   }
 
-  /** Whether an outcome or a claim waits for the leader, or steps are finishing without a slot. */
+  /** Whether an outcome, a claim or a correction waits for the leader, or steps are finishing without a slot. */
   get busy(): boolean {
     if (!this.#stopping && !this.#settling.local.next().done) return true
+    if (this.corrections.isBusy) return true
     return this.#runs
       .values()
       .some(
@@ -463,6 +469,7 @@ export class JobWorker implements RunHost {
   stop(): void {
     this.#reporter.stop()
     this.parked.stop()
+    this.corrections.stop()
   }
 
   // ---- RunHost -----------------------------------------------------------------------------------------------------
@@ -492,7 +499,7 @@ export class JobWorker implements RunHost {
     const { agent, id, attempt } = run
     const reply = await this.#read<StepsReply>(
       run,
-      { op: 'steps', agent, id, attempt, from, version: COMMAND_VERSION },
+      { op: 'steps', agent, id, attempt, from, version: STEP_VERSION },
       signal
     )
     // Until the leader has loaded a job for its undo, it cannot tell which attempt is current.
@@ -506,9 +513,9 @@ export class JobWorker implements RunHost {
     return this.#read(run, { op: 'inbox', agent, id, attempt, after }, signal)
   }
 
-  acquire(run: JobRun, estimate: Estimate, signal: AbortSignal): Promise<AcquireReply> {
+  acquire(run: JobRun, request: EstimateRequest, signal: AbortSignal): Promise<AcquireReply> {
     const { agent, id, attempt } = run
-    return this.#read(run, { op: 'acquire', agent, id, attempt, ...estimate }, signal)
+    return this.#read(run, { op: 'acquire', agent, id, attempt, ...request }, signal)
   }
 
   #read<Reply>(run: JobRun, call: Call, signal: AbortSignal): Promise<Reply> {

@@ -9,6 +9,7 @@ import { SMALL_BYTES } from '../../consensus/paged/call-link.ts'
 import { CallProgress } from '../../consensus/paged/call-progress.ts'
 import type { LeaderClient } from '../../consensus/paged/leader-client.ts'
 import { firstNames, hasManyNames, nameBytes } from '../core/open-waits.ts'
+import type { Corrections } from './corrections.ts'
 import type { ReportedRun } from './job-run.ts'
 
 /** A run that ends within this time is reported once, with its outcome. */
@@ -27,6 +28,7 @@ export type WorkerFacts = Pick<ReportHeader, 'ephemeral' | 'blocked' | 'stateful
 export interface ReporterComponents<R extends ReportedRun> {
   readonly clock: Clock
   readonly client: LeaderClient<Call>
+  readonly corrections: Corrections
   /** How often all runs are reported, in ms. It renews their leases. */
   readonly interval: number
   /** The length of a lease, in ms. */
@@ -111,18 +113,18 @@ export class Reporter<R extends ReportedRun> {
     this.leadershipIndex = leadershipIndex
     this.#unknown = new Set(this.#components.runs())
     for (const run of this.#unknown) this.#due.add(run)
-    this.#schedule()
+    this.schedule()
   }
 
   /** Asks for the current leadership index. It can be lower than the known one if the control plane was recreated. */
   probe(): void {
     this.#probing = true
-    this.#schedule()
+    this.schedule()
   }
 
   report(run: R): void {
     this.#due.add(run)
-    this.#schedule()
+    this.schedule()
   }
 
   reportSoon(run: R): void {
@@ -154,7 +156,8 @@ export class Reporter<R extends ReportedRun> {
     await Promise.all([this.#small?.delivered, this.#large?.delivered])
   }
 
-  #schedule(): void {
+  /** Sends what is due at the end of this iteration. */
+  schedule(): void {
     if (this.#scheduled || this.#stopped) return
     this.#scheduled = true
     this.#components.clock.endOfIteration(() => {
@@ -240,7 +243,8 @@ export class Reporter<R extends ReportedRun> {
     this.#renews = false
     // A set that is reused would keep the runs alive for the garbage collector (see `ShortLivedMap`).
     if (this.#due.size === 0) this.#due = new Set()
-    return report.runs.size > 0 || this.#unknown?.size === 0 || this.#probing ? report : undefined
+    const hasNews = report.runs.size > 0 || this.#components.corrections.isDue
+    return hasNews || this.#unknown?.size === 0 || this.#probing ? report : undefined
   }
 
   #add(report: Report<R>, run: R, isRenewal: boolean): void {
@@ -273,12 +277,14 @@ export class Reporter<R extends ReportedRun> {
       if (run.unreached !== undefined && runs[i]!.outcome?.ok) unreached.push([i, run.unreached])
       if (run.isUndo) undoes.push(i)
     }
+    const corrections = this.#components.corrections.unconfirmed()
     const header = {
       epoch: leadershipIndex,
       serial,
       complete,
       recalls: true,
       portables,
+      ...(corrections && { corrections }),
       ...(unreached.length > 0 && { unreached }),
       ...(undoes.length > 0 && { undoes }),
       ...(isLarge ? { large: true } : this.#large && { overtakes: true }),
@@ -294,6 +300,7 @@ export class Reporter<R extends ReportedRun> {
     const isNews = this.leadershipIndex === leadershipIndex || reply.epoch > this.leadershipIndex
     if (isNews && reply.epoch !== this.leadershipIndex) this.resync(reply.epoch)
     if (reply.verdicts === undefined) return false
+    if (corrections !== undefined) this.#components.corrections.confirmed(corrections)
     if (!isLarge) {
       if (reply.epoch === this.leadershipIndex) this.#takesLarge = reply.takesLarge === true
       this.#takesAllNames = reply.takesAllNames === true

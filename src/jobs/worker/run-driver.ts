@@ -13,8 +13,9 @@ import {
 } from '../../../protocols/errors.ts'
 import { EMPTY } from '../../../protocols/paged-groups/fields.ts'
 import { MAX_UNREACHED, NEVER } from '../../../protocols/replicated-jobs/constants.ts'
-import type { AcquireReply, Estimate } from '../../../protocols/replicated-jobs/limits.ts'
+import type { AcquireReply, Amounts } from '../../../protocols/replicated-jobs/limits.ts'
 import type {
+  CallOf,
   InboxReply,
   Part,
   StepsReply,
@@ -38,6 +39,7 @@ import {
   Step,
   type StepContext,
   type StepRunner,
+  type UsedAmounts,
   type WaitCall
 } from '../../messaging/step.ts'
 import { deadlineOf } from '../../messaging/wait-options.ts'
@@ -46,7 +48,9 @@ import type { AttemptEnd, Checked, Grant, RunEffect, RunEvent, RunWarning } from
 import type { Journal } from '../core/run/journal.ts'
 import { RunMachine } from '../core/run/machine.ts'
 import type { RunEnvironment, RunFacts } from '../core/run/ports.ts'
+import { stemOf } from '../core/spending/past-reports.ts'
 import { encodeValue } from '../values.ts'
+import type { Corrections } from './corrections.ts'
 import { StepMeter } from './step-meter.ts'
 import { UnsettledWork } from './unsettled-work.ts'
 
@@ -56,6 +60,8 @@ export interface Attempt extends RunFacts {
   readonly adapter: HandlerAdapter
   readonly slot: RunSlot | undefined
   readonly cancelled: boolean
+  /** Its outside worker goes on with the running steps at another gateway. */
+  readonly continuesElsewhere: boolean
   readonly onWaiting: (() => void) | undefined
   done(): void
   refuse(reason: unknown, delay?: number, thrown?: boolean, advice?: RetryAdvice): void
@@ -67,14 +73,17 @@ export interface Attempt extends RunFacts {
   whenAnswered(): Promise<boolean>
 }
 
+export type EstimateRequest = Omit<CallOf<'acquire'>, 'op' | 'agent' | 'id' | 'attempt'>
+
 /** A call asks the leader until it answers or `signal` aborts. If the attempt is over, it aborts the run and rejects. */
 export interface Worker<A> {
   readonly clock: Clock
   readonly random: Random
   readonly environment: RunEnvironment
+  readonly corrections: Corrections
   readSteps(attempt: A, from: number, signal: AbortSignal): Promise<StepsReply>
   readInbox(attempt: A, after: number, signal: AbortSignal): Promise<InboxReply>
-  acquire(attempt: A, estimate: Estimate & { readonly isNested: boolean }, signal: AbortSignal): Promise<AcquireReply>
+  acquire(attempt: A, request: EstimateRequest, signal: AbortSignal): Promise<AcquireReply>
   /** The attempt has something to report: now, or if it does not end within a moment. */
   changed(attempt: A, urgent: boolean): void
   resultDropped(attempt: A, error: RemoteErrorShape): void
@@ -99,15 +108,6 @@ class LiveCall extends Call {
   signal: AbortSignal | undefined
   onSignal: (() => void) | undefined
   onExpiry: (() => void) | undefined
-
-  get context(): StepContext {
-    const { controller, idempotencyKey } = this
-    return {
-      signal: controller.signal,
-      idempotencyKey,
-      used: (amounts) => (this.meter ??= new StepMeter([], 0)).add(amounts)
-    }
-  }
 }
 
 const NOW = Promise.resolve()
@@ -129,6 +129,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   readonly #lateUndos: Promise<void>[] = []
   #loaded: Promise<void> | undefined
   #sequence = 0
+  /** A call of this run has failed after it was paid for. */
+  #hasPaidFailure = false
   #leftBySteps: WeakSet<object> | undefined
   #signal: AbortSignal | undefined
   /** Ends the attempt once its calls have finished. */
@@ -321,6 +323,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     return {
       ...advice,
       transient,
+      paid: (transient && this.#hasPaidFailure) || undefined,
       retryAfter: retryAfter || undefined,
       steps: this.journal.reachedValues(isResumed) || undefined
     }
@@ -384,7 +387,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       case 'submit':
         return call.caller.runInAsyncScope(this.#submit, this, call, effect.failedBy)
       case 'acquire':
-        return this.#acquire(call).then((grant) => this.send({ kind: 'grant', call, grant }))
+        return this.#acquire(call)
       case 'read-inbox':
         return this.#readInbox(effect.after)
       case 'report':
@@ -507,17 +510,31 @@ export class RunDriver<A extends Attempt> implements StepRunner {
 
   /** The function begins in a microtask of its own, so that it cannot come between the effects of one event. */
   async #execute(call: LiveCall): Promise<void> {
-    let result: Result
+    const { signal } = call.controller
+    let result: Result | undefined
+    // After a timeout, the function may report while the step's next call has a meter of its own.
+    let { meter } = call
+    const used = (amounts: UsedAmounts): void => {
+      if (meter === undefined) {
+        meter = this.#meterFor(call, [], 0, [])
+        if (result === undefined) call.meter = meter
+        else meter.end(result, this.#worker.clock.now())
+      }
+      meter.add(amounts)
+    }
     this.unsettled.add(call, call.spec)
     await NOW
     const listeners = this.#listeners()
+    if (signal.aborted) meter?.unused()
     try {
-      call.controller.signal.throwIfAborted()
+      signal.throwIfAborted()
       call.spec.failedCalls = call.failures
-      result = { value: await call.work!(call.context) }
+      result = { value: await call.work!({ signal, idempotencyKey: call.idempotencyKey, used }) }
     } catch (error) {
       result = { error }
     }
+    if (meter !== undefined && !this.#attempt.continuesElsewhere) meter.end(result, this.#worker.clock.now())
+    this.#hasPaidFailure ||= 'error' in result && meter?.isPaid === true
     for (const listener of this.#listeners())
       if (!listeners.includes(listener)) (this.#leftBySteps ??= new WeakSet()).add(listener)
     this.unsettled.delete(call)
@@ -533,7 +550,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
       call.data = undefined
       const child = await call.child!.submit(
         data,
-        call.context,
+        { signal: call.controller.signal, idempotencyKey: call.idempotencyKey },
         { agent, id, sequence: this.#sequence, attempt },
         failedBy
       )
@@ -552,15 +569,35 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     this.send({ kind: 'produced', call, result })
   }
 
-  async #acquire({ key, spec: { uses = [] }, isWithinEstimate: isNested, controller }: LiveCall): Promise<Grant> {
+  async #acquire(call: LiveCall): Promise<void> {
+    const { key, spec, isWithinEstimate: isNested, controller } = call
+    const { uses = [], model } = spec
     const nonce = Math.floor(this.#worker.random() * 2 ** 52)
+    let grant: Grant
+    let meter: StepMeter | undefined
+    // The guesses come from the user's code, which must not run between the effects of one event.
+    await NOW
     try {
-      const reply = await this.#worker.acquire(this.#attempt, { key, nonce, uses, isNested }, controller.signal)
-      if (reply.status !== 'granted') return reply
-      return { status: 'granted', meter: reply.uses.length > 0 ? new StepMeter(reply.uses, reply.at) : undefined }
+      const guesses = this.machine.run.sendsCorrections ? model?.guesses() : undefined
+      const request = { key, nonce, uses, isNested, guesses, provider: model?.provider, stem: stemOf(spec.ownName) }
+      const reply = await this.#worker.acquire(this.#attempt, request, controller.signal)
+      const estimated = [...uses, ...(guesses ?? [])].map(([resource]) => resource)
+      if (reply.status === 'granted' && reply.uses.length > 0)
+        meter = this.#meterFor(call, reply.uses, reply.at, estimated)
+      grant = reply.status === 'granted' ? { status: 'granted', meter } : reply
     } catch (error) {
-      return { status: 'failed', error }
+      grant = { status: 'failed', error }
     }
+    this.send({ kind: 'grant', call, grant })
+    if (call.meter !== meter && !this.#attempt.continuesElsewhere) meter?.unused()
+  }
+
+  #meterFor({ key, spec }: LiveCall, granted: Amounts, grantedAt: number, estimated: readonly string[]): StepMeter {
+    const { agent, id, adapter } = this.#attempt
+    const address = { agent, id, sequence: this.#sequence }
+    const corrections = this.machine.run.sendsCorrections ? this.#worker.corrections : undefined
+    const call = { key, granted, grantedAt, estimated, provider: spec.model?.provider, stem: stemOf(spec.ownName) }
+    return new StepMeter({ ...call, address, isPortable: adapter.mayChangeNode }, corrections)
   }
 
   async #check({ check }: LiveCall, notification: StoredNotification): Promise<void> {

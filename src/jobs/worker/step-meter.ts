@@ -1,64 +1,120 @@
-/** Records what one call of a step's function uses. */
+/** Decides what one call of a step's function counts. */
 
-import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_AMOUNT, MAX_RESOURCES } from '../../../protocols/replicated-jobs/constants.ts'
-import type { Amounts, StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
+import { type Amounts, type ReportedUsage, type StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
+import type { Correction } from '../../../protocols/replicated-jobs/messages.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'
-import { isClientError, isRateLimit, transientOf } from '../../delivery/transient-error.ts'
+import { isRateLimit, isRefusal, transientOf } from '../../delivery/transient-error.ts'
 import { usedAmounts } from '../../messaging/options/terms.ts'
 import type { UsedAmounts } from '../../messaging/step.ts'
 import { checkArguments, wrongArgument } from '../../messaging/wrong-argument.ts'
 import { sum } from '../core/rate-window.ts'
+import type { Result } from '../core/run/calls.ts'
+import type { Meter } from '../core/run/ports.ts'
+import type { CorrectionSource, Corrections } from './corrections.ts'
 
 /** How long a rate limit without `Retry-After` holds its resources. */
 const DEFAULT_HOLD_MS = 1_000
 
-export class StepMeter {
-  readonly #granted: Amounts
-  readonly #grantedAt: number
-  readonly #used = new Map<string, number>()
+/** `grantedAt` is by the leader's clock, and 0 for a call without a grant. */
+export interface MeteredCall extends Pick<ReportedUsage, 'key' | 'granted' | 'grantedAt' | 'provider' | 'stem'> {
+  readonly address: Pick<Correction, 'agent' | 'id' | 'sequence'>
+  /** The resources for which the step itself has an estimate. */
+  readonly estimated: readonly string[]
+  /** Another gateway may repeat its reports, so they are passed on only at its end. */
+  readonly isPortable: boolean
+}
 
-  /** `grantedAt` is by the leader's clock. */
-  constructor(granted: Amounts, grantedAt: number) {
-    this.#granted = granted
-    this.#grantedAt = grantedAt
+/** A call counts what it reports. Otherwise it counts its estimate if it may have been served, and nothing if not. */
+export class StepMeter implements Meter, CorrectionSource {
+  readonly #call: MeteredCall
+  /** Undefined if the voters take usage only with the step's outcome. */
+  readonly #corrections: Corrections | undefined
+  readonly #reported = new Map<string, number>()
+  /** What the voters count once they have all corrections so far. */
+  #counted: Amounts
+  #state: 'running' | 'returned' | 'failed' | 'refused' = 'running'
+  #holdMs = 0
+  #isLate = false
+
+  constructor(call: MeteredCall, corrections: Corrections | undefined) {
+    this.#call = call
+    this.#corrections = corrections
+    this.#counted = call.granted
+  }
+
+  get isPaid(): boolean {
+    return this.#reported.values().some((amount) => amount > 0)
+  }
+
+  get hasUnestimated(): boolean {
+    return this.#unestimated.length > 0
+  }
+
+  get usage(): StepUsage | undefined {
+    const { granted, grantedAt } = this.#call
+    const amounts = this.#amounts
+    if (this.#corrections === undefined) return { used: amounts, granted, grantedAt, holdMs: this.#holdMs }
+    // This copy is only for the record. Without one, the repeated errors of an outage need no entries.
+    const used = amounts.filter(([resource, amount]) => amount > 0 || this.#reported.has(resource))
+    const shown = used.slice(0, MAX_RESOURCES)
+    return this.#state !== 'returned' && !used.some(([, amount]) => amount > 0)
+      ? undefined
+      : { used: shown, granted: shown, grantedAt: 0, holdMs: 0 }
   }
 
   /** Throws `ERR_CONFIG`. */
   add(amounts: UsedAmounts): void {
+    const isLate = this.#state === 'failed' && !this.isPaid
     for (const [resource, amount] of checkArguments(() => usedAmounts(amounts))) {
-      if (this.#used.size === MAX_RESOURCES && !this.#used.has(resource))
+      if (this.#reported.size === MAX_RESOURCES && !this.#reported.has(resource))
         throw wrongArgument(optionError('used', `a step can report up to ${MAX_RESOURCES} resources.`))
-      this.#used.set(resource, Math.min(MAX_AMOUNT, sum(this.#used.get(resource) ?? 0, amount)))
+      this.#reported.set(resource, Math.min(MAX_AMOUNT, sum(this.#reported.get(resource) ?? 0, amount)))
     }
+    this.#isLate ||= isLate && this.isPaid
+    if (this.#state !== 'running' || !this.#call.isPortable) this.#corrections?.addSoon(this)
   }
 
-  /** The function has returned. An estimate counts unless it was corrected. */
-  returned(): StepUsage {
-    return this.#usage([...new Map([...this.#granted, ...this.#used])], 0)
+  /** The function has ended, or has timed out. `now` is in ms since 1970. */
+  end(result: Result, now: number): void {
+    if (this.#state !== 'running') return
+    this.#state = 'value' in result ? 'returned' : isRefusal(result.error) ? 'refused' : 'failed'
+    if ('error' in result && this.#call.estimated.length > 0 && isRateLimit(result.error)) {
+      const transient = transientOf(result.error, now)
+      if (transient) this.#holdMs = Math.min(Math.ceil(transient.retryAfter ?? DEFAULT_HOLD_MS), MAX_RETRY_AFTER)
+    }
+    this.#corrections?.add(this)
   }
 
-  /** The function has thrown. `now` is in ms since 1970. */
-  threw(error: unknown, now: number): StepUsage {
-    const transient = transientOf(error, now)
-    const { retryAfter = DEFAULT_HOLD_MS } = transient ?? {}
-    const holds = transient !== undefined && isRateLimit(error) && this.#granted.length > 0
-    // A call that has timed out may still be paid for, and one that its provider has refused is not.
-    const hasTimedOut = error instanceof MeshError && error.code === 'ERR_TIMEOUT'
-    const isRefused = transient === undefined && isClientError(error)
-    const assumed: Amounts = hasTimedOut
-      ? this.#granted
-      : isRefused
-        ? this.#granted.map(([resource]) => [resource, 0])
-        : []
-    return this.#usage(
-      [...new Map([...assumed, ...this.#used])],
-      holds ? Math.min(Math.ceil(retryAfter), MAX_RETRY_AFTER) : 0
-    )
+  /** The function is not called. */
+  unused(): void {
+    this.#state = 'refused'
+    this.#corrections?.add(this)
   }
 
-  #usage(used: Amounts, holdMs: number): StepUsage {
-    return { used, granted: this.#granted, grantedAt: this.#grantedAt, holdMs }
+  takeCorrection(): Correction {
+    const { address, key, grantedAt, provider, stem } = this.#call
+    const [state, granted, holdMs, unestimated] = [this.#state, this.#counted, this.#holdMs, this.#unestimated]
+    const used = (this.#counted = this.#amounts)
+    const late = this.#isLate && { isLate: true }
+    this.#holdMs = 0
+    this.#isLate = false
+    const more = {
+      ...((state === 'running' || state === 'returned') && { state }),
+      ...(provider !== undefined && { provider }),
+      ...(unestimated.length > 0 && { stem, unestimated })
+    }
+    return { ...address, ...late, usage: { key, used, granted, grantedAt, holdMs, ...more } }
+  }
+
+  get #amounts(): Amounts {
+    const { granted } = this.#call
+    const assumed: Amounts = this.#state === 'refused' ? granted.map(([resource]) => [resource, 0]) : granted
+    return [...new Map([...assumed, ...this.#reported])]
+  }
+
+  get #unestimated(): Amounts {
+    return [...this.#reported].filter(([resource, amount]) => amount > 0 && !this.#call.estimated.includes(resource))
   }
 }

@@ -1,4 +1,4 @@
-/** The failures of a pool since its last success, and the probes that follow them. Part of `OutlierDetector`. */
+/** The failures of a tenant or pool since its last success, and the probes that follow them. Part of `OutlierDetector`. */
 
 import { BoundedMap, BoundedSet } from '../../base/core/collections/bounded-map.ts'
 import { backoff, DEFAULT_MAX_RETRIES } from '../../base/core/retry.ts'
@@ -17,6 +17,13 @@ const SPARE_MS = 60_000
 const UNJUDGED_MS = 30_000
 /** The most retries that are lent, which is about a quarter of an hour of probes. */
 const MAX_LENT_RETRIES = 900
+/** The different items that must fail in a row, and the same if their workers have never finished one. */
+const MIN_ITEMS = 5
+const MIN_UNPROVEN_ITEMS = 3
+/** A streak is forgotten after this long without a failure or a waiting item. */
+const MEMORY_MS = 300_000
+/** The retries of running steps stand in for probes, but for no longer than this. */
+const MAX_PROBE_GAP_MS = 10_000
 /** Bounds the origins and the step names that a streak remembers. */
 const MAX_NAMES = 4_096
 
@@ -35,6 +42,16 @@ export interface ProbeCandidate {
   followers?(): number
 }
 
+export interface FailedRun<Worker> {
+  readonly worker: Worker
+  readonly began: number
+  /** The worker has finished an item before. */
+  readonly isProven: boolean
+  pool(): Iterable<Worker>
+  /** The workers that are not ejected. */
+  usable(): readonly Worker[]
+}
+
 /** Times are monotonic ms. */
 export class FailureStreak<Worker> {
   /** The different items that have failed, until the pool counts as failing. */
@@ -44,6 +61,7 @@ export class FailureStreak<Worker> {
   readonly probed = new Set<Worker>()
   /** The names of the steps that have failed. */
   readonly steps = new BoundedSet<string>(MAX_NAMES)
+  hasEnded = false
   /** None of `workers` has ever finished an item. */
   isUnproven = true
   /** When the pool began to count as failing. */
@@ -63,9 +81,46 @@ export class FailureStreak<Worker> {
   /** When the first of the probes began that have not ended. */
   #runningSince = Number.POSITIVE_INFINITY
 
-  failed(began: number, now: number): void {
+  /** How many different items make it a failing one. */
+  get threshold(): number {
+    return this.isUnproven ? MIN_UNPROVEN_ITEMS : MIN_ITEMS
+  }
+
+  isOpen(now: number): boolean {
+    return !this.hasEnded && now - this.activeAt < MEMORY_MS
+  }
+
+  isFailing(now: number): boolean {
+    return this.failingSince !== undefined && this.isOpen(now)
+  }
+
+  /** Returns true if the streak begins to count as failing. */
+  failed(item: unknown, { worker, began, isProven, pool, usable }: FailedRun<Worker>, now: number): boolean {
     this.activeAt = this.#failedAt = now
     this.#slowestFailure = Math.max(this.#slowestFailure, now - began)
+    this.workers.add(worker)
+    this.isUnproven &&= !isProven
+    if (this.failingSince !== undefined) {
+      this.#probeFailed(worker, began, now, [...pool()])
+      return false
+    }
+    if (this.items.size < MIN_ITEMS) this.items.add(item)
+    if (this.items.size < this.threshold) return false
+    const workers = usable()
+    if (2 * workers.filter((one) => this.workers.has(one)).length <= workers.length) return false
+    this.failingSince = now
+    return true
+  }
+
+  /** A run that `began` before the streak was failing says nothing about a recovery. */
+  succeeded(began: number): void {
+    this.hasEnded ||= began >= (this.failingSince ?? began)
+  }
+
+  /** A running step has failed and will retry by itself. That call takes the place of a probe. */
+  callRepeats(now: number): void {
+    const at = Math.min(now + PROBE_INTERVAL_MS, this.#probeBeganAt + MAX_PROBE_GAP_MS)
+    this.#nextProbeAt = Math.max(this.#nextProbeAt, at)
   }
 
   /** Whether a probe has run far longer than any failure took. Long items show a recovery in no other way. */
@@ -73,8 +128,7 @@ export class FailureStreak<Worker> {
     return now - this.#runningSince >= Math.max(EVIDENCE_MS, 2 * this.#slowestFailure)
   }
 
-  /** Records a failure while the pool is failing. */
-  probeFailed(worker: Worker, began: number, now: number, pool: readonly Worker[]): void {
+  #probeFailed(worker: Worker, began: number, now: number, pool: readonly Worker[]): void {
     if (began < this.#probeBeganAt) return
     this.probed.add(worker)
     if (pool.every((one) => this.probed.has(one))) this.probed.clear()

@@ -1,8 +1,9 @@
 /** The judge of workers and pools: finds the workers that fail far more often than others, and pools that fail as a whole. */
 
 import { backoff } from '../../base/core/retry.ts'
-import { EVIDENCE_MS, FailureStreak, type ProbeCandidate } from './failure-streak.ts'
+import { EVIDENCE_MS, type FailureStreak, type ProbeCandidate } from './failure-streak.ts'
 import { OutcomeWindow } from './outcome-window.ts'
+import { TenantStreaks } from './tenant-streaks.ts'
 
 /** The agent on `peer` fails items of this type far more often than its other instances. It gets none for `duration` ms. */
 export interface EjectionEvent {
@@ -22,11 +23,17 @@ const MIN_EXCESS_RATE = 0.4
 /** The first ejection, and the limit to which repeated ones double. The limit is Envoy's `max_ejection_time`. */
 const BASE_EJECTION_MS = 10_000
 const MAX_EJECTION_MS = 300_000
-/** The different items that must fail in a row before the pool is failing, and the same if it has never finished one. */
-const MIN_STREAK = 5
-const MIN_UNPROVEN_STREAK = 3
-/** A streak is forgotten after this long without a failure or a waiting item. */
-const STREAK_MEMORY_MS = 300_000
+
+/**
+ * Whose failures an item shares. A job that has waited goes on with other steps than a new one, and often with another
+ * provider, so the two kinds are judged apart.
+ */
+export interface Party {
+  readonly tenant?: string | undefined
+  readonly isResumed?: boolean | undefined
+}
+
+export const NO_TENANT: Party = {}
 
 class WorkerRecord {
   readonly outcomes = new OutcomeWindow(WINDOW)
@@ -39,13 +46,14 @@ class WorkerRecord {
  * Outlier detector, after Envoy's. An ejected worker gets no items for a while. It then stays on probation: its next
  * failure ejects it for twice as long, and its next success clears its record. Times are monotonic ms.
  *
- * A pool is *failing* from when several different items have failed in a row on most of its usable workers, until an item
- * that began later succeeds, or far outlasts the failures. Its owner then holds the items back, and sends only those that `nextProbe` picks.
+ * A `Party` is *failing* from when several of its items have failed in a row on most of the usable workers, until one that
+ * began later succeeds, or far outlasts the failures. The owner then holds its items back, and sends only those that
+ * `nextProbe` picks. In a pool without tenants, that is the whole pool.
  *
  * Invariants:
  * - A worker is ejected only while another one is not. Until the others have shown a success, at most half of the pool
  *   is ejected, because the items may be at fault.
- * - While the pool is failing, no worker is blamed. Ejection then only makes the probes visit every worker in turn.
+ * - No worker is blamed for a failing party. While no party succeeds, ejection makes the probes visit every worker in turn.
  */
 export class OutlierDetector<Worker> {
   /** Empty unless some worker has failed recently, so that a healthy pool costs nothing. */
@@ -54,32 +62,47 @@ export class OutlierDetector<Worker> {
   readonly #failing = new Set<WorkerRecord>()
   /** The workers that have finished an item. */
   readonly #proven = new Set<Worker>()
-  #streak: FailureStreak<Worker> | undefined
+  readonly #new = new TenantStreaks<Worker>()
+  readonly #resumed = new TenantStreaks<Worker>()
+  /** The streak of the latest failure, unless an item has succeeded since. */
+  #latest: FailureStreak<Worker> | undefined
+  /** The latest start among the runs that have succeeded since the first failure. */
+  #succeededFrom = Number.NEGATIVE_INFINITY
   /** A long probe may also be a call that hangs, so it ends only one streak between two successes. */
   #trustsLongProbe = true
 
-  isFailing(now: number): boolean {
-    const streak = this.#streak
-    return streak?.failingSince !== undefined && now - streak.activeAt < STREAK_MEMORY_MS
+  /** Whether the party's items have to be held. */
+  isFailing(now: number, party: Party = NO_TENANT): boolean {
+    return this.#holding(party, now) !== undefined
+  }
+
+  /** Whether they are held together with those of other tenants. They then wait as the party `ALL_TENANTS`. */
+  isWidelyHeld(now: number, party: Party): boolean {
+    return this.#streaksOf(party).isWidelyHeld(party.tenant ?? '', now)
   }
 
   /** Whether an item has failed since the pool's last success. */
   get hasStreak(): boolean {
-    return this.#streak !== undefined
+    return this.#latest?.hasEnded === false
+  }
+
+  /** False if no party has a streak, which is cheap to ask. */
+  get hasFailures(): boolean {
+    return !this.#new.isEmpty || !this.#resumed.isEmpty
   }
 
   /**
    * The least delay in ms before an item's last retry. With few items and quick retries, the first items of an outage would
    * otherwise be lost before enough others have failed to show it.
    */
-  get lastRetryDelay(): number {
-    const streak = this.#streak
-    return streak !== undefined && streak.failingSince === undefined && streak.items.size > 1 ? EVIDENCE_MS : 0
+  lastRetryDelay(now: number, party: Party = NO_TENANT): number {
+    const isDoubtful = !this.isFailing(now, party) && this.#open(party, now).some(({ items }) => items.size > 1)
+    return isDoubtful ? EVIDENCE_MS : 0
   }
 
-  /** For how many ms the pool has been failing, or 0. */
-  failingFor(now: number): number {
-    return this.isFailing(now) ? now - this.#streak!.failingSince! : 0
+  /** For how many ms the party's items have been failing, or 0. */
+  failingFor(now: number, party: Party = NO_TENANT): number {
+    return now - (this.#holding(party, now)?.failingSince ?? now)
   }
 
   /** Whether the worker has finished an item, and is not on probation. */
@@ -89,13 +112,14 @@ export class OutlierDetector<Worker> {
 
   /** Whether the worker has failed items recently, and is not proven. */
   isSuspect(worker: Worker): boolean {
-    const hasFailed = Boolean(this.#records.get(worker)?.outcomes.failures || this.#streak?.workers.has(worker))
+    const hasFailed = Boolean(
+      this.#records.get(worker)?.outcomes.failures || (this.hasStreak && this.#latest!.workers.has(worker))
+    )
     return hasFailed && !this.isProven(worker)
   }
 
   isEjected(worker: Worker, now: number): boolean {
-    if (this.isFailing(now)) return this.#streak!.probed.has(worker)
-    return this.#records.size > 0 && now < (this.#records.get(worker)?.ejectedUntil ?? now)
+    return this.#outage(now)?.probed.has(worker) ?? this.#isBlamed(worker, now)
   }
 
   succeeded(worker: Worker, now: number): void {
@@ -108,8 +132,8 @@ export class OutlierDetector<Worker> {
   }
 
   /** Returns the length of the ejection in ms if this failure ejects the worker. `pool` includes the worker. */
-  failed(worker: Worker, now: number, pool: () => Iterable<Worker>): number | undefined {
-    if (this.isFailing(now) || this.isEjected(worker, now)) return undefined
+  failed(worker: Worker, now: number, pool: () => Iterable<Worker>, party: Party = NO_TENANT): number | undefined {
+    if (this.isFailing(now, party) || this.#outage(now) !== undefined || this.isEjected(worker, now)) return undefined
     const record = this.#recordOf(worker)
     record.outcomes.add(true)
     this.#failing.add(record)
@@ -119,84 +143,117 @@ export class OutlierDetector<Worker> {
     return duration
   }
 
-  /** Counts a success for the pool. A run that `began` before the pool failed says nothing about its recovery. */
-  itemSucceeded(worker: Worker, began: number): void {
+  /** Counts a success for the party and its pool. */
+  itemSucceeded(worker: Worker, began: number, party: Party = NO_TENANT): void {
     this.#proven.add(worker)
     this.#trustsLongProbe = true
-    if (this.#streak !== undefined && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
+    if (!this.hasFailures) return
+    this.#succeededFrom = Math.max(this.#succeededFrom, began)
+    if (began >= (this.#latest?.failingSince ?? began)) this.#latest = undefined
+    for (const streak of this.#open(party, began)) streak.succeeded(began)
+    for (const streaks of [this.#new, this.#resumed]) streaks.sweep(party.tenant ?? '', began)
   }
 
-  /** Counts a failure against the pool, after any call of `failed`. `item` is the same value in each of its attempts. */
-  itemFailed(worker: Worker, item: unknown, began: number, now: number, pool: () => Iterable<Worker>): void {
-    if (this.#streak === undefined || now - this.#streak.activeAt >= STREAK_MEMORY_MS)
-      this.#streak = new FailureStreak()
-    const streak = this.#streak
-    streak.failed(began, now)
-    streak.workers.add(worker)
-    streak.isUnproven &&= !this.#proven.has(worker)
-    if (streak.failingSince !== undefined) {
-      streak.probeFailed(worker, began, now, [...pool()])
-      return
-    }
-    if (streak.items.size < MIN_STREAK) streak.items.add(item)
-    if (streak.items.size < (streak.isUnproven ? MIN_UNPROVEN_STREAK : MIN_STREAK)) return
-    const usable = [...pool()].filter((one) => !this.isEjected(one, now))
-    if (2 * usable.filter((one) => streak.workers.has(one)).length <= usable.length) return
-    streak.failingSince = now
+  /** Counts a failure against the party, after any call of `failed`. `item` is the same value in each of its attempts. */
+  itemFailed(
+    worker: Worker,
+    item: unknown,
+    began: number,
+    now: number,
+    pool: () => Iterable<Worker>,
+    party: Party = NO_TENANT
+  ): void {
+    const { tenant = '' } = party
+    const streaks = this.#streaksOf(party)
+    const usable = (): Worker[] => [...pool()].filter((one) => !this.#isBlamed(one, now))
+    const beginsToFail = streaks.failed(
+      tenant,
+      item,
+      { worker, began, isProven: this.#proven.has(worker), pool, usable },
+      now
+    )
+    this.#latest = streaks.holding(tenant, now) ?? streaks.of(tenant, now)[0]
+    if (!beginsToFail) return
     this.#records.clear()
     this.#failing.clear()
   }
 
-  /** Names the step in which the last failure arose. */
-  stepFailed(name: string): void {
-    this.#streak?.steps.add(name)
+  /** Names the step in which the last failure arose. `repeats` if that step retries by itself. */
+  stepFailed(name: string, now: number, party: Party, repeats = false): void {
+    for (const streak of this.#open(party, now)) streak.steps.add(name)
+    if (repeats) this.#holding(party, now)?.callRepeats(now)
   }
 
   /** A step that has failed is stored now. The pool works, although its long items may all fail again further on. */
-  stepSucceeded(name: string, began: number): void {
-    if (this.#streak?.steps.has(name) && began >= (this.#streak.failingSince ?? began)) this.#streak = undefined
+  stepSucceeded(name: string, began: number, now: number, party: Party): void {
+    for (const streak of this.#open(party, now)) if (streak.steps.has(name)) streak.succeeded(began)
   }
 
   /** Whether the items behind keys pay for the failure of a probe that has no retry left. */
-  lendRetry(now: number): boolean {
-    return this.isFailing(now) && this.#streak!.lendRetry()
+  lendRetry(now: number, party: Party = NO_TENANT): boolean {
+    return this.#holding(party, now)?.lendRetry() === true
   }
 
   /** A run has ended with neither a success nor a failure: it was postponed, cancelled or lost. */
-  itemEnded(began: number, now: number): void {
-    if (this.#streak?.probeEnded(began, now) === true) this.#streak = undefined
+  itemEnded(began: number, now: number, party: Party = NO_TENANT): void {
+    const streak = this.#holding(party, now)
+    if (streak?.probeEnded(began, now)) streak.hasEnded = true
   }
 
   /** A worker has given back an item without running it. If that was the probe, the next one need not wait. */
   itemReturned(began: number): void {
-    this.#streak?.probeReturned(began)
+    this.#latest?.probeReturned(began)
   }
 
   /**
-   * While the pool is failing, returns the item that may run now, if any. `items` lists the waiting ones, oldest first.
+   * While the party is failing, returns the item that may run now, if any. `items` lists the waiting ones, oldest first.
    * Call it several times a second.
    */
   nextProbe<T>(
     now: number,
     items: () => Iterable<T>,
     describe: (item: T) => ProbeCandidate,
-    pool: () => Iterable<Worker>
+    pool: () => Iterable<Worker>,
+    party: Party = NO_TENANT
   ): T | undefined {
-    if (!this.isFailing(now)) return undefined
-    if (!this.#trustsLongProbe || !this.#streak!.isOutlived(now))
-      return this.#streak!.nextProbe(now, items, describe, pool)
+    const streak = this.#holding(party, now)
+    if (streak === undefined) return undefined
+    if (!this.#trustsLongProbe || !streak.isOutlived(now)) return streak.nextProbe(now, items, describe, pool)
     this.#trustsLongProbe = false
-    this.#streak = undefined
+    streak.hasEnded = true
     return undefined
   }
 
   /** The worker has left the pool. */
   forget(worker: Worker): void {
     this.#proven.delete(worker)
-    this.#streak?.workers.delete(worker)
-    this.#streak?.probed.delete(worker)
+    this.#new.forget(worker)
+    this.#resumed.forget(worker)
     const record = this.#records.get(worker)
     if (this.#records.delete(worker)) this.#recovered(record!)
+  }
+
+  #streaksOf({ isResumed }: Party): TenantStreaks<Worker> {
+    return isResumed ? this.#resumed : this.#new
+  }
+
+  #holding(party: Party, now: number): FailureStreak<Worker> | undefined {
+    const streaks = this.#streaksOf(party)
+    return streaks.isEmpty ? undefined : streaks.holding(party.tenant ?? '', now)
+  }
+
+  #open(party: Party, now: number): FailureStreak<Worker>[] {
+    return this.#streaksOf(party).of(party.tenant ?? '', now)
+  }
+
+  /** The latest streak, if it is failing and no party has succeeded since. It then stands for the whole pool. */
+  #outage(now: number): FailureStreak<Worker> | undefined {
+    const streak = this.#latest
+    return streak?.isFailing(now) && this.#succeededFrom < streak.failingSince! ? streak : undefined
+  }
+
+  #isBlamed(worker: Worker, now: number): boolean {
+    return this.#records.size > 0 && now < (this.#records.get(worker)?.ejectedUntil ?? now)
   }
 
   #isOutlier(worker: Worker, { outcomes }: WorkerRecord, pool: readonly Worker[], now: number): boolean {

@@ -11,7 +11,7 @@ import { explainChoice, type RoutingExplanation } from './explain.ts'
 import type { ProbeCandidate } from './failure-streak.ts'
 import type { Defer } from './flow.ts'
 import type { CallOutcome } from './outcome.ts'
-import type { EjectionEvent, OutlierDetector } from './outlier-detector.ts'
+import type { EjectionEvent, OutlierDetector, Party } from './outlier-detector.ts'
 import { RandomIntegers } from './random-integers.ts'
 import { allows, choose, fits, isPinned, only, type RouteConstraints } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
@@ -276,33 +276,33 @@ export class Router {
   }
 
   /** Reports the result of a handler, for outlier detection. Leave out the items that had no choice of worker. */
-  handled({ target }: Member, { operation }: Route, failed: boolean, now: number): void {
+  handled({ target }: Member, { operation }: Route, failed: boolean, now: number, party?: Party): void {
     const { group, members } = target
     if (group.targets.size < 2 || members.length === 0) return
-    if (failed) this.#handlerFailed(target, operation, now)
+    if (failed) this.#handlerFailed(target, operation, now, party)
     else group.flows.of(operation.type).outliers.succeeded(target, now)
   }
 
-  #handlerFailed(target: Target, operation: Operation, now: number): void {
+  #handlerFailed(target: Target, operation: Operation, now: number, party: Party | undefined): void {
     const { group, agent, locality } = target
     const { outliers } = group.flows.of(operation.type)
-    const duration = outliers.failed(target, now, () => poolOf(group, operation, now))
+    const duration = outliers.failed(target, now, () => poolOf(group, operation, now), party)
     if (duration === undefined) return
     group.exceptionsUntil = Math.max(group.exceptionsUntil, now + duration)
     this.#events.push({ kind: 'worker-ejected', agent, type: operation.type, peer: locality.peer, duration })
   }
 
   /** Counts a success for the member's pool. `began` is the start of the attempt. */
-  itemSucceeded({ target }: Member, { operation }: Route, began: number): void {
-    if (target.members.length > 0) target.group.flows.of(operation.type).outliers.itemSucceeded(target, began)
+  itemSucceeded({ target }: Member, { operation }: Route, began: number, party?: Party): void {
+    if (target.members.length > 0) target.group.flows.of(operation.type).outliers.itemSucceeded(target, began, party)
   }
 
   /** Counts a failure against the member's pool. Leave out the items that cannot wait while it is failing. */
-  itemFailed({ target }: Member, { operation }: Route, item: unknown, began: number, now: number): void {
+  itemFailed({ target }: Member, { operation }: Route, item: unknown, began: number, now: number, party?: Party): void {
     const { group, members } = target
     if (members.length === 0) return
     const { outliers } = group.flows.of(operation.type)
-    outliers.itemFailed(target, item, began, now, () => poolOf(group, operation, now))
+    outliers.itemFailed(target, item, began, now, () => poolOf(group, operation, now), party)
   }
 
   /** The judge of the pool for this type. Undefined if the name has no instance. */
@@ -311,26 +311,27 @@ export class Router {
   }
 
   /** A probe has ended with neither a success nor a failure. */
-  probeEnded({ target }: Member, { operation }: Route, began: number, now: number): void {
-    target.group.flows.of(operation.type).outliers.itemEnded(began, now)
+  probeEnded({ target }: Member, { operation }: Route, began: number, now: number, party: Party): void {
+    target.group.flows.of(operation.type).outliers.itemEnded(began, now, party)
   }
 
-  isFailing(route: Route, now: number): boolean {
-    return this.outliersOf(route)?.isFailing(now) === true
+  isFailing(route: Route, now: number, party?: Party): boolean {
+    return this.outliersOf(route)?.isFailing(now, party) === true
   }
 
   /** Picks the item that may probe a failing pool now, if any. */
   nextProbe<T extends ProbeCandidate>(
     { name, operation }: Route,
     now: number,
-    items: () => Iterable<T>
+    items: () => Iterable<T>,
+    party: Party
   ): T | undefined {
     const group = this.#lookUp(name)
     if (group === undefined) return undefined
     // Routing then consults the detector, which passes the probes from worker to worker.
     group.exceptionsUntil = Math.max(group.exceptionsUntil, now + LACK_MEMORY_MS)
     const pool = () => poolOf(group, operation, now)
-    return group.flows.of(operation.type).outliers.nextProbe(now, items, (item) => item, pool)
+    return group.flows.of(operation.type).outliers.nextProbe(now, items, (item) => item, pool, party)
   }
 
   /** Reports a request that timed out, after `ended`. */

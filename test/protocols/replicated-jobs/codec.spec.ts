@@ -111,7 +111,7 @@ describe('the codecs of replicated jobs', () => {
       decodeCommand(encodeCommand(1, { ...limits, version }, [{ kind: 'requeued', ...update }]))
     assert.deepEqual([versionOf(copy(2).limits), versionOf(copy(3).limits)], [2, 3])
     assert.partialDeepStrictEqual(copy(3).items, [{ setbacks }])
-    assert.throws(() => copy(4), MALFORMED)
+    assert.throws(() => copy(5), MALFORMED)
   })
 
   it('keep what a run awaits, and how many notifications it knew of when it parked', () => {

@@ -494,6 +494,14 @@ export const ROWS: Record<string, Row> = {
     command: ({ command }, id) => command(`jobs unlimit --agent shared.${id}`),
     http: ({ http }, id) => http('DELETE', `${LIMITS}?agent=shared.${id}`)
   },
+  'lift holds': {
+    covers: ['jobs lift'],
+    allowed: ['admin'],
+    ...ONLY_API,
+    api: ({ node }, id) => node.jobs.liftHolds({ agent: `shared.${id}` }).then(() => true),
+    command: ({ command }, id) => command(`jobs lift-holds --agent shared.${id}`),
+    http: ({ http }, id) => http('DELETE', `/replicated/holds?agent=shared.${id}`)
+  },
   'list limits': {
     covers: ['jobs limits'],
     allowed: ['admin'],

@@ -12,15 +12,15 @@
  * before a fault that has delayed it. So in a calm mesh no period of `per - TRANSIT_MS` has more than `rate`. A call
  * counts its estimate while it runs, what it has used once that is stored, and the smaller amount in between.
  *
- * Budgets. No step uses more than its estimate, so the stored steps of a family never exceed its budget. Only a call
- * that a fault has kept from being stored comes on top. A family whose estimates fit its budget does not fail.
+ * Budgets. No step uses more than its estimate, so the calls of a family never exceed its budget. A family whose
+ * estimates fit its budget fails only if a fault has made it repeat a call. The scenario `spending` has the other cases.
  */
 
 import type { JobRecord } from '../../../../src/index.ts'
 import { DEFAULT_CONDITIONS } from '../../../../src/testing/medium.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { LEASE_MS } from './cluster.ts'
-import type { Call, Fault, History, Run, Work } from './history.ts'
+import type { Fault, History, Run, Work } from './history.ts'
 import { estimateOf, type JobPlan, type Limit, type Tenant } from './plan.ts'
 import { SLOTS } from './worker.ts'
 
@@ -31,7 +31,7 @@ const RENEWAL_MS = LEASE_MS / 3
 /** The time after a repair in which stalled connections deliver their messages. */
 export const RETRANSMISSION_MS = DEFAULT_CONDITIONS.retransmission + TRANSIT_MS
 /** The time after a repair in which the workers find the leader and repeat their calls. */
-const RECOVERY_MS = 1_000
+export const RECOVERY_MS = 1_000
 
 /** A start, or a call of a step. The leader has counted it between `earliest` and `at`. */
 interface Charge {
@@ -155,7 +155,13 @@ export class Checker {
   #checkOutcome(plan: JobPlan, records: readonly JobRecord[]): void {
     const { path, budget } = plan
     const family = records.filter(({ id, parent }) => (parent?.id ?? id) === path)
-    const isTight = budget !== undefined && budget < estimateOf(plan)
+    const calls = this.#history.calls.filter(({ work, step }) => work.run.root === path && step.resource === 'cents')
+    const runs = this.#history.runs.filter(({ root }) => root === path)
+    const endedAt = Math.max(...this.#history.work.filter(({ run }) => run.root === path).map(({ to }) => to))
+    // A fault may also come between a grant and its call.
+    const isDisturbed =
+      runs.length > family.length && this.#history.faults.some(({ from }) => from <= endedAt + RECOVERY_MS)
+    const isTight = budget !== undefined && (budget < estimateOf(plan) || isDisturbed)
     this.#sim.must(family.length > 0, 'an accepted job has a record', { path })
     for (const { id, state, error, tenant } of family) {
       const holds = state === 'succeeded' || (isTight && error?.code === 'ERR_BUDGET_EXCEEDED')
@@ -163,17 +169,11 @@ export class Checker {
       this.#sim.must(tenant === plan.tenant, 'a job and its children keep their tenant', { path, id, tenant })
     }
     if (budget === undefined) return
-    const calls = this.#history.calls.filter(({ work }) => work.run.root === path)
-    const spent = sum(calls.filter((call) => !this.#isLost(call)).map(({ step }) => step.used))
+    const spent = sum(calls.map(({ step }) => step.used))
     this.#sim.must(spent <= budget, 'a family keeps its budget', { path, budget, spent })
-    const stored = sum(calls.filter(({ storedAt }) => Number.isFinite(storedAt)).map(({ step }) => step.used))
     const shown = family.find(({ id }) => id === path)!.totalUsage?.cents ?? 0
-    this.#sim.must(shown === stored, 'totalUsage is the sum of the stored steps', { path, shown, stored })
-  }
-
-  #isLost({ work, storedAt }: Call): boolean {
-    const overlaps = ({ from, to }: Fault): boolean => from <= work.to + TRANSIT_MS && work.run.at <= to + RECOVERY_MS
-    return !Number.isFinite(storedAt) && this.#history.faults.some(overlaps)
+    const isRight = isDisturbed ? shown >= spent && shown <= budget : shown === spent
+    this.#sim.must(isRight, 'totalUsage counts each call, or the estimate of a lost one', { path, shown, spent })
   }
 }
 

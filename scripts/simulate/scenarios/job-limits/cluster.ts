@@ -1,13 +1,13 @@
 /** One or three voters and two workers. Leases and elections are short, because virtual time is what a seed costs. */
 
 import { JOBS_GROUP } from '../../../../protocols/replicated-jobs/constants.ts'
-import type { Agent, Jobs } from '../../../../src/index.ts'
+import type { Agent, Jobs, Node } from '../../../../src/index.ts'
 import type { Platform } from '../../../../src/node/platform.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { MEMBERS } from '../paged-groups/hosts.ts'
 import { type RunningHost, SimulatedHosts, SMALL_LOGS } from '../paged-groups/simulated-hosts.ts'
 import { History } from './history.ts'
-import { startWorker } from './worker.ts'
+import type { WorkerEnvironment } from './worker.ts'
 
 /** The first worker also hosts the client, so it is never killed or paused. */
 export const CLIENT = 4
@@ -17,14 +17,19 @@ export const WORKERS = [CLIENT, WORKER] as const
 export const LEASE_MS = 1_500
 const ELECTION_TICKS = 5
 
+type StartWorker = (node: Node, environment: WorkerEnvironment) => Promise<Agent>
+
 export class Cluster extends SimulatedHosts<{ worker: Agent }> {
   readonly history: History = new History()
   readonly voters: number[]
   /** Resolves once the latest worker is announced. Until then, jobs may be sent to its dead predecessor. */
   announced: Promise<void> = Promise.resolve()
   client!: { readonly front: Agent; readonly jobs: Jobs }
+  readonly #start: StartWorker
 
-  constructor(sim: SimulationRun, voters: number) {
+  constructor(sim: SimulationRun, startWorker: StartWorker) {
+    // A seed with one voter costs less than half as much, and each restart of that voter is a change of leader.
+    const voters = sim.chance.pick([1, 1, 1, 3])
     // Without loss, the delay between the leader's decision and the handler has a bound.
     const latency = [0.2, sim.chance.pick([2, 10])] as const
     super(sim, {
@@ -35,6 +40,7 @@ export class Cluster extends SimulatedHosts<{ worker: Agent }> {
       conditions: { latency, loss: 0, fragmentation: 0, disks: { syncLatency: latency } }
     })
     this.voters = MEMBERS.slice(0, voters)
+    this.#start = startWorker
   }
 
   get now(): number {
@@ -60,7 +66,7 @@ export class Cluster extends SimulatedHosts<{ worker: Agent }> {
 
   async #startWorker(running: RunningHost<{ worker: Agent }>): Promise<void> {
     const { node, name, slot } = running
-    running.worker = await startWorker(node, {
+    running.worker = await this.#start(node, {
       history: this.history,
       name,
       now: () => this.now,

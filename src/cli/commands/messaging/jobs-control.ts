@@ -75,6 +75,10 @@ export function jobsControl(jobs: Command, cli: Cli): void {
   calls(addFlags(unlimit, PARAMETERS.unlimit), 'jobs.unlimit', ({ changed }: Change) =>
     changed ? 'removed' : 'no such limit'
   )
+  const lift = jobsCommand(jobs, 'lift-holds', "End the holds of providers' 429s", '--agent writer --tenant acme')
+  calls(addFlags(lift, PARAMETERS.liftHolds), 'jobs.liftHolds', ({ changed }: Change) =>
+    changed ? 'lifted' : 'no such hold'
+  )
   calls(
     jobsCommand(jobs, 'limits', 'List the limits with their use and largest tenants', ''),
     'jobs.limits',

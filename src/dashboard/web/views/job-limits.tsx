@@ -1,6 +1,6 @@
 /** The limits and tenants of the Jobs view, and the usage of one job. */
 
-import type { JobCounts, JobLimit, JobTenant } from '../../../jobs/types.ts'
+import type { JobCounts, JobHold, JobLimit, JobTenant } from '../../../jobs/types.ts'
 import type { JobQuery, JobSummary } from '../../api.ts'
 import { Badge, Card, FailureNotice, Meter } from '../components/basics.tsx'
 import { AgentLink } from '../components/links.tsx'
@@ -49,11 +49,13 @@ export function Limits({ mesh, filter, actions, isOffline }: JobsCardProps) {
         <>
           <span title={limitName(limit)}>{limitName(limit)}</span>
           {limit.weight !== undefined && <small>weight {amount(limit.weight)}</small>}
-          {limit.heldUntil !== undefined && (
-            <small>
-              <Badge tone="warn">Retry-After</Badge> ends <Time mesh={mesh} at={limit.heldUntil} />
+          {holdsOf(limit).map(({ tenant, provider, until }) => (
+            <small key={JSON.stringify([tenant, provider])}>
+              <Badge tone="warn">Retry-After</Badge> {provider && `of ${provider} `}
+              {tenant && `for ${tenant === EACH_TENANT ? 'all tenants' : tenant} `}
+              ends <Time mesh={mesh} at={until} />
             </small>
-          )}
+          ))}
         </>
       )
     },
@@ -86,6 +88,11 @@ export function Limits({ mesh, filter, actions, isOffline }: JobsCardProps) {
       </div>
     </Card>
   )
+}
+
+/** A leader of 0.4.0 gives only the time. */
+function holdsOf({ holds, heldUntil }: JobLimit): readonly JobHold[] {
+  return holds ?? (heldUntil === undefined ? [] : [{ until: heldUntil }])
 }
 
 function LimitTenants({ agent, resource, tenants }: JobLimit) {

@@ -46,6 +46,8 @@ export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListen
   bound(attempt: Attempt<S>): void
   /** The message waits between attempts: for `delay` ms, or for a worker if that is undefined. */
   suspended?(send: S, delay: number | undefined): void
+  /** Follows `suspended` if the message waits because its party is failing. That ends with `ready`. */
+  held?(send: S): void
   blocked?: WorkerFinderOwner<S>['blocked']
   /** The number of messages that wait behind its key. */
   followers?(send: S): number
@@ -198,7 +200,9 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
 
   hold(send: S): boolean {
     // A separate method, because its closures would make every call allocate a context.
-    return send.mayBeHeld && this.#components.stalls.held.applies(send.template, send.isReleased) && this.#hold(send)
+    return (
+      send.mayBeHeld && this.#components.stalls.held.applies(send.template, send, send.isReleased) && this.#hold(send)
+    )
   }
 
   #hold(send: S): boolean {
@@ -210,19 +214,18 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const { attributes } = template
     const retries = setbacks?.charges.retries ?? 0
     const mayWaitLonger = retries > 0 && strategy === 'exponential' && send.draft?.extra?.deadline === undefined
-    stalls.held.add(template, {
+    stalls.held.add(template, send, {
       ticket: send.position,
       get gone(): boolean {
         return send.gone
       },
       // Any other probe may have to wait for an item that overtakes.
-      runs: send.overtakes ? -1 : send.attempts - 1,
+      runs: send.overtakes ? -1 : send.runs,
       isLast: setbacks?.charges.isLast(maxRetries) ?? maxRetries === 0,
       origin: [
         attributes.guarantee?.job?.source ?? attributes.source,
         attributes.routing?.priority,
-        send.constraints?.key,
-        send.tenant
+        send.constraints?.key
       ].join('\0'),
       followers: () => this.#owner.followers?.(send) ?? 0,
       isOrdered: template.ordering === 'causal',
@@ -234,6 +237,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
       }
     })
     this.#suspend(send, false, undefined)
+    this.#owner.held?.(send)
     return true
   }
 
@@ -460,22 +464,26 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const now = clock.monotonic()
     const pool = mayBeHeld ? router.outliersOf(template) : undefined
     const failure = {
-      advice: adviceOf(error),
+      advice: send.wasPaid ? { ...adviceOf(error), paid: true } : adviceOf(error),
       worker: attempt?.peer ?? send.lastWorker,
       delay,
       ranMs: now - (attempt?.began ?? now),
       leftMs: send.timeLeft(clock),
       isDurable: template.durable,
-      isPoolFailing: pool?.isFailing(now) === true,
+      isPoolFailing: pool?.isFailing(now, send) === true,
       // An item with fewer retries than the default has asked to fail early.
-      borrow: () => charges.retries >= DEFAULT_MAX_RETRIES && pool?.lendRetry(now) === true
+      borrow: () => charges.retries >= DEFAULT_MAX_RETRIES && pool?.lendRetry(now, send) === true
     }
     void resolver.widen(template.name)
     const wait = charges.fail(failure, template.policy, clock.now(), random)
     if (this.stopped) this.giveUp(send, stoppedError(), undefined)
     else if (wait === undefined) this.#exhausted(send, error)
     else
-      this.#retry(send, error, Math.max(wait, delay === undefined && isPatient(send) ? (pool?.lastRetryDelay ?? 0) : 0))
+      this.#retry(
+        send,
+        error,
+        Math.max(wait, delay === undefined && isPatient(send) ? (pool?.lastRetryDelay(now, send) ?? 0) : 0)
+      )
   }
 
   #retry(send: S, error: unknown, requested: number): void {

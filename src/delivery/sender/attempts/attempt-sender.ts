@@ -92,11 +92,11 @@ export class AttemptSender<S extends PendingSend> {
       outcome === undefined &&
       attempt.loss === undefined &&
       (error === undefined || isWorkerFault(error))
-    if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now)
-    if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now)
+    if (judged && !isPinned(send.constraints)) router.handled(member, template, error !== undefined, now, send)
+    if (send.isProbe && !judged && !takenBack) router.probeEnded(member, template, began, now, send)
     if (judged || hasCode(error, 'ERR_POSTPONED')) send.isProbe = send.isReleased = false
-    if (judged && error === undefined) router.itemSucceeded(member, template, began)
-    else if (judged && send.mayBeHeld) router.itemFailed(member, template, send.id, began, now)
+    if ((judged && error === undefined) || send.hasEndedTurn) router.itemSucceeded(member, template, began, send)
+    else if (judged && send.mayBeHeld) router.itemFailed(member, template, send.id, began, now, send)
     if (error === undefined || takenBack) return
     tracer?.failed(send.draft?.trace, attempt.peer, error)
     resolver.failed(member, error)

@@ -1,11 +1,13 @@
-/** Holds the items of a failing pool, and releases them: one at a time as probes, and the rest once a probe has succeeded. */
+/** Holds the items of a failing party, and releases them: one at a time as probes, and the rest once a probe has succeeded. */
 
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import { PROBE_INTERVAL_MS, PROBE_POLL_MS, type ProbeCandidate } from '../../../routing/core/failure-streak.ts'
+import type { Party } from '../../../routing/core/outlier-detector.ts'
 import type { Route, Router } from '../../../routing/core/router.ts'
+import { ALL_TENANTS } from '../../../routing/core/tenant-streaks.ts'
 import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
-import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
+import { type JobsWaitingEvent, jobsWaiting, ofTenant } from '../../events.ts'
 
 /**
  * After an outage, each review releases this many times the items of the last: about 50 in the first half second, and
@@ -14,6 +16,7 @@ import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
 const RELEASE_GROWTH = 1.1
 
 export interface HeldItem extends BacklogEntry, ProbeCandidate {
+  origin?: string
   release(isProbe: boolean): void
 }
 
@@ -23,10 +26,11 @@ export interface HeldItemsComponents {
   readonly emit: (event: JobsWaitingEvent) => void
 }
 
-/** The items of one agent and type. */
+/** The items of one agent, type and party. */
 interface Hold {
   readonly key: string
   readonly template: Template
+  readonly party: Party
   readonly items: Backlog<HeldItem>
   /** When to raise the event, in monotonic ms. */
   reportAt: number
@@ -35,7 +39,7 @@ interface Hold {
   timer: Timer | undefined
 }
 
-/** The router's `OutlierDetector` makes the decisions. A hold lasts while its pool is failing, and until it is empty. */
+/** The router's `OutlierDetector` makes the decisions. A hold lasts while its party is failing, and until it is empty. */
 export class HeldItems {
   readonly #components: HeldItemsComponents
   readonly #holds = new Map<string, Hold>()
@@ -46,21 +50,26 @@ export class HeldItems {
   }
 
   /** Whether an item has to be added. It must not overtake the items that are about to be released. */
-  applies(route: Route, isReleased = false): boolean {
-    if (!isReleased && this.#holds.size > 0 && this.#holds.has(keyOf(route))) return true
+  applies(route: Route, party: Party, isReleased = false): boolean {
+    if (!isReleased && this.#holds.size > 0 && this.#holds.has(keyOf(route, party))) return true
     const { router, clock } = this.#components
     const outliers = router.outliersOf(route)
-    return outliers?.hasStreak === true && outliers.isFailing(clock.monotonic()) && !this.#stopped
+    return outliers?.hasFailures === true && outliers.isFailing(clock.monotonic(), party) && !this.#stopped
   }
 
-  add(template: Template, item: HeldItem): void {
-    const key = keyOf(template)
+  add(template: Template, { tenant = '', isResumed }: Party, item: HeldItem): void {
+    const { router, clock } = this.#components
+    const isWide = router.outliersOf(template)?.isWidelyHeld(clock.monotonic(), { tenant, isResumed })
+    const party = { tenant: isWide ? ALL_TENANTS : tenant, isResumed }
+    const key = keyOf(template, party)
+    // A tenant with many keys must not take the probes of the others.
+    if (isWide) item.origin = tenant
     let hold = this.#holds.get(key)
     if (hold === undefined) {
-      const reportAt = this.#components.clock.monotonic() + PROBE_INTERVAL_MS
+      const reportAt = clock.monotonic() + PROBE_INTERVAL_MS
       this.#holds.set(
         key,
-        (hold = { key, template, items: new Backlog(), reportAt, batch: Infinity, timer: undefined })
+        (hold = { key, template, party, items: new Backlog(), reportAt, batch: Infinity, timer: undefined })
       )
       this.#reviewLater(hold)
     }
@@ -68,7 +77,8 @@ export class HeldItems {
   }
 
   *backlogs(): Iterable<[agent: string, items: number, reason: 'failing']> {
-    for (const { template, items } of this.#holds.values()) yield [template.name, items.count(), 'failing']
+    for (const [agent, holds] of Map.groupBy(this.#holds.values(), ({ template }) => template.name))
+      yield [agent, holds.reduce((count, { items }) => count + items.count(), 0), 'failing']
   }
 
   /** Releases all items, so that their owners fail them. */
@@ -83,22 +93,25 @@ export class HeldItems {
 
   #review(hold: Hold): void {
     const { clock, router, emit } = this.#components
-    const { template, items } = hold
+    const { template, party, items } = hold
     const now = clock.monotonic()
     const outliers = router.outliersOf(template)
-    if (!outliers?.isFailing(now)) {
+    // Its items join the hold of all tenants.
+    if (party.tenant !== ALL_TENANTS && outliers?.isWidelyHeld(now, party)) return void this.#end(hold)
+    if (!outliers?.isFailing(now, party)) {
       if (items.count() <= hold.batch) this.#end(hold)
       else this.#releaseBatch(hold)
       return
     }
-    hold.batch = outliers.failingFor(now) < PROBE_INTERVAL_MS ? Infinity : 1
+    hold.batch = outliers.failingFor(now, party) < PROBE_INTERVAL_MS ? Infinity : 1
     this.#reviewLater(hold)
     if (items.first() === undefined) return
     if (now >= hold.reportAt) {
       hold.reportAt = Number.POSITIVE_INFINITY
-      emit(jobsWaiting(template, 'failing', items.count()))
+      const event = jobsWaiting(template, 'failing', items.count())
+      emit(party.tenant && party.tenant !== ALL_TENANTS ? ofTenant(event, party.tenant) : event)
     }
-    const probe = router.nextProbe(template, now, () => items.values())
+    const probe = router.nextProbe(template, now, () => items.values(), party)
     if (probe !== undefined) items.take(1, (item) => item === probe)[0]!.release(true)
   }
 
@@ -115,6 +128,6 @@ export class HeldItems {
   }
 }
 
-function keyOf({ name, operation }: Route): string {
-  return `${name}\0${operation.type}`
+function keyOf({ name, operation }: Route, { tenant = '', isResumed = false }: Party): string {
+  return `${name}\0${operation.type}\0${isResumed}\0${tenant}`
 }

@@ -8,11 +8,12 @@ import {
   RESERVATION_INSTANCE,
   type Reservation
 } from '../../../../protocols/jobs/reservation.ts'
-import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
+import { senderOf, urgencyOf } from '../../../../protocols/point-to-point/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
 import { OrderMark } from '../../../routing/core/order-mark.ts'
+import type { Party } from '../../../routing/core/outlier-detector.ts'
 import { allows, isPinned, type RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Router } from '../../../routing/core/router.ts'
 import { admits, flowAt, type Member, type Target } from '../../../routing/core/target-group.ts'
@@ -66,6 +67,8 @@ export class PoolBacklogs {
   readonly #components: PoolBacklogsComponents
   /** By flow and sender. */
   readonly #pools = new Map<string, Map<string, PoolBacklog>>()
+  /** By agent and type: the backlogs that compete for one handler's slots. */
+  readonly #rivals = new Map<string, Set<PoolBacklog>>()
   /** Outlives the router's targets, so that a worker that reconnects keeps its mark. */
   readonly #marks = new BoundedMap<string, OrderMark>(MAX_MARKS)
   #tickets = 0
@@ -103,15 +106,22 @@ export class PoolBacklogs {
     const flow = flowKeyOf(template)
     const pools = this.#pools.get(flow) ?? new Map<string, PoolBacklog>()
     const key = backlogKeyOf(template, pools)
-    const pool = new PoolBacklog(
+    const handler = `${template.name}\0${template.attributes.type}`
+    const rivals = this.#rivals.get(handler) ?? new Set()
+    const pool: PoolBacklog = new PoolBacklog(
       template,
       this.#components,
       (target) => this.#markOf(target, template),
       () => {
         pools.delete(key)
         if (pools.size === 0) this.#pools.delete(flow)
-      }
+        rivals.delete(pool)
+        if (rivals.size === 0) this.#rivals.delete(handler)
+        for (const rival of rivals) if (rival.urgency < pool.urgency) rival.schedule()
+      },
+      rivals
     )
+    this.#rivals.set(handler, rivals.add(pool))
     this.#pools.set(flow, pools.set(key, pool))
     return pool
   }
@@ -190,6 +200,8 @@ const UNUSED = new MeshError('ERR_ABORTED', 'The reservation is no longer needed
 /** The backlog of one sender in a flow, and its reservations. It exists while the backlog is not empty. */
 class PoolBacklog {
   readonly agent: string
+  readonly urgency: number
+  readonly #rivals: ReadonlySet<PoolBacklog>
   readonly #template: Template
   readonly #components: PoolBacklogsComponents
   readonly #mark: (target: Target) => OrderMark
@@ -208,15 +220,18 @@ class PoolBacklog {
   readonly #openedAt: number
   /** The route of the items without constraints and setbacks. It is valid for one pass over the backlog. */
   #commonRoute: RouteConstraints | undefined
-  /** No worker takes an item that may be held, so the next review hands it back. */
-  #isFailing = false
+  /** No worker takes an item that has to be held, so the next review hands it back. Valid for one pass. */
+  #isFailing: ((party: Party) => boolean) | undefined
 
   constructor(
     template: Template,
     components: PoolBacklogsComponents,
     mark: (target: Target) => OrderMark,
-    onClose: () => void
+    onClose: () => void,
+    rivals: ReadonlySet<PoolBacklog>
   ) {
+    this.urgency = ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(template.attributes))
+    this.#rivals = rivals
     this.agent = template.name
     this.#template = template
     this.#components = components
@@ -287,6 +302,7 @@ class PoolBacklog {
     this.#membersChanged = false
     let budget = this.#backlog.length + SPARE_RESERVATIONS
     for (const target of targets) {
+      if (this.#isOutranked(target)) continue
       if (this.#isPushOnly(target)) this.#push(target, targets)
       else if (budget > 0 && this.#reserve(target)) budget--
     }
@@ -317,7 +333,8 @@ class PoolBacklog {
     const { router, clock } = this.#components
     const now = clock.monotonic()
     this.#commonRoute = router.narrow(this.#template, now, undefined)
-    this.#isFailing = router.isFailing(this.#template, now)
+    const outliers = router.outliersOf(this.#template)
+    this.#isFailing = outliers?.hasFailures ? (party) => outliers.isFailing(now, party) : undefined
   }
 
   #memberFor(target: Target, item: WaitingItem): Member | undefined {
@@ -346,9 +363,24 @@ class PoolBacklog {
   }
 
   #mayTake(target: Target, entry: Entry): boolean {
-    if (this.#isFailing && entry.item.mayBeHeld) return false
+    if (this.#isFailing?.(entry.item) && entry.item.mayBeHeld) return false
     if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
     return this.#memberFor(target, entry.item) !== undefined
+  }
+
+  /**
+   * Whether a more urgent item waits that the worker may take. An offer uses up a reservation, so a worker with several
+   * free slots would give the others to this backlog before the urgent one has reserved again.
+   */
+  #isOutranked(target: Target): boolean {
+    return (
+      this.#rivals.size > 1 &&
+      this.#rivals.values().some((rival) => rival.urgency > this.urgency && rival.#wants(target))
+    )
+  }
+
+  #wants(target: Target): boolean {
+    return !this.#refusals.has(target) && this.#backlog.find((entry) => this.#mayTake(target, entry)) !== undefined
   }
 
   #throttle(target: Target): Throttle {
@@ -392,7 +424,7 @@ class PoolBacklog {
       this.#reservations.delete(target)
       const throttle = this.#throttle(target)
       const { inFlight } = throttle
-      const used = this.#send(target, slots)
+      const used = this.#isOutranked(target) ? 0 : this.#send(target, slots)
       throttle.allow(inFlight + used)
       if (used < slots) call.cancel(UNUSED)
     } catch (error) {

@@ -2,11 +2,12 @@
 
 import { urgencyOf } from '../../../../protocols/point-to-point/messages.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
+import type { Party } from '../../../routing/core/outlier-detector.ts'
 import type { RouteConstraints } from '../../../routing/core/route-constraints.ts'
 import type { Router } from '../../../routing/core/router.ts'
 import type { BacklogEntry } from '../../core/backlog.ts'
 
-export interface WaitingItem extends BacklogEntry {
+export interface WaitingItem extends BacklogEntry, Party {
   readonly template: Template
   /** When it was submitted, in monotonic ms. */
   readonly since: number

@@ -70,8 +70,15 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
     this.expires = expires
   }
 
-  /** The probes of a failing pool rotate over tenants. */
+  /** These two are its `Party`. */
   declare readonly tenant?: string
+  declare readonly isResumed?: boolean
+
+  /** Its run ends to wait, after calls that have all worked. For its party, that is a success. */
+  declare readonly hasEndedTurn?: boolean
+
+  /** A call of an earlier run has reported a use after that run had failed. */
+  declare readonly wasPaid?: boolean
 
   /** Its run will not repeat the work that has failed. It is not held, and says nothing about the pool's health. */
   declare readonly skipsRetry?: boolean
@@ -82,6 +89,11 @@ export abstract class PendingSend implements OutboxEntry, IntrusiveSetMember, Wa
   }
 
   abstract get id(): string
+
+  /** The attempts before the open one. */
+  get runs(): number {
+    return this.attempts - 1
+  }
 
   get gone(): boolean {
     return this.state === 'settled'

@@ -121,6 +121,8 @@ export async function serveJobRoute(call: JobCall, route: JobRoute, body: Uint8A
       const action = exchange.method === 'PUT' ? 'limit' : 'unlimit'
       return answerJson(exchange, { changed: await jobs[action](...splitLimit(options(PARAMETERS[action]))) })
     }
+    case 'holds':
+      return answerJson(exchange, { changed: await jobs.liftHolds(...splitLimit(options(PARAMETERS.liftHolds))) })
     case 'pauses':
       return answerJson(exchange, { pauses: await jobs.pauses({ signal }) })
     case 'pause': {

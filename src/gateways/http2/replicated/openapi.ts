@@ -122,8 +122,17 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   Amounts: { type: 'object', additionalProperties: NUMBER, description: 'Amounts by resource' },
   JobLimit: record(
     { ...LOAD, ...USED, tenants: TENANTS },
-    { ...SELECTOR, concurrency: INTEGER, rate: NUMBER, per: INTEGER, weight: NUMBER, heldUntil: TIME }
+    {
+      ...SELECTOR,
+      concurrency: INTEGER,
+      rate: NUMBER,
+      per: INTEGER,
+      weight: NUMBER,
+      heldUntil: TIME,
+      holds: listOf('JobHold')
+    }
   ),
+  JobHold: record({ until: TIME }, { tenant: STRING, provider: STRING }),
   JobCounts: record(
     { agent: STRING, ...Object.fromEntries(JOB_STATES.map((state) => [state, INTEGER])) },
     { paused: INTEGER, tenants: TENANTS }
@@ -209,6 +218,9 @@ function controlPaths(): Record<string, object> {
       get: operation('listLimits', 'List the limits', [], limits),
       put: operation('putLimit', 'Create or replace a limit', inQuery(PARAMETERS.limit), changed),
       delete: operation('deleteLimit', 'Remove a limit', inQuery(PARAMETERS.unlimit), changed)
+    },
+    '/replicated/holds': {
+      delete: operation('liftHolds', "End the holds of providers' 429s", inQuery(PARAMETERS.liftHolds), changed)
     },
     '/replicated/pauses': { get: operation('listPauses', 'List the pauses', [], pauses) },
     '/replicated/pauses/{agent}': {

@@ -144,11 +144,8 @@ export class Call {
   /** How often its function has failed, and when it is called again in ms since 1970, or 0. */
   failures = 0
   retryAt = 0
-  /**
-   * What the delay of its own retry needs. A short one keeps the slot, because a free slot would only start more jobs
-   * against a provider that is down. After progress it needs a new attempt, because only that makes clients discard it.
-   */
-  delay: { readonly keepsSlot: boolean; readonly needsAttempt: boolean } | undefined
+  /** It waits for its own retry after progress, which only a new attempt makes clients discard. */
+  needsAttempt = false
   /** For a child, once the voters have it: when it ended before this attempt, or 0. */
   finishedAt: number | undefined
 
@@ -210,9 +207,12 @@ export class Call {
     )
   }
 
-  /** Whether an outer step has `uses`. */
+  /** Whether an outer step has an estimate, or may have been given one. */
   get isWithinEstimate(): boolean {
-    return this.outer !== undefined && (this.outer.spec.uses !== undefined || this.outer.isWithinEstimate)
+    return (
+      this.outer !== undefined &&
+      ((this.outer.spec.uses ?? this.outer.meter) !== undefined || this.outer.isWithinEstimate)
+    )
   }
 
   isWithin(other: Call): boolean {

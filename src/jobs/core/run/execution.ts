@@ -89,7 +89,7 @@ export class Execution {
   onDecided(call: Call): void {
     const run = this.#run
     if (run.journal.refusal !== undefined) this.#delivery.finish(call, { error: run.journal.refusal })
-    else if (call.spec.uses || run.mustAsk) {
+    else if (call.spec.uses || run.mustAsk || (call.spec.model && run.sendsCorrections)) {
       run.await(call, 'grant')
       run.emit({ kind: 'acquire', call })
     } else this.invoke(call)
@@ -155,6 +155,8 @@ export class Execution {
   // ---- its result --------------------------------------------------------------------------------------------------
 
   onProduced(call: Call, result: Result): void {
+    // The leader learns from this report which steps a used-up limit has to hold.
+    if (call.meter?.hasUnestimated) this.#run.mustAsk ||= this.#run.sendsCorrections
     if (call.state === 'executing' || call.awaits === 'child') this.record(call, result)
     else if (call.abort === undefined) {
       call.result = result
@@ -298,8 +300,7 @@ export class Execution {
     }
     const isShort = ms <= TRANSIENT_RETRY_MAX
     run.await(call, 'retry', ms)
-    // Giving up the slot suspends the handler's own time limit, which the delay must not use up.
-    call.delay = { keepsSlot: isShort && run.facts.slot?.maxDuration === undefined, needsAttempt }
+    call.needsAttempt = needsAttempt
     if (!isShort && run.journal.outcomeOf(call.key)?.details.dueAt === call.retryAt)
       run.addWaiter(call, Math.ceil(run.leaderTime + ms))
   }

@@ -446,6 +446,7 @@ export class RunMachine {
     const { run } = this
     run.journal.applyLimits(reply)
     run.mustAsk = reply.hasBudget === true
+    run.sendsCorrections = reply.takesCorrections === true
     this.residency.isLimited = reply.isLimited === true
     this.ending.resumedAt = run.journal.end
     if (hasWaited) run.finality.parkedAt = run.journal.end

@@ -20,6 +20,7 @@ export interface CallSpec {
   readonly inputs: Uint8Array | undefined
   readonly retries: number
   readonly uses: unknown
+  readonly model: unknown
   readonly undo: unknown
   readonly undoes: readonly number[] | undefined
   readonly isUndoing: boolean
@@ -50,8 +51,10 @@ export interface WaitSpec {
 
 /** What one call of a step's function has used. */
 export interface Meter {
-  returned(): StepDetails['usage']
-  threw(error: unknown, wallTime: number): StepDetails['usage']
+  /** For the call's outcome. Set once the function has ended. */
+  readonly usage: StepDetails['usage']
+  /** It has reported a resource for which it had no estimate. */
+  readonly hasUnestimated: boolean
 }
 
 /** `JobRun` describes these. They may change between two events. */

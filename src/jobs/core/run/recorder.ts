@@ -99,7 +99,7 @@ export class Recorder {
       const seen = scope.hasError ? call.seen : 0
       const hasUndo = spec.undo !== undefined
       const retried = spec.undoes ?? NO_DETAILS.retried
-      const usage = call.meter?.returned()
+      const usage = call.meter?.usage
       const ordinal = this.#overlapOf(call)
       const isPlain =
         !digest &&
@@ -145,7 +145,7 @@ export class Recorder {
     }
     const timing = { lateMs: run.lateMsOf(call), failures, dueAt: retryAt, ordinal: this.#overlapOf(call) }
     const parts = this.#partsOf(call, value)
-    const usage = call.meter?.threw(error, run.env.wallTime())
+    const usage = call.meter?.usage
     const details = { ...NO_DETAILS, kind: 'error', seen, parts, digest, usage, ...timing, ...failure } as const
     const entry = this.#decide({ key, name: spec.name, isChild, ms, value, details })
     call.conflict = conflict

@@ -100,7 +100,7 @@ export class Residency {
   onIdle(mustStay: boolean): void {
     const run = this.#run
     const { isLeaving, mayRestart } = run.facts
-    const needsAttempt = run.calls.all().some(({ delay }) => delay?.needsAttempt)
+    const needsAttempt = run.calls.all().some((call) => call.needsAttempt)
     if (mustStay) {
       if (this.state === 'holding' && !this.#keepsSlot()) this.#release()
     } else if (isLeaving && mayRestart) {
@@ -127,7 +127,6 @@ export class Residency {
   /** If the only open calls are waits that the handler does not await, it is running code outside any step. */
   #keepsSlot(): boolean {
     const { calls, waits } = this.#run
-    if (calls.all().some(({ delay }) => delay?.keepsSlot)) return true
     const isOpenWait = ({ kind, outcome }: Call): boolean => kind === 'wait' && outcome === undefined
     return waits.isOpen && calls.all().every(isOpenWait) && waits.wanted().length === 0
   }

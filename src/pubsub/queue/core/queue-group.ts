@@ -755,7 +755,7 @@ export class QueueGroup implements Consumer {
         (isEjected ? undefined : this.#backlog.take(member.pattern))
       if (item === undefined) break
       const isLast = item.charges?.isLast(this.#limits.maxRetries) === true
-      if (isLast && now < item.failedAt + member.judge.lastRetryDelay) {
+      if (isLast && now < item.failedAt + member.judge.lastRetryDelay(now)) {
         delayed.push(item)
         continue
       }
@@ -771,7 +771,7 @@ export class QueueGroup implements Consumer {
     if (delayed.length > 0) {
       const failedAt = delayed.reduce((first, item) => Math.min(first, item.failedAt), now)
       this.#requeue(delayed, now)
-      this.#ports.dispatchAfter(failedAt + member.judge.lastRetryDelay - now)
+      this.#ports.dispatchAfter(failedAt + member.judge.lastRetryDelay(now) - now)
     }
     if (messages.length === 1) member.inFlight.get(messages[0]!.tag)!.alone = true
     return messages

@@ -122,7 +122,7 @@ export class RetrySchedule<T> {
 
   #dueOf({ dueAt, failedAt, charges }: Entry<T>): number {
     const isLast = charges.retries > 0 && charges.isLast(this.#policy.maxRetries)
-    return isLast ? Math.max(dueAt, failedAt + this.#judge.lastRetryDelay) : dueAt
+    return isLast ? Math.max(dueAt, failedAt + this.#judge.lastRetryDelay(failedAt)) : dueAt
   }
 
   #wait(entry: Entry<T>): void {

@@ -1,0 +1,19 @@
+/** Reads the amounts of estimates and reports. */
+
+import type { Amounts, Estimate } from '../../../../protocols/replicated-jobs/limits.ts'
+
+export function amountOf(amounts: Amounts, resource: string): number {
+  return amounts.find(([name]) => name === resource)?.[1] ?? 0
+}
+
+/** What the rates and budgets keep free for a call in flight. The user's estimates come first. */
+export function reservedBy({ uses, guesses }: Pick<Estimate, 'uses' | 'guesses'>): Amounts {
+  return guesses === undefined
+    ? uses
+    : [...uses, ...guesses.map(([resource, reserved]) => [resource, reserved] as const)]
+}
+
+/** What a call counts if it reports nothing more. */
+export function assumedFor({ uses, guesses = [], reported }: Estimate & { reported?: Amounts | undefined }): Amounts {
+  return reported ?? [...uses, ...guesses.map(([resource, , assumed]) => [resource, assumed] as const)]
+}
