@@ -168,7 +168,11 @@ export const PARAMETERS = {
     weight: ['number', "A named tenant's share of the starts. Other tenants have 1"]
   },
   unlimit: SELECTOR,
-  liftHolds: { agent: SELECTOR.agent, tenant: SELECTOR.tenant, resource: SELECTOR.resource },
+  liftHolds: {
+    agent: ['string', "Only the holds on this agent's steps"],
+    tenant: ['string', "Only this tenant's holds"],
+    resource: ['string', 'Only the holds on this resource']
+  },
   schedule: { data: ['boolean', "Include the data of the schedule's job"] }
 } as const satisfies Record<string, QueryParameters>
 

@@ -122,7 +122,10 @@ export const SELECTOR = {
 
 export type Selector = Readonly<f.MapShape<typeof SELECTOR>>
 
-export const HOLD_SELECTOR = f.map(SELECTOR)
+/** With `withShared`, an `agent` also covers the holds that all agents share. */
+export const HOLD_SELECTOR = f.map({ ...SELECTOR, withShared: f.optional(f.flag) })
+
+export type HoldSelector = Readonly<f.Infer<typeof HOLD_SELECTOR>>
 
 export const SETTINGS = f.map({
   concurrency: f.optional(f.integer(1)),
@@ -141,4 +144,4 @@ export type Limit = Readonly<f.Infer<typeof LIMIT>>
 export type LimitChange = { readonly kind: 'limit'; readonly limit: Limit }
 
 /** Ends the holds that the selector covers. Only version 4 has it. */
-export type HoldChange = { readonly kind: 'lift'; readonly selector: Selector }
+export type HoldChange = { readonly kind: 'lift'; readonly selector: HoldSelector }

@@ -96,6 +96,8 @@ def test_outages_are_transient_and_mistakes_are_not(library: str, provider: Prov
     verdicts, copies = judge(errors)
     later = {"retryAfter": 7000}
     assert verdicts == {"429": later, "503": later, "400": None, "0": {}, "refused": {}}
+    refusals = in_javascript("isRefusal(value)", {name: describe(error) for name, error in errors.items()})
+    assert [name for name, is_refused in refusals.items() if not is_refused] == ["0"]
     copy = copies["429"]
     if library == "botocore":
         assert copy.response["ResponseMetadata"]["HTTPStatusCode"] == 429

@@ -12,17 +12,17 @@ import type { DurableOptions, ModelRequest } from './types.ts'
 const BYTES_PER_TOKEN = 4
 /** The size of an image or a document says little about its tokens. */
 const FILE_TOKENS = 250
-/** What is reserved for the answer to a request without `maxOutputTokens`. */
-const DEFAULT_OUTPUT_TOKENS = 1_000
+/** The length of an answer of which nothing is known. */
+const USUAL_OUTPUT_TOKENS = 1_000
 /** The members of messages and parts that no model reads or writes. */
 const UNCOUNTED: ReadonlySet<string> = new Set(['type', 'id', 'toolCallId', 'providerOptions', 'providerMetadata'])
 
 type Context = Required<StepContext>
 
 /**
- * A call reserves its prompt and its longest answer, so that parallel calls keep a budget. Without a report it counts
- * only the prompt and the output that has arrived, so that a generous reservation cannot use a budget up. The user's
- * `uses` replaces both.
+ * A call reserves its prompt and its longest answer, so that parallel calls keep a budget. Without the provider's
+ * figures it counts the prompt and the output that has arrived, or a usual answer if none has. A generous
+ * `maxOutputTokens` therefore cannot use a budget up. The user's `uses` replaces all of this.
  */
 export class ModelMeter implements ModelCallFacts {
   readonly provider: string
@@ -47,8 +47,9 @@ export class ModelMeter implements ModelCallFacts {
   }
 
   guesses(): Guess[] {
-    const assumed = this.#estimate(0)
-    const reserved = this.#estimate(this.#request.maxOutputTokens ?? DEFAULT_OUTPUT_TOKENS)
+    const { maxOutputTokens = USUAL_OUTPUT_TOKENS } = this.#request
+    const reserved = this.#estimate(maxOutputTokens)
+    const assumed = maxOutputTokens > USUAL_OUTPUT_TOKENS ? this.#estimate(USUAL_OUTPUT_TOKENS) : reserved
     return reserved.map(([resource, amount]) => [resource, amount, Math.min(amount, amountOf(assumed, resource))])
   }
 
@@ -58,9 +59,10 @@ export class ModelMeter implements ModelCallFacts {
   }
 
   /** The provider has served the call, but has given no figures. */
-  reportServed(context: Context, output: readonly unknown[]): void {
+  reportServed(context: Context, output?: readonly unknown[]): void {
     if (this.#isReported) return
-    this.#report(context, { ...Object.fromEntries(this.#estimate(tokensIn(output))), ...this.uses })
+    const tokens = output ? tokensIn(output) : Math.min(this.#request.maxOutputTokens ?? Infinity, USUAL_OUTPUT_TOKENS)
+    this.#report(context, { ...Object.fromEntries(this.#estimate(tokens)), ...this.uses })
   }
 
   reportNothing(context: Context): void {
@@ -108,8 +110,9 @@ function tokensIn(value: unknown): number {
   return Math.ceil(bytes / BYTES_PER_TOKEN)
 }
 
-export function usageOf({ inputTokens: input, outputTokens: output }: Answer['usage']): LanguageModelUsage {
+export function usageOf({ inputTokens: input, outputTokens: output, raw }: Answer['usage']): LanguageModelUsage {
   return {
+    ...(raw && { raw }),
     inputTokens: input.total,
     inputTokenDetails: {
       noCacheTokens: input.noCache,

@@ -76,7 +76,7 @@ class ModelCall {
       return await this.#model.doGenerate(params)
     } catch (error) {
       // The answer was complete before its body broke off, or could not be read.
-      if (statusOf(error) === 200) this.#meter.reportServed(context, [])
+      if (statusOf(error) === 200) this.#meter.reportServed(context)
       throw error
     }
   }

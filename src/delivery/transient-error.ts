@@ -182,6 +182,9 @@ function isApiError(error: object): boolean {
 
 /** Whether the client would retry. Those of OpenAI and Anthropic have no flag, and also retry a lock's timeout. */
 function clientVerdictOf(error: object, status: number | undefined): unknown {
+  // The AI SDK would retry any failure of `fetch`, including an untrusted certificate. Its cause tells more.
+  if (status === undefined && propertyOf(error, 'name') === 'AI_APICallError' && propertyOf(error, 'cause'))
+    return undefined
   return status === 409 && isApiError(error) ? true : propertyOf(error, 'isRetryable')
 }
 

@@ -191,7 +191,7 @@ export class JobAccess {
     const names = agent === CONTROL_PLANE ? `"${agent}"` : `"${agent}" or "${CONTROL_PLANE}"`
     const need = `an access rule that allows "admin" on ${names}`
     const remedy = this.hasRules ? '' : ' Without rules, use a node or "phoenix jobs" instead of a gateway.'
-    throw new MeshError('ERR_FORBIDDEN', `${what} holds the jobs of all owners, so it needs ${need}.${remedy}`)
+    throw new MeshError('ERR_FORBIDDEN', `${what} affects the jobs of all owners, so it needs ${need}.${remedy}`)
   }
 
   /** Narrows a reader to the owners that may have the turns of the submitter `name`. */

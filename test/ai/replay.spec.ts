@@ -165,7 +165,8 @@ describe('a replay of AI SDK calls', () => {
       })
       assert.deepEqual(value, [['\x01\x02', '/never-fetched.png'], 1])
       assert.equal(model.doGenerateCalls.length + model.doStreamCalls.length, 1)
-      assert.equal((await record()).usage, undefined)
+      // The model gives no figures, so the call counts an estimate for its two files and its text.
+      assert.deepEqual((await record()).usage, { tokens: 513 })
     })
   }
 

@@ -96,7 +96,20 @@ const limitChange = fc.record({
 const usageChange = fc.record({
   job: fc.nat(3),
   action: fc.constantFrom(
-    ...(['start', 'acquire', 'acquire', 'acquire', 'store', 'store', 'park', 'woken', 'budgeted'] as const),
+    ...([
+      'start',
+      'acquire',
+      'acquire',
+      'acquire',
+      'store',
+      'store',
+      'count',
+      'count',
+      'lift',
+      'park',
+      'woken',
+      'budgeted'
+    ] as const),
     ...(['running', 'waiting', 'succeeded', 'failed', 'requeued', 'cleared', 'purged'] as const)
   ),
   step: fc.constantFrom('s', 't'),
@@ -129,7 +142,10 @@ function sendWithTerms(table: JobTable, change: ValueOf<typeof sendChange>): Sub
 }
 
 function usageUpdate(table: JobTable, time: number, change: ValueOf<typeof usageChange>) {
-  const { job, action, step, nonce, uses, used, holdMs } = change
+  const { job, step, nonce, uses, used, holdMs } = change
+  const isLatest = table.version > 3
+  const action = !isLatest && ['count', 'lift'].includes(change.action) ? 'store' : change.action
+  if (action === 'lift') return { kind: 'lift', selector: { agent: 'worker', tenant: 'acme' } } as const
   const isForFinished = ['requeued', 'cleared', 'purged'].includes(action)
   const id =
     pick(table, job, (row) =>
@@ -138,14 +154,23 @@ function usageUpdate(table: JobTable, time: number, change: ValueOf<typeof usage
   const position = table.steps.get(table.find(agentOf(id), id))?.length ?? 0
   // As in a real run, no other job has a step with this key.
   const key = `${id}/${step}`
-  const estimate = { key, nonce, uses: [...uses, ['calls', 1]] as Amounts }
+  const guessed = isLatest && step === 't' && { guesses: [['words', 2, 1]], provider: 'model' }
+  const estimate = { key, nonce, uses: [...uses, ['calls', 1]] as Amounts, ...guessed }
+  // From version 4 on, a call without an estimate in flight is refunded what it claims to have counted.
+  const granted = isLatest ? uses.map(([resource]) => [resource, 0]) : uses
   const parked = { notifications: [], sleeps: [key], until: NEVER, quota: true, expires: false }
   if (action === 'start') return update(table, id, 'spent')
   if (action === 'acquire') return update(table, id, 'spent', 0, { estimate })
   if (action === 'park') return update(table, id, 'delayed', 0, { parked })
+  if (action === 'count') {
+    const grantedAt = table.usage.estimates.get(table.find(agentOf(id), id))?.get(key)?.at ?? time
+    const state = ['running', 'returned', undefined][(job + nonce) % 3]
+    const usage = { key, used, granted, grantedAt, holdMs, state, stem: step, unestimated: used }
+    return update(table, id, 'counted', 0, { usage, serial: [nonce, time] })
+  }
   if (action !== 'store') return update(table, id, action, 0, action === 'budgeted' ? { budget: uses } : undefined)
   return update(table, id, 'step', position, {
-    usage: { key, used, granted: uses, grantedAt: Math.max(0, time - 60), holdMs }
+    usage: { key, used, granted, grantedAt: Math.max(0, time - 60), holdMs }
   })
 }
 
@@ -175,7 +200,12 @@ function limitsOf(table: JobTable) {
     estimates: byJob(usage.estimates),
     scopes: limits.scopes,
     windows: new Map(limits.scopes.values().flatMap(({ key, windows }) => (windows.size > 0 ? [[key, windows]] : []))),
-    holds: limits.holds
+    holds: new Map(
+      Array.from(limits.holds.all, ([key, { jobs, ...hold }]) => [key, [hold, jobs.map(({ row: _, ...job }) => job)]])
+    ),
+    streaks: limits.holds.streaks,
+    serials: table.spending.serials,
+    reports: table.spending.reports.types
   }
 }
 
@@ -385,7 +415,7 @@ describe('JobTable', () => {
       maxLength: 150
     })
     const seen = new Set<string>()
-    const property = fc.property(changes, fc.boolean(), (steps, hasRules) => {
+    const property = fc.property(changes, fc.boolean(), fc.nat(200), (steps, hasRules, upgradeAt) => {
       const table = new JobTable()
       let restored = new JobTable()
       const own = { ...limits, finishedBytes: 3_000, progressBytes: 2_000, version: 3, hasRules }
@@ -409,7 +439,7 @@ describe('JobTable', () => {
         const isRepeat = estimate !== undefined && table.usage.isGranted(row, estimate)
         // A leader clears a job only in the command that retries it.
         const items: Command['items'] = item.kind === 'cleared' ? [item, { ...item, kind: 'requeued', ttl: 0 }] : [item]
-        const command = { time, limits: own, items }
+        const command = { time, limits: i < upgradeAt ? own : { ...own, version: 4 }, items }
         const results = table.apply(command, i + 2)
         assert.deepEqual(restored.apply(command, i + 2), results)
         if (checkOnKey?.(results[0]!)) seen.add((item as SubmittedJob).job.terms!.onKey!)
@@ -431,7 +461,7 @@ describe('JobTable', () => {
         assert.deepEqual(table.rivals.rowsOf(key), holders)
       }
     })
-    fc.assert(property, { seed: 67, numRuns: 40 })
+    fc.assert(property, { seed: 67, numRuns: 80 })
     assert.deepEqual(seen, new Set([...Object.keys(limitsOf(new JobTable())), 'skip', 'replace', 'restart', 'refusal']))
   })
 

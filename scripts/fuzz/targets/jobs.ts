@@ -16,7 +16,7 @@ import { decodeWaits, encodeWaits, JOB_CALLS, splitBatches } from '../../../prot
 import { decodeCommand, encodeCommand, updateOf } from '../../../protocols/replicated-jobs/command-codec.ts'
 import { NEVER } from '../../../protocols/replicated-jobs/constants.ts'
 import { decodeHistory, decodeTrace, encodeHistory, encodeTrace } from '../../../protocols/replicated-jobs/history.ts'
-import { type Amounts, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
+import { type Amounts, type Guess, ON_KEY, type Terms } from '../../../protocols/replicated-jobs/limits.ts'
 import {
   type Batch,
   NO_DETAILS,
@@ -250,6 +250,19 @@ const limited = encodeCommand(1, { ...limits, progressBytes: 99, version: 3, has
   { kind: 'delayed', delay: 0, ...ofChild, setbacks: { parked: { ...awaited, quota: true, expires: false } } },
   { kind: 'woken', ...ofChild }
 ])
+const guessed = { key: 'm', nonce: 8, uses: [], guesses: [['usd', 0.5, 0.1]] as Guess[], provider: 'p m' }
+const report = { ...usage, key: 'm', grantedAt: 1, holdMs: 0, provider: 'p m', stem: 'ask', unestimated: uses }
+/** Job `a` has a guess in flight that has reported. The provider has refused the tenants of jobs `b` and `c`. */
+const corrected = encodeCommand(1, { ...limits, progressBytes: 99, version: 4 }, [
+  { kind: 'batch', owner: 'p', zone: '', batch: withTerms },
+  { kind: 'spent', ...address, facts: { estimate: guessed }, ...value },
+  { kind: 'counted', ...address, facts: { usage: { ...report, state: 'running' }, serial: [7, 1] }, ...value },
+  ...['b', 'c'].map((id, i) => {
+    const facts = { usage: { ...report, holdMs: 9 }, serial: [7, 2 + i] as [number, number] }
+    return { kind: 'counted' as const, ...address, id, sequence: 2 + i, facts, ...value }
+  }),
+  { kind: 'lift', selector: { agent: 'worker', tenant: 'gamma' } }
+])
 const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [
   {
     kind: 'batch',
@@ -258,7 +271,7 @@ const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }
     batch: encodeBatch({ ...batch, jobs: [...'abcdef'].map((id) => ({ ...job, id })) })
   }
 ])
-const commands = [command, evicting, family, replaying, waiting, limited]
+const commands = [command, evicting, family, replaying, waiting, limited, corrected]
 const advice = { transient: true, retryAfter: 1_500, steps: 2, maxRetries: 5, retryDelay: 0.5, retryFor: 60_000 }
 const run = { agent: 'worker', id: 'a', time: 1, attempt: 1, firstPart: 0, parts: [value] }
 
@@ -367,6 +380,13 @@ export const jobs: readonly Target[] = [
       }),
       encodeCall({ op: 'limits', after: 'x' }),
       encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...estimate, isNested: true }),
+      encodeCall({ op: 'acquire', agent: 'worker', id: 'a', attempt: 1, ...guessed, stem: 'ask' }),
+      encodeCall({ op: 'lift', agent: 'worker', resource: 'tokens' }),
+      encodeCall({
+        op: 'report',
+        ...{ epoch: 1, serial: 2, complete: true, ephemeral: false },
+        corrections: { series: 7, first: 1, items: [{ agent: 'worker', id: 'a', sequence: 1, usage: report }] }
+      }),
       encodeCall({ op: 'proceed', agent: 'worker', id: 'a', time: 1, key: 'k' }),
       encodeCall({ op: 'extend', agent: 'worker', id: 'a', budget: uses, discardSteps: true }),
       encodeCall({ op: 'report', epoch: 1, serial: 2, complete: false, ephemeral: false, large: true, renewals: [0] }),

@@ -268,7 +268,7 @@ export class JobTable {
         results[i] = item.tick ? this.#fire(item, command, page, i) : this.#submit(item, command, page, i)
       else if (item.kind === 'schedule') results[i] = this.schedules.change(item, page)
       else if (item.kind === 'pause') results[i] = this.pauses.change(item, time)
-      else if (item.kind === 'limit') results[i] = this.limits.change(item.limit)
+      else if (item.kind === 'limit') results[i] = this.spending.changeLimit(item.limit)
       else if (item.kind === 'lift') results[i] = Number(this.spending.lift(item.selector))
       else if (item.kind === 'worker') this.setWorker(item.agent, item.peer, item.present)
       else if (item.kind === 'reach') this.#setReach(item.flow, item.reach)

@@ -82,10 +82,7 @@ export class LimitTable {
     if (known === undefined && !this.#owners.fits(MAX_LIMITS, owner)) return LimitResult.full
     if (known !== undefined) this.#owners.add(known.owner, -1)
     if (settings !== undefined) this.put(limit)
-    else {
-      if (limit.resource !== undefined && limit.type === undefined) this.holds.deleteScope(limit)
-      if (scope!.limits.delete(tenant) && scope!.limits.size === 0) this.scopes.delete(scope!.key)
-    }
+    else if (scope!.limits.delete(tenant) && scope!.limits.size === 0) this.scopes.delete(scope!.key)
     return LimitResult.changed
   }
 

@@ -5,7 +5,7 @@ const SLICES = 32
 
 /** Adds amounts that may be fractions, so that three times 0.1 does not exceed 0.3. */
 export function sum(a: number, b: number): number {
-  const total = a + b
+  const total = Math.min(a + b, Number.MAX_VALUE)
   return Math.max(0, Number.isInteger(total) ? total : Number(total.toPrecision(13)))
 }
 

@@ -52,8 +52,9 @@ export class UsageTable {
     return this.budgets.size > 0 && this.#lineage(row).some((at) => this.budgets.has(at))
   }
 
-  budgetsOf(row: number): string[] {
-    return this.budgets.size === 0 ? [] : this.#lineage(row).flatMap((at) => [...(this.budgets.get(at)?.keys() ?? [])])
+  /** The smallest budget of the job and its ancestors, or Infinity. */
+  budgetFor(row: number, resource: string): number {
+    return Math.min(...this.#lineage(row).map((at) => this.budgets.get(at)?.get(resource) ?? Infinity))
   }
 
   /**

@@ -311,6 +311,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
     if (outliers === undefined || attempt === undefined) return
     for (const { name, ms, details: { kind, dueAt, notification } = NO_DETAILS } of steps) {
       if (kind === 'value' || kind === 'error') send.hasAdvanced = kind === 'value' && notification === 0
+      if (kind === 'error') send.failedStepMs = ms
       const began = Math.max(attempt.began, now - ms)
       if (kind === 'value' && outliers.hasFailures) outliers.stepSucceeded(seriesOf(name), began, now, send)
       // The step retries by itself and frees its slot meanwhile, so only the streak keeps more jobs from starting.
@@ -408,7 +409,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   ): void {
     const { row, worker, attempt, attempts, wakes, draft, retryAt } = send
     this.gate.started(send)
-    send.hasEndedTurn = send.isResumed && send.hasAdvanced && !send.skipsRetry && !awaited.quota
+    send.hasEndedTurn = wakes !== undefined && send.hasAdvanced && !send.skipsRetry && !awaited.quota
     if (attempt?.ended === false) this.#runner.end(attempt, error)
     send.wakes = [(wakes?.[0] ?? 0) + 1, attempts]
     send.closed = attempts

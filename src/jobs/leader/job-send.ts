@@ -90,12 +90,12 @@ export class JobSend extends PendingSend {
   /** The instance that sent that report, once this node knows it. */
   adoptedFrom: Member | undefined
   override tenant = ''
-  /** It has waited at the voters before. It stays as it is when the open attempt parks. */
   override isResumed = false
   override hasEndedTurn = false
   override wasPaid = false
   /** The latest outcome that its run has reported is a value. */
   hasAdvanced = false
+  failedStepMs: number | undefined
   /** Its submission cannot be read, and `id` is an alias. */
   isAlias = false
   /** Its worker is to return it, unless it has started. */
@@ -142,7 +142,7 @@ export class JobSend extends PendingSend {
     this.log = setbacks?.history
     if (setbacks === undefined) return
     this.wakes = setbacks.wakes
-    this.isResumed = setbacks.wakes !== undefined
+    this.isResumed = isResumed(setbacks)
     this.undo = setbacks.undo
     this.redoneAt = setbacks.redoneAt
     this.kept = setbacks.kept
@@ -305,6 +305,11 @@ export class JobSend extends PendingSend {
       ...(this.waits && { waits: this.waits })
     }
   }
+}
+
+/** Whether the job's next run follows a wait, and is no retry. */
+export function isResumed({ wakes, error, retryAt }: StoredSetbacks = {}): boolean {
+  return wakes !== undefined && (error ?? retryAt) === undefined
 }
 
 /** `deadline` is in ms since 1970. */

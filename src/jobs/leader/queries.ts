@@ -35,6 +35,7 @@ import type { Feeder } from './feeder.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
+import { isResumed } from './job-send.ts'
 import type { ParkedJobs } from './parked-jobs.ts'
 import { describeSteps, nameSteps } from './step-reader.ts'
 import { describeUndo, undoOf } from './undo-log.ts'
@@ -420,14 +421,16 @@ export class Queries {
     return isPaused ? { state, paused: true } : { state }
   }
 
-  #poolStatusOf(row: number, isResumed: boolean): Pick<WireRecord, 'missing' | 'poolFailing'> {
+  #poolStatusOf(row: number, resumes: boolean): Pick<WireRecord, 'missing' | 'poolFailing'> {
     const { state, sending } = this.#components
     const { agent, type } = state.table.flowOf(row)
     const { router, clock } = sending
     const [route, now] = [{ name: agent, operation: jobOperationOf(type) }, clock.monotonic()]
     return {
       ...(!router.handles(route, now, undefined) && { missing: router.hosts(agent, undefined) ? 'handler' : 'worker' }),
-      ...(router.isFailing(route, now, { tenant: state.table.tenantOf(row), isResumed }) && { poolFailing: true })
+      ...(router.isFailing(route, now, { tenant: state.table.tenantOf(row), isResumed: resumes }) && {
+        poolFailing: true
+      })
     }
   }
 
@@ -459,7 +462,7 @@ export class Queries {
       id: job.id,
       type: attributes.type,
       ...this.#statusOf(row),
-      ...(name === 'waiting' && this.#poolStatusOf(row, update?.setbacks?.wakes !== undefined)),
+      ...(name === 'waiting' && this.#poolStatusOf(row, isResumed(update?.setbacks))),
       ...(awaited && {
         waitingFor: { notifications: awaited.notifications, sleeps: awaited.sleeps, until: timeOf(awaited.until) }
       }),

@@ -48,10 +48,11 @@ export async function setLimit(parts: Serving, peer: string, call: CallOf<'limit
 export async function liftHolds(parts: Serving, peer: string, call: CallOf<'lift'>): Promise<boolean> {
   const { clock, state, access, proposer, confirm, emit } = parts
   const selector = checkHoldSelector(selectorOf(call))
-  const by = access.pauser(peer, call, selector.agent ?? CONTROL_PLANE, 'Lifting a hold')
+  const by = access.pauser(peer, call, selector.agent ?? CONTROL_PLANE, 'A hold')
   if (state.table.limits.holds.active(clock.now()).length === 0) return confirm().then(() => false)
   proposer.requireCorrections('Lifting a hold')
-  const index = proposer.add({ kind: 'lift', selector })
+  const withShared = !access.hasRules || access.mayPause(peer, call, CONTROL_PLANE)
+  const index = proposer.add({ kind: 'lift', selector: { ...selector, withShared } })
   const isLifted = (await proposer.committed).results[index] === 1
   if (isLifted) emit({ kind: 'job-holds-lifted', selector, by })
   return isLifted

@@ -15,6 +15,8 @@ import { describeSelector } from './declaration.ts'
 
 /** How often a step asks whether the steps in flight have left room in its budget. */
 const BUDGET_POLL_MS = 500
+/** The most of a budget that a guess counts for a lost call. One such call must not fail a job, but a series must. */
+const MAX_ASSUMED_SHARE = 1 / 4
 
 type QuotasComponents = Dispatching & { readonly parked: ParkedJobs }
 
@@ -81,10 +83,14 @@ export class Quotas {
   #estimateOf(row: number, { key, nonce, uses, isNested, guesses = [], provider, stem }: CallOf<'acquire'>): Estimate {
     const { state, proposer } = this.#components
     const own = { key, nonce, uses, ...(isNested && { isNested }) }
-    const all = [
-      ...guesses,
-      ...state.table.spending.limitedReports(row, stem).map(([name, amount]): Guess => [name, amount, 0])
+    const { usage, spending } = state.table
+    const bounded = ([resource, reserved, assumed]: Guess): Guess => [
+      resource,
+      reserved,
+      Math.min(assumed, MAX_ASSUMED_SHARE * usage.budgetFor(row, resource))
     ]
+    const learned = spending.limitedReports(row, stem).map(([resource, amount]): Guess => [resource, amount, 0])
+    const all = [...guesses.map(bounded), ...learned]
     const resources = [...uses, ...all].map(([resource]) => resource)
     if (resources.length === 0 || proposer.version < 4) return own
     proposer.upgrade(4)

@@ -131,6 +131,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   #sequence = 0
   /** A call of this run has failed after it was paid for. */
   #hasPaidFailure = false
+  /** The meter of the latest call that had one, if that call has failed. */
+  #lastFailed: StepMeter | undefined
   #leftBySteps: WeakSet<object> | undefined
   #signal: AbortSignal | undefined
   /** Ends the attempt once its calls have finished. */
@@ -320,6 +322,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     const retryAfter = reruns.reduce((ms, rerun) => Math.max(ms, rerun?.retryAfter ?? 0), advice?.retryAfter ?? 0)
     // The handler may have declared the error of its only failed call transient.
     const transient = advice?.transient && (reruns.length <= 1 || !reruns.includes(undefined))
+    if (transient) this.#lastFailed?.endedAttempt()
     return {
       ...advice,
       transient,
@@ -535,6 +538,7 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     }
     if (meter !== undefined && !this.#attempt.continuesElsewhere) meter.end(result, this.#worker.clock.now())
     this.#hasPaidFailure ||= 'error' in result && meter?.isPaid === true
+    if (meter !== undefined) this.#lastFailed = 'error' in result ? meter : undefined
     for (const listener of this.#listeners())
       if (!listeners.includes(listener)) (this.#leftBySteps ??= new WeakSet()).add(listener)
     this.unsettled.delete(call)
@@ -597,7 +601,10 @@ export class RunDriver<A extends Attempt> implements StepRunner {
     const address = { agent, id, sequence: this.#sequence }
     const corrections = this.machine.run.sendsCorrections ? this.#worker.corrections : undefined
     const call = { key, granted, grantedAt, estimated, provider: spec.model?.provider, stem: stemOf(spec.ownName) }
-    return new StepMeter({ ...call, address, isPortable: adapter.mayChangeNode }, corrections)
+    return new StepMeter(
+      { ...call, address, hasUses: spec.uses !== undefined, isPortable: adapter.mayChangeNode },
+      corrections
+    )
   }
 
   async #check({ check }: LiveCall, notification: StoredNotification): Promise<void> {

@@ -20,7 +20,9 @@ const DEFAULT_HOLD_MS = 1_000
 /** `grantedAt` is by the leader's clock, and 0 for a call without a grant. */
 export interface MeteredCall extends Pick<ReportedUsage, 'key' | 'granted' | 'grantedAt' | 'provider' | 'stem'> {
   readonly address: Pick<Correction, 'agent' | 'id' | 'sequence'>
-  /** The resources for which the step itself has an estimate. */
+  /** The user has estimated it. */
+  readonly hasUses: boolean
+  /** The resources for which the step itself has an estimate or a guess. */
   readonly estimated: readonly string[]
   /** Another gateway may repeat its reports, so they are passed on only at its end. */
   readonly isPortable: boolean
@@ -35,6 +37,8 @@ export class StepMeter implements Meter, CorrectionSource {
   /** What the voters count once they have all corrections so far. */
   #counted: Amounts
   #state: 'running' | 'returned' | 'failed' | 'refused' = 'running'
+  /** The hold that its provider has asked for, and the one that the next correction passes on. */
+  #retryAfter = 0
   #holdMs = 0
   #isLate = false
 
@@ -80,10 +84,21 @@ export class StepMeter implements Meter, CorrectionSource {
   end(result: Result, now: number): void {
     if (this.#state !== 'running') return
     this.#state = 'value' in result ? 'returned' : isRefusal(result.error) ? 'refused' : 'failed'
-    if ('error' in result && this.#call.estimated.length > 0 && isRateLimit(result.error)) {
+    if ('error' in result && this.#call.granted.length > 0 && isRateLimit(result.error)) {
       const transient = transientOf(result.error, now)
-      if (transient) this.#holdMs = Math.min(Math.ceil(transient.retryAfter ?? DEFAULT_HOLD_MS), MAX_RETRY_AFTER)
+      if (transient) this.#retryAfter = Math.min(Math.ceil(transient.retryAfter ?? DEFAULT_HOLD_MS), MAX_RETRY_AFTER)
     }
+    if (this.#call.hasUses) [this.#holdMs, this.#retryAfter] = [this.#retryAfter, 0]
+    this.#corrections?.add(this)
+  }
+
+  /**
+   * The attempt fails, and this call's error is the last. Only then does a call without `uses` hold others, because a held
+   * step throws nothing, and so would never reach a fallback in a `catch` block.
+   */
+  endedAttempt(): void {
+    if (this.#retryAfter === 0) return
+    ;[this.#holdMs, this.#retryAfter] = [this.#retryAfter, 0]
     this.#corrections?.add(this)
   }
 

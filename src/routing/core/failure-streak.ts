@@ -32,6 +32,8 @@ export interface ProbeCandidate {
   readonly runs: number
   /** It has no retry left. */
   readonly isLast: boolean
+  /** Its tenant has not failed, so it goes first, and does not wait for a probe that hangs. */
+  readonly isPromising?: boolean
   /** The item must not overtake older ones. */
   readonly isOrdered?: boolean
   /** How long its last retry may wait for a healthy worker, in ms. */
@@ -45,6 +47,8 @@ export interface ProbeCandidate {
 export interface FailedRun<Worker> {
   readonly worker: Worker
   readonly began: number
+  /** How long the failed call took, or 0 if that is unknown. */
+  readonly callMs: number
   /** The worker has finished an item before. */
   readonly isProven: boolean
   pool(): Iterable<Worker>
@@ -71,6 +75,8 @@ export class FailureStreak<Worker> {
   #probes = 0
   #probeBeganAt = Number.NEGATIVE_INFINITY
   #nextProbeAt = 0
+  /** When to look for a promising item, if the next probe is not due by then. */
+  #promisingAt = Number.POSITIVE_INFINITY
   #probeWaitMs = EVIDENCE_MS
   #followers = 0
   #lentRetries = 0
@@ -94,10 +100,16 @@ export class FailureStreak<Worker> {
     return this.failingSince !== undefined && this.isOpen(now)
   }
 
+  coversMost(workers: readonly Worker[]): boolean {
+    return 2 * workers.filter((one) => this.workers.has(one)).length > workers.length
+  }
+
   /** Returns true if the streak begins to count as failing. */
-  failed(item: unknown, { worker, began, isProven, pool, usable }: FailedRun<Worker>, now: number): boolean {
+  failed(item: unknown, { worker, began, callMs, isProven, pool, usable }: FailedRun<Worker>, now: number): boolean {
     this.activeAt = this.#failedAt = now
     this.#slowestFailure = Math.max(this.#slowestFailure, now - began)
+    // Probes that hang until their timeout must not pile up, or they would take the slots of other tenants.
+    this.#probeWaitMs = Math.max(EVIDENCE_MS, 2 * callMs)
     this.workers.add(worker)
     this.isUnproven &&= !isProven
     if (this.failingSince !== undefined) {
@@ -105,9 +117,7 @@ export class FailureStreak<Worker> {
       return false
     }
     if (this.items.size < MIN_ITEMS) this.items.add(item)
-    if (this.items.size < this.threshold) return false
-    const workers = usable()
-    if (2 * workers.filter((one) => this.workers.has(one)).length <= workers.length) return false
+    if (this.items.size < this.threshold || !this.coversMost(usable())) return false
     this.failingSince = now
     return true
   }
@@ -166,29 +176,35 @@ export class FailureStreak<Worker> {
     pool: () => Iterable<Worker>
   ): T | undefined {
     this.activeAt = now
-    if (now < this.#nextProbeAt) return undefined
+    const isEarly = now < this.#nextProbeAt
+    if (isEarly && now < this.#promisingAt) return undefined
+    this.#promisingAt = now + PROBE_INTERVAL_MS
     const failingFor = now - this.failingSince!
     const keepsLastRetries =
       this.isUnproven && failingFor < NEW_POOL_GRACE_MS && [...pool()].every((one) => this.workers.has(one))
     const prefersNewest = this.#probes % 2 === 1
     let best: { item: T; origin: string; rank: number; lastProbe: number } | undefined
-    this.#followers = 0
+    let followers = 0
     for (const item of items()) {
       const candidate = describe(item)
-      const { runs, isLast, isOrdered = false, patience, origin = '' } = candidate
+      const { runs, isLast, isOrdered = false, isPromising = false, patience, origin = '' } = candidate
+      if (isEarly && !isPromising) continue
       if (isLast && keepsLastRetries && runs > 0 && failingFor < patience) continue
-      if (isLast) this.#followers += candidate.followers?.() ?? 0
+      if (isLast) followers += candidate.followers?.() ?? 0
       // An item with few retries must not be the first to be given up.
-      const rank = isLast && (runs > 0 || failingFor < SPARE_MS) ? Math.max(runs, DEFAULT_MAX_RETRIES) : runs
+      const rank =
+        isLast && (runs > 0 || failingFor < SPARE_MS) ? Math.max(runs, DEFAULT_MAX_RETRIES) : runs - Number(isPromising)
       const lastProbe = this.#lastProbes.get(origin) ?? 0
       const order = best === undefined ? -1 : rank - best.rank || (isOrdered ? 1 : lastProbe - best.lastProbe)
       if (order < 0 || (order === 0 && prefersNewest)) best = { item, origin, rank, lastProbe }
     }
+    if (!isEarly) this.#followers = followers
     if (best === undefined) return undefined
     this.#lastProbes.touch(best.origin, ++this.#probes)
     this.#runningSince = Math.min(this.#runningSince, now)
     this.#probeBeganAt = now
     this.#nextProbeAt = now + this.#probeWaitMs
+    this.#promisingAt = now + EVIDENCE_MS
     return best.item
   }
 }

@@ -3,7 +3,7 @@
 import { backoff } from '../../base/core/retry.ts'
 import { EVIDENCE_MS, type FailureStreak, type ProbeCandidate } from './failure-streak.ts'
 import { OutcomeWindow } from './outcome-window.ts'
-import { TenantStreaks } from './tenant-streaks.ts'
+import { ALL_TENANTS, TenantStreaks } from './tenant-streaks.ts'
 
 /** The agent on `peer` fails items of this type far more often than its other instances. It gets none for `duration` ms. */
 export interface EjectionEvent {
@@ -25,12 +25,14 @@ const BASE_EJECTION_MS = 10_000
 const MAX_EJECTION_MS = 300_000
 
 /**
- * Whose failures an item shares. A job that has waited goes on with other steps than a new one, and often with another
- * provider, so the two kinds are judged apart.
+ * Whose failures an item shares. A job that resumes after a wait goes on with other steps than a new job or a retry,
+ * and often with another provider, so such runs are judged apart.
  */
 export interface Party {
   readonly tenant?: string | undefined
   readonly isResumed?: boolean | undefined
+  /** In a failure: how long the step took that has thrown. */
+  readonly failedStepMs?: number | undefined
 }
 
 export const NO_TENANT: Party = {}
@@ -79,6 +81,11 @@ export class OutlierDetector<Worker> {
   /** Whether they are held together with those of other tenants. They then wait as the party `ALL_TENANTS`. */
   isWidelyHeld(now: number, party: Party): boolean {
     return this.#streaksOf(party).isWidelyHeld(party.tenant ?? '', now)
+  }
+
+  /** Whether the party has failed since its own last success. */
+  hasFailed(now: number, party: Party): boolean {
+    return this.#streaksOf(party).own(party.tenant ?? '', now) !== undefined
   }
 
   /** Whether an item has failed since the pool's last success. */
@@ -134,6 +141,14 @@ export class OutlierDetector<Worker> {
   /** Returns the length of the ejection in ms if this failure ejects the worker. `pool` includes the worker. */
   failed(worker: Worker, now: number, pool: () => Iterable<Worker>, party: Party = NO_TENANT): number | undefined {
     if (this.isFailing(now, party) || this.#outage(now) !== undefined || this.isEjected(worker, now)) return undefined
+    // A tenant that fails on most workers says nothing about this one, even before it has failed often enough to be held.
+    if (
+      party.tenant &&
+      this.#streaksOf(party)
+        .own(party.tenant, now)
+        ?.coversMost([...pool()])
+    )
+      return undefined
     const record = this.#recordOf(worker)
     record.outcomes.add(true)
     this.#failing.add(record)
@@ -163,13 +178,13 @@ export class OutlierDetector<Worker> {
     pool: () => Iterable<Worker>,
     party: Party = NO_TENANT
   ): void {
-    const { tenant = '' } = party
+    const { tenant = '', failedStepMs: callMs = tenant === '' ? 0 : now - began } = party
     const streaks = this.#streaksOf(party)
     const usable = (): Worker[] => [...pool()].filter((one) => !this.#isBlamed(one, now))
     const beginsToFail = streaks.failed(
       tenant,
       item,
-      { worker, began, isProven: this.#proven.has(worker), pool, usable },
+      { worker, began, callMs, isProven: this.#proven.has(worker), pool, usable },
       now
     )
     this.#latest = streaks.holding(tenant, now) ?? streaks.of(tenant, now)[0]
@@ -218,7 +233,14 @@ export class OutlierDetector<Worker> {
   ): T | undefined {
     const streak = this.#holding(party, now)
     if (streak === undefined) return undefined
-    if (!this.#trustsLongProbe || !streak.isOutlived(now)) return streak.nextProbe(now, items, describe, pool)
+    // Among all tenants, a tenant is an origin.
+    const byTenant = (item: T): ProbeCandidate => {
+      const candidate = describe(item)
+      const hasFailed = this.hasFailed(now, { ...party, tenant: candidate.origin })
+      return { ...candidate, isPromising: !hasFailed }
+    }
+    if (!this.#trustsLongProbe || !streak.isOutlived(now))
+      return streak.nextProbe(now, items, party.tenant === ALL_TENANTS ? byTenant : describe, pool)
     this.#trustsLongProbe = false
     streak.hasEnded = true
     return undefined

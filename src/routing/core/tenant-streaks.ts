@@ -31,11 +31,15 @@ export class TenantStreaks<Worker> {
     return [this.#own.get(tenant), this.#wide].filter((one): one is FailureStreak<Worker> => one?.isOpen(now) === true)
   }
 
+  /** The tenant's open streak. */
+  own(tenant: string, now: number): FailureStreak<Worker> | undefined {
+    const streak = this.#own.get(tenant)
+    return streak?.isOpen(now) ? streak : undefined
+  }
+
   isWidelyHeld(tenant: string, now: number): boolean {
     if (!this.#wide?.isFailing(now)) return false
-    return (
-      tenant === ALL_TENANTS || this.#newcomers >= this.#wide.threshold || this.#own.get(tenant)?.isOpen(now) === true
-    )
+    return tenant === ALL_TENANTS || this.#newcomers >= this.#wide.threshold || this.own(tenant, now) !== undefined
   }
 
   /** The failing streak that holds the tenant's items, if any. */

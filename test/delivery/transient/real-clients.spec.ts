@@ -69,8 +69,13 @@ describe('the errors of real clients', () => {
     describe(name, () => {
       it('are transient for 408, 429 and 5xx except 501', async () => {
         for (const status of [408, 429, 500, 502, 503, 504, 529]) assertTransient(await errorOf(call, json(status)))
-        for (const status of [400, 401, 402, 403, 404, 409, 413, 422, 501])
+        for (const status of [400, 401, 402, 403, 404, 413, 422, 501])
           assertNotTransient(await errorOf(call, json(status)))
+      })
+
+      it('are transient for a 409 only if the client would retry it', async () => {
+        const check = name === 'fetch' ? assertNotTransient : assertTransient
+        check(await errorOf(call, json(409)))
       })
 
       it('are transient for the large error page of a proxy', async () => {

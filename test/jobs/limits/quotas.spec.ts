@@ -200,17 +200,17 @@ describe('the budget of a job', () => {
     await assert.rejects(kit.result(id), { code: 'ERR_BUDGET_EXCEEDED', message: /800 in running steps/ })
   })
 
-  it("does not count the estimates of a dead worker's steps", async () => {
+  it("counts the estimate of a dead worker's step, and does not wait for it", async () => {
     await using kit = await limitsMesh({
       workers: 1,
       work: (_, ctx) => ctx.step(`ask-${ctx.attempt}`, () => kit.delay(1_000), { uses: { tokens: 100 } })
     })
-    await kit.send({ id: 'job', budget: { tokens: 100 } })
+    await kit.send({ id: 'job', budget: { tokens: 200 } })
     await kit.mesh.advance(500)
     kit.mesh.crash(4)
     await kit.host(kit.submitter)
     await kit.result('job')
-    assert.deepEqual((await kit.get('job')).usage, { tokens: 100 })
+    assert.deepEqual((await kit.get('job')).usage, { tokens: 200 })
   })
 
   it('counts the steps in flight, lets them finish, and frees the slot', async () => {

@@ -171,11 +171,8 @@ describe('the retries of a step in a job', () => {
     assert.equal(kit.calls.length, 2)
   })
 
-  for (const [seconds, order] of [
-    [5, ['job', 'job', 'next']],
-    [120, ['job', 'next', 'job']]
-  ] as const) {
-    it(`${seconds > 45 ? 'free' : 'keep'} the slot for a delay of ${seconds} s`, async () => {
+  for (const seconds of [5, 120]) {
+    it(`free the slot for a delay of ${seconds} s`, async () => {
       await using kit = await modelMesh()
       const calls: string[] = []
       const ask = (id) => calls.push(id) === 1 && Promise.reject(httpError(429, { 'retry-after': `${seconds}` }))
@@ -183,7 +180,7 @@ describe('the retries of a step in a job', () => {
       await kit.submit()
       await kit.submit({ id: 'next' })
       await kit.until(() => calls.length === 3, 130_000)
-      assert.deepEqual([calls, (await kit.record()).attempts], [order, 1])
+      assert.deepEqual([calls, (await kit.record()).attempts], [['job', 'next', 'job'], 1])
     })
   }
 })

@@ -40,6 +40,14 @@ export function checkFamily(
     endedAt + TRANSIT_MS + (behaviour === 'late' ? LATE_MS : 0)
   const isDisturbed = (call: Entry): boolean => overlapping(call.at - TRANSIT_MS, reportedBy(call)).length > 0
 
+  const assumedFor = ({ plan: { style, estimate } }: Entry): number =>
+    style === 'estimated' ? estimate : style === 'reported' ? 0 : Math.min(estimate, budget / 4)
+  /** What the call counts in the end, apart from the prompt of `durable()`. */
+  const figureOf = (call: Entry): number => {
+    if (call.behaviour !== 'broken') return call.charged
+    return call.plan.style === 'stream' ? call.charged / 2 : assumedFor(call)
+  }
+
   const lastAt = calls.findLast((call) => call.charged > 0)?.at ?? 0
   const grantedAt = Math.min(lastAt, ...overlapping(lastAt - TRANSIT_MS, lastAt).map(({ from }) => from)) - TRANSIT_MS
   const errorOf = (call: Entry): number => {
@@ -66,18 +74,10 @@ export function checkFamily(
   const prompts = PROMPT_TOKENS * calls.filter((call) => isModelCall(call) && call.behaviour === 'broken').length
   const isExact = shown >= figures && shown <= figures + prompts
   sim.must(isExact, 'a call counts its report, or else its estimate unless it was refused', { ...facts, figures })
-  const isJustified = hasUses || record.error?.code !== 'ERR_BUDGET_EXCEEDED' || charged >= budget
+  // Nobody but the provider knows what an answer that was lost whole has cost.
+  const isGuessed = calls.some(({ plan, behaviour }) => plan.style === 'generate' && behaviour === 'broken')
+  const isJustified = hasUses || record.error?.code !== 'ERR_BUDGET_EXCEEDED' || (isGuessed ? shown : charged) >= budget
   sim.must(isJustified, 'only the estimates of the user fail a job whose real use fits', facts)
-}
-
-/** What the call counts in the end, apart from the prompt of `durable()`. */
-function figureOf(call: Entry): number {
-  if (call.behaviour !== 'broken') return call.charged
-  return call.plan.style === 'stream' ? call.charged / 2 : assumedFor(call)
-}
-
-function assumedFor({ plan }: Entry): number {
-  return plan.style === 'estimated' ? plan.estimate : 0
 }
 
 function isModelCall({ plan: { style } }: Entry): boolean {

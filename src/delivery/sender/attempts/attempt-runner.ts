@@ -23,7 +23,7 @@ import { Outbox } from '../../core/outbox.ts'
 import { acquitSurvivors, processOf, WorkerLoss } from '../../core/worker-loss.ts'
 import { hasCode, isSilence, poisoned, undelivered } from '../../failures.ts'
 import type { StallLimit, StallOwner } from '../pools/stalled-items.ts'
-import { isHandled, isRepeatable } from '../pools/waiting-item.ts'
+import { isHandled, isRepeatable, urgencyRankOf } from '../pools/waiting-item.ts'
 import type { Attempt, AttemptListener } from '../sends/attempt.ts'
 import { OpenSends } from '../sends/open-sends.ts'
 import type { PendingSend } from '../sends/pending-send.ts'
@@ -37,6 +37,9 @@ const MAX_MISS_DELAY_MS = 1_000
 const LOSS_REVIEW_MS = 250
 /** A retry that is due within this time still fits into a default drain. */
 const DUE_SOON_MS = 20_000
+
+/** Taken from a held item's position for each level of priority, so that urgent items are released first. */
+const PRIORITY_TICKETS = 2 ** 48
 
 /** What differs between the send paths. The listener's methods end by calling their counterparts of the runner. */
 export interface AttemptRunnerOwner<S extends PendingSend> extends AttemptListener<S> {
@@ -215,7 +218,7 @@ export class AttemptRunner<S extends PendingSend> implements WorkerFinderOwner<S
     const retries = setbacks?.charges.retries ?? 0
     const mayWaitLonger = retries > 0 && strategy === 'exponential' && send.draft?.extra?.deadline === undefined
     stalls.held.add(template, send, {
-      ticket: send.position,
+      ticket: send.position - PRIORITY_TICKETS * urgencyRankOf(template),
       get gone(): boolean {
         return send.gone
       },

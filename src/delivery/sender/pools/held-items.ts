@@ -116,8 +116,16 @@ export class HeldItems {
   }
 
   #releaseBatch(hold: Hold): void {
+    const { router, clock } = this.#components
+    const { template, party, items, batch } = hold
+    const outliers = party.tenant === ALL_TENANTS ? router.outliersOf(template) : undefined
+    const now = clock.monotonic()
+    // The tenants that have not failed must not wait behind the backlogs of those that have.
+    const first = outliers
+      ? items.take(batch, ({ origin }) => !outliers.hasFailed(now, { ...party, tenant: origin }))
+      : []
     this.#reviewLater(hold)
-    for (const item of hold.items.take(hold.batch, () => true)) if (!item.gone) item.release(false)
+    for (const item of [...first, ...items.take(batch - first.length, () => true)]) if (!item.gone) item.release(false)
     hold.batch = Math.ceil(hold.batch * RELEASE_GROWTH)
   }
 

@@ -8,7 +8,7 @@ import {
   RESERVATION_INSTANCE,
   type Reservation
 } from '../../../../protocols/jobs/reservation.ts'
-import { senderOf, urgencyOf } from '../../../../protocols/point-to-point/messages.ts'
+import { senderOf } from '../../../../protocols/point-to-point/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import type { Clock, Timer } from '../../../base/ports.ts'
 import type { Template } from '../../../messaging/options/templates.ts'
@@ -21,7 +21,15 @@ import type { Throttle } from '../../../routing/core/throttle.ts'
 import type { Resolver } from '../../../routing/resolver.ts'
 import { Backlog, type BacklogEntry } from '../../core/backlog.ts'
 import { type JobsWaitingEvent, jobsWaiting } from '../../events.ts'
-import { flowKeyOf, hasFailed, isReplicated, limitTypeOf, routeOf, type WaitingItem } from './waiting-item.ts'
+import {
+  flowKeyOf,
+  hasFailed,
+  isReplicated,
+  limitTypeOf,
+  routeOf,
+  urgencyRankOf,
+  type WaitingItem
+} from './waiting-item.ts'
 
 /** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
 const REVIEW_MS = 250
@@ -230,7 +238,7 @@ class PoolBacklog {
     onClose: () => void,
     rivals: ReadonlySet<PoolBacklog>
   ) {
-    this.urgency = ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(template.attributes))
+    this.urgency = urgencyRankOf(template)
     this.#rivals = rivals
     this.agent = template.name
     this.#template = template

@@ -56,6 +56,11 @@ export function limitTypeOf({ attributes, flow, lane }: Template): string {
   return lane === 'bulk' && urgencyOf(attributes) === 'low' ? flow : attributes.type
 }
 
+/** Rises with the priority. Items in causal order all have that of a normal one. */
+export function urgencyRankOf({ attributes }: Template): number {
+  return ['low', undefined, 'high', 'critical'].indexOf(urgencyOf(attributes))
+}
+
 /** Identifies the items of one pattern, agent, type and urgency. */
 export function flowKeyOf({ attributes, flow }: Template): string {
   return `${attributes.guarantee?.job === undefined ? attributes.routing?.pattern : 'job'}\0${flow}`

@@ -1,7 +1,7 @@
 /** The replicated state of the holds that providers have asked for with a 429. */
 
 import { EACH_TENANT } from '../../../../protocols/replicated-jobs/constants.ts'
-import type { Estimate, Selector } from '../../../../protocols/replicated-jobs/limits.ts'
+import type { Estimate, HoldSelector, Selector } from '../../../../protocols/replicated-jobs/limits.ts'
 import { reservedBy } from './amounts.ts'
 
 /** How often a tenant's hold lets one call through. Its quota may have been raised, or the header may be wrong. */
@@ -105,9 +105,9 @@ export class HoldTable {
   }
 
   /** Returns the holds that it has ended. */
-  lift({ agent, tenant = EACH_TENANT, resource }: Selector, now: number): Hold[] {
+  lift({ agent, tenant = EACH_TENANT, resource, withShared }: HoldSelector, now: number): Hold[] {
     const isCovered = (hold: Hold): boolean =>
-      hold.agent === (agent ?? hold.agent) &&
+      (hold.agent === (agent ?? hold.agent) || (hold.agent === undefined && withShared === true)) &&
       hold.resource === (resource ?? hold.resource) &&
       (tenant === EACH_TENANT || hold.tenant === tenant)
     return this.#delete(this.active(now).filter(isCovered))
@@ -117,8 +117,9 @@ export class HoldTable {
     return [...this.all.values().filter(({ until }) => until > now)]
   }
 
-  deleteScope({ agent, resource }: Selector): void {
-    this.#delete([...this.all.values().filter((hold) => hold.agent === agent && hold.resource === resource)])
+  /** Returns the holds that it has ended. */
+  deleteScope({ agent, resource }: Selector): Hold[] {
+    return this.#delete([...this.all.values().filter((hold) => hold.agent === agent && hold.resource === resource)])
   }
 
   put(hold: Omit<Hold, 'key'>): void {

@@ -12,7 +12,7 @@ const ANY_STEM = ' '
 
 /** The part of a step's name before its first space, digit or separator. The rest often comes from data. */
 export function stemOf(name: string): string {
-  return /^[^\s\d#/:]*/.exec(name.slice(0, MAX_LABEL_CHARS).toWellFormed())![0]
+  return /^[^\s\d#/:._-]*/.exec(name.slice(0, MAX_LABEL_CHARS).toWellFormed())![0]
 }
 
 /** Replicated, because a daily limit outlasts a leader. A wrong guess only delays a step, and never counts as usage. */

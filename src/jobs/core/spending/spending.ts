@@ -1,9 +1,16 @@
 /** Applies the commands that grant estimates and count what calls have used. */
 
-import { UpdateResult } from '../../../../protocols/replicated-jobs/constants.ts'
-import type { Amounts, Estimate, ReportedUsage, Selector } from '../../../../protocols/replicated-jobs/limits.ts'
+import { LimitResult, UpdateResult } from '../../../../protocols/replicated-jobs/constants.ts'
+import type {
+  Amounts,
+  Estimate,
+  HoldSelector,
+  Limit,
+  ReportedUsage
+} from '../../../../protocols/replicated-jobs/limits.ts'
 import type { UpdateOf } from '../../../../protocols/replicated-jobs/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
+import { MAX_RETRY_AFTER } from '../../../base/core/retry.ts'
 import { keyFingerprint } from '../id-index.ts'
 import type { LimitTable, Subject } from '../limit-table.ts'
 import type { Rows } from '../rows.ts'
@@ -48,7 +55,9 @@ export class Spending {
     const subject = this.#table.subjectOf(row)
     return this.reports
       .of(subject, stem)
-      .filter(([resource]) => limits.boundsOf(subject, resource).length > 0 || usage.budgetsOf(row).includes(resource))
+      .filter(
+        ([resource]) => limits.boundsOf(subject, resource).length > 0 || usage.budgetFor(row, resource) < Infinity
+      )
   }
 
   /** The budget that has no room for the step, if any. An undo is exempt. */
@@ -67,9 +76,9 @@ export class Spending {
     // The estimates of a lost attempt stay until a later one asks, because its worker may come back with their steps.
     else if (reservedBy(estimate).length === 0) this.giveUp(row, (grant) => grant.attempt < attempt)
     else if (!usage.isGranted(row, estimate)) {
+      if (table.version > 3) this.giveUp(row, ({ key }) => key === estimate.key)
       if (this.excessOf(row, estimate) !== undefined) return UpdateResult.full
       if (!limits.take(table.subjectOf(row), estimate, this.time)) return UpdateResult.full
-      this.giveUp(row, ({ key }) => key === estimate.key)
       const { isNested: _, ...granted } = estimate
       usage.grant(row, { ...granted, at: this.time, attempt })
     }
@@ -111,8 +120,18 @@ export class Spending {
     return true
   }
 
+  /** Deleting a limit ends the holds of its agent and resource. Returns a `LimitResult`. */
+  changeLimit(limit: Limit): number {
+    const { limits, version } = this.#table
+    const result = limits.change(limit)
+    if (result !== LimitResult.changed || (limit.settings ?? limit.type) !== undefined) return result
+    const holds = limits.holds.deleteScope(limit)
+    if (version > 3) this.#wake(holds.filter(({ until }) => until > this.time))
+    return result
+  }
+
   /** Returns whether it has ended a hold. */
-  lift(selector: Selector): boolean {
+  lift(selector: HoldSelector): boolean {
     const holds = this.#table.limits.holds.lift(selector, this.time)
     this.#wake(holds)
     return holds.length > 0
@@ -145,7 +164,7 @@ export class Spending {
     const { limits, rows } = this.#table
     if (holdMs === 0 && (state !== 'returned' || limits.holds.all.size === 0)) return
     const call = { tenant: this.#table.subjectOf(row).tenant, grantedAt }
-    const job = { row, sequence: rows.sequence[row]!, until: this.time + holdMs }
+    const job = { row, sequence: rows.sequence[row]!, until: this.time + Math.min(holdMs, MAX_RETRY_AFTER) }
     for (const source of this.#sourcesOf(row, granted, provider)) {
       if (holdMs > 0) limits.holds.refused(source, call, job, this.time)
       else this.#wake(limits.holds.returned(source, call, this.time))
