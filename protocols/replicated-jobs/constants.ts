@@ -111,6 +111,8 @@ export const MAX_RESOURCE_BYTES = 128
 /** The resources in one `uses` or `budget`, and those that one step reports. */
 export const MAX_RESOURCES = 16
 export const MAX_AMOUNT = 2 ** 53
+/** The most characters in the name of a provider, and in the stem of a step's name. */
+export const MAX_LABEL_CHARS = 128
 /** Owners with few limits have a reserve beyond this. */
 export const MAX_LIMITS = 10_000
 /** The longest `per`, in ms. */

@@ -6,6 +6,7 @@ import { MAX_ID_BYTES } from '../envelope/header/header-layout.ts'
 import {
   EACH_TENANT,
   MAX_AMOUNT,
+  MAX_LABEL_CHARS,
   MAX_PERIOD_MS,
   MAX_RESOURCE_BYTES,
   MAX_RESOURCES,
@@ -55,15 +56,12 @@ export const STEP_USAGE = b.struct({
 
 export type StepUsage = Readonly<b.Infer<typeof STEP_USAGE>>
 
-/** The most characters in the name of a provider, and in the stem of a step's name. */
-export const MAX_LABEL_CHARS = 128
-
 const LABEL = f.optional(f.chars(MAX_LABEL_CHARS))
 
-/** A call may have resources from its estimate, from guesses and from its reports. */
+/** A call may report other resources than it has estimated. */
 export const CALL_AMOUNTS: f.Field<Amounts> = f.list(
   f.tuple(f.name(MAX_RESOURCE_BYTES), f.number(0)),
-  3 * MAX_RESOURCES
+  2 * MAX_RESOURCES
 )
 
 /** A `StepUsage` in an update. `used` replaces `granted`, which is what the call has counted so far. */

@@ -11,6 +11,7 @@ import { type AnyCall, type CallsOf, PAGES, TEXT } from '../paged-groups/message
 import {
   MAX_AWAITED_LIST,
   MAX_ITEMS,
+  MAX_LABEL_CHARS,
   MAX_NOTIFICATION_NAME_BYTES,
   MAX_SCHEDULE_BYTES,
   MAX_TEXT_BYTES,
@@ -26,7 +27,6 @@ import {
   ESTIMATE,
   type HoldChange,
   type LimitChange,
-  MAX_LABEL_CHARS,
   REPORTED_USAGE,
   SELECTOR,
   SETTINGS,
@@ -35,7 +35,18 @@ import {
   type Terms
 } from './limits.ts'
 
-export type { Amounts, Estimate, Limit, Selector, Settings, StepUsage, Terms } from './limits.ts'
+export type {
+  Amounts,
+  Estimate,
+  Guess,
+  HoldSelector,
+  Limit,
+  ReportedUsage,
+  Selector,
+  Settings,
+  StepUsage,
+  Terms
+} from './limits.ts'
 export type { Value }
 
 const text = b.text(MAX_TEXT_BYTES)

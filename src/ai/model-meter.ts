@@ -1,7 +1,8 @@
 /** Estimates and reports what one call of a model uses. */
 
 import type { LanguageModelUsage } from 'ai'
-import { type Amounts, type Guess, MAX_LABEL_CHARS } from '../../protocols/replicated-jobs/limits.ts'
+import { MAX_LABEL_CHARS } from '../../protocols/replicated-jobs/constants.ts'
+import type { Amounts, Guess } from '../../protocols/replicated-jobs/limits.ts'
 import { amountOf } from '../jobs/core/spending/amounts.ts'
 import { usedAmounts } from '../messaging/options/terms.ts'
 import type { ModelCallFacts, StepContext, StepOptions, UsedAmounts } from '../messaging/step.ts'

@@ -79,7 +79,6 @@ needs('git', 'tar').describe('usage and holds beside nodes of 0.4.0 [slow]', fun
     const { id } = await agent.send('worker', 'served', { ...JOB, tenant: 'globex' })
     await old.jobs.result('worker', id, WAIT)
     assert.deepEqual((await old.jobs.get('worker', id, WAIT))!.usage, { tokens: 100 })
-    // That release does not tell that a 429 was refused, so its estimate counts.
-    assert.partialDeepStrictEqual(await voter.jobs.limits(WAIT), [{ used: 1_000, holds: [{ tenant: 'acme' }] }])
+    assert.partialDeepStrictEqual(await voter.jobs.limits(WAIT), [{ used: 100, holds: [{ tenant: 'acme' }] }])
   })
 })

@@ -49,8 +49,8 @@ export const outages: readonly Mutant[] = [
     ...OUTAGES,
     name: 'the probes of a failing pool are not spaced',
     file: 'src/routing/core/failure-streak.ts',
-    find: 'if (now < this.#nextProbeAt) return undefined',
-    replace: ''
+    find: 'now < this.#nextProbeAt',
+    replace: 'false'
   },
   {
     ...OUTAGES,

@@ -50,10 +50,10 @@ export const spending: readonly Mutant[] = [
   },
   {
     ...SPENDING,
-    name: "one tenant's failures hold all tenants",
-    file: 'src/routing/core/tenant-streaks.ts',
-    find: 'this.#wide.failed(tenant, run, now)',
-    replace: '(this.#newcomers = 9) && this.#wide.failed(item, run, now)'
+    name: "a failing tenant's held jobs fill the window",
+    file: 'src/jobs/leader/job-dispatcher.ts',
+    find: 'countHeld(send.row, 1)\n    send.leaveWindow()',
+    replace: 'countHeld(send.row, 1)'
   },
   {
     ...SPENDING,

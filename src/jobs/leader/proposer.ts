@@ -13,6 +13,7 @@ import type { Clock } from '../../base/ports.ts'
 import { Proposer, type ProposerComponents } from '../../consensus/paged/proposer.ts'
 import { MAX_FINISHED } from '../core/finished-jobs.ts'
 import { nameBytes } from '../core/open-waits.ts'
+import { usageBytes } from '../core/spending/amounts.ts'
 import { olderVoter } from '../records.ts'
 import type { JobState } from '../replica/job-state.ts'
 
@@ -111,6 +112,7 @@ export class JobProposer extends Proposer<Section> {
   add(change: Change): number {
     if (change.kind !== 'succeeded' && change.kind !== 'reach' && change.kind !== 'spent') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
+    if (change.kind === 'counted') return this.addSection(change, 1, usageBytes(change.facts!.usage!))
     if (!('data' in change)) return this.addSection(change, 1, 0)
     const setbacks = 'setbacks' in change ? change.setbacks : undefined
     const bytes =

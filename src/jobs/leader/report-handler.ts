@@ -1,8 +1,10 @@
 /** Applies the reports of workers. */
 
 import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
+import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import { fromAnswerShape } from '../../../protocols/error-details.ts'
 import {
+  MAX_AMOUNT,
   MAX_RESOURCES,
   MAX_STEP_BYTES,
   MAX_UNREACHED,
@@ -26,6 +28,7 @@ import { decodeStep } from '../../../protocols/replicated-jobs/step-codec.ts'
 import { BoundedMap } from '../../base/core/collections/bounded-map.ts'
 import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
+import { isRefusal } from '../../delivery/transient-error.ts'
 import { keyFingerprint } from '../core/id-index.ts'
 import { NONE, Status } from '../core/rows.ts'
 import { amountOf } from '../core/spending/amounts.ts'
@@ -35,6 +38,8 @@ import type { JobSend } from './job-send.ts'
 import { jobContinues, nameSteps } from './step-reader.ts'
 
 const MAX_WORKERS = 65_536
+/** No worker stores a larger error. */
+const MAX_ERROR_BYTES = 32_768
 /** The part of a commit that counts against its workers' leases. */
 const COMMIT_MS = 500
 /** In place of a row: the peer may not host the agent. The run is dropped, whether or not the job exists. */
@@ -323,21 +328,37 @@ export class ReportHandler {
 }
 
 /** What the table must know about a step, which it does not decode. */
-function factsOf({ key, name, details }: StoredStep): Facts<'step'> | undefined {
+function factsOf(step: StoredStep): Facts<'step'> | undefined {
+  const { details } = step
   if (details === undefined) return undefined
   if (details.notification > 0) return { takes: details.notification }
-  const usage = details.usage && { usage: reportOf(key, name, details.kind === 'value', details.usage) }
+  const usage = details.usage && { usage: reportOf(step, details.usage) }
   return details.hasUndo || isUndoStep(details) ? { ...usage, undoing: details.hasUndo ? 'has' : 'is' } : usage
 }
 
 /** The usage of a worker that sends corrections equals its `granted`, so it changes nothing. */
-function reportOf(key: string, name: string, hasReturned: boolean, usage: StepUsage): Facts<'step'>['usage'] {
-  const unestimated = usage.used.filter(([resource, amount]) => amount > 0 && amountOf(usage.granted, resource) === 0)
+function reportOf({ key, name, value, details }: StoredStep, usage: StepUsage): Facts<'step'>['usage'] {
+  const unestimated = usage.used.filter(
+    ([resource, amount]) => amount > 0 && amount <= MAX_AMOUNT && amountOf(usage.granted, resource) === 0
+  )
+  // A worker of 0.4.0 gives no figure for most refusals, and its estimate would count.
+  const isRefused = details!.kind === 'error' && usage.grantedAt > 0 && isStoredRefusal(value)
+  const unused = isRefused ? usage.granted.map(([resource]) => [resource, 0] as const) : []
   return {
     ...usage,
     key,
-    ...(hasReturned && { state: 'returned' }),
+    ...(isRefused && { used: [...new Map([...unused, ...usage.used])].slice(0, 2 * MAX_RESOURCES) }),
+    ...(details!.kind === 'value' && { state: 'returned' }),
     ...(unestimated.length > 0 && { stem: stemOf(name), unestimated: unestimated.slice(0, MAX_RESOURCES) })
+  }
+}
+
+/** A worker has written the bytes, so they may be anything. */
+function isStoredRefusal({ code, data }: StoredStep['value']): boolean {
+  try {
+    return data.length <= MAX_ERROR_BYTES && isRefusal(readData(data, code))
+  } catch {
+    return false
   }
 }
 

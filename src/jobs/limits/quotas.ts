@@ -94,7 +94,9 @@ export class Quotas {
     const resources = [...uses, ...all].map(([resource]) => resource)
     if (resources.length === 0 || proposer.version < 4) return own
     proposer.upgrade(4)
-    const added = all.filter(([resource], i) => resources.indexOf(resource) === uses.length + i).slice(0, MAX_RESOURCES)
+    const added = all
+      .filter(([resource], i) => resources.indexOf(resource) === uses.length + i)
+      .slice(0, MAX_RESOURCES - uses.length)
     return { ...own, ...(added.length > 0 && { guesses: added }), ...(provider !== undefined && { provider }) }
   }
 

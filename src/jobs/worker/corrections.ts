@@ -3,11 +3,14 @@
 import type { Correction, ReportHeader } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Random } from '../../base/core/machine.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
+import { usageBytes } from '../core/spending/amounts.ts'
 
 /** How often a call that keeps reporting is passed on. Most calls end sooner after their report. */
 const INTERVAL_MS = 250
 /** A report also renews leases, so it has to stay small on a slow link. */
-const MAX_PER_REPORT = 256
+const REPORT_BYTES = 131_072
+/** With this many unconfirmed corrections, running calls add none. */
+const MAX_BACKLOG = 256
 
 type Batch = NonNullable<ReportHeader['corrections']>
 
@@ -58,7 +61,7 @@ export class Corrections {
     this.#timer ??= this.#clock.after(INTERVAL_MS, () => {
       this.#timer = undefined
       // While the voters are away, a running call would otherwise queue corrections without end.
-      if (this.#queue.length >= MAX_PER_REPORT) for (const changed of this.#changed) this.addSoon(changed)
+      if (this.#queue.length >= MAX_BACKLOG) for (const changed of this.#changed) this.addSoon(changed)
       else for (const changed of this.#changed) this.add(changed)
     })
   }
@@ -66,7 +69,14 @@ export class Corrections {
   unconfirmed(): Batch | undefined {
     if (!this.isDue) return undefined
     this.#series ??= Math.floor(this.#random() * 2 ** 52)
-    return { series: this.#series, first: this.#first, items: this.#queue.slice(0, MAX_PER_REPORT) }
+    const items: Correction[] = []
+    let bytes = 0
+    for (const item of this.#queue) {
+      bytes += Buffer.byteLength(item.agent + item.id) + usageBytes(item.usage)
+      if (bytes > REPORT_BYTES && items.length > 0) break
+      items.push(item)
+    }
+    return { series: this.#series, first: this.#first, items }
   }
 
   confirmed({ first, items }: Batch): void {

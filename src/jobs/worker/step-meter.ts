@@ -1,7 +1,7 @@
 /** Decides what one call of a step's function counts. */
 
 import { MAX_AMOUNT, MAX_RESOURCES } from '../../../protocols/replicated-jobs/constants.ts'
-import { type Amounts, type ReportedUsage, type StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
+import type { Amounts, ReportedUsage, StepUsage } from '../../../protocols/replicated-jobs/limits.ts'
 import type { Correction } from '../../../protocols/replicated-jobs/messages.ts'
 import { optionError } from '../../base/core/option-errors.ts'
 import { MAX_RETRY_AFTER } from '../../base/core/retry.ts'

@@ -20,7 +20,7 @@ export const ai = (url, { signal: abortSignal, timeout } = {}) =>
 `
 
 describe('the errors of minified clients [slow]', () => {
-  let calls
+  let calls: Record<string, (url: string, options?: object) => Promise<unknown>>
 
   before(async () => {
     await using folder = await temporaryFolder()

@@ -50,9 +50,13 @@ describe('what a call counts', () => {
     })
 
     it(`is its report after a crash, ${how}`, async () => {
-      await using kit = await countingMesh((_, ctx) =>
-        ctx.step('ask', ({ used }) => (used({ tokens: 100 }), kit.delay(2_000)), { uses })
-      )
+      await using kit = await countingMesh((_, ctx) => {
+        const ask = async ({ used }) => {
+          used({ tokens: 100 })
+          await kit.delay(2_000)
+        }
+        return ctx.step('ask', ask, { uses })
+      })
       await kit.send({ id: 'job' })
       await kit.mesh.advance(1_000)
       kit.mesh.crash(2)
@@ -64,7 +68,11 @@ describe('what a call counts', () => {
     it(`is its report after its timeout, which is not bought for an hour, ${how}`, async () => {
       let calls = 0
       await using kit = await countingMesh((_, ctx) => {
-        const ask = ({ used }) => kit.delay(300).then(() => (calls++, used({ tokens: 100 })))
+        const ask = async ({ used }) => {
+          calls++
+          await kit.delay(300)
+          used({ tokens: 100 })
+        }
         return ctx.step('ask', ask, { uses, timeout: 200 })
       })
       await kit.send({ id: 'job', retryDelay: 1_000, maxRetryDelay: 1_000 })
@@ -117,7 +125,11 @@ describe('a used-up limit', () => {
       voters,
       concurrency: 16,
       work: async ({ number, isFree }, ctx) => {
-        const ask = ({ used }) => kit.delay(100).then(() => (calls.push(ctx.tenant), used({ dollars: 1 })))
+        const ask = async ({ used }) => {
+          await kit.delay(100)
+          calls.push(ctx.tenant)
+          used({ dollars: 1 })
+        }
         if (!isFree) await ctx.step(nameOf(number), ask)
         await ctx.step('save', () => {})
       }

@@ -1,6 +1,6 @@
 /** Reads the amounts of estimates and reports. */
 
-import type { Amounts, Estimate } from '../../../../protocols/replicated-jobs/limits.ts'
+import type { Amounts, Estimate, ReportedUsage } from '../../../../protocols/replicated-jobs/messages.ts'
 
 export function amountOf(amounts: Amounts, resource: string): number {
   return amounts.find(([name]) => name === resource)?.[1] ?? 0
@@ -16,4 +16,10 @@ export function reservedBy({ uses, guesses }: Pick<Estimate, 'uses' | 'guesses'>
 /** What a call counts if it reports nothing more. */
 export function assumedFor({ uses, guesses = [], reported }: Estimate & { reported?: Amounts | undefined }): Amounts {
   return reported ?? [...uses, ...guesses.map(([resource, , assumed]) => [resource, assumed] as const)]
+}
+
+/** An upper estimate of its encoded size. */
+export function usageBytes({ used, granted, unestimated = [], provider = '', stem = '' }: ReportedUsage): number {
+  const names = [...used, ...granted, ...unestimated].map(([resource]) => resource)
+  return [...names, provider, stem].reduce((bytes, name) => bytes + 10 + 3 * name.length, 160)
 }

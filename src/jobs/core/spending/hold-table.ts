@@ -1,7 +1,7 @@
 /** The replicated state of the holds that providers have asked for with a 429. */
 
 import { EACH_TENANT } from '../../../../protocols/replicated-jobs/constants.ts'
-import type { Estimate, HoldSelector, Selector } from '../../../../protocols/replicated-jobs/limits.ts'
+import type { Estimate, HoldSelector, Selector } from '../../../../protocols/replicated-jobs/messages.ts'
 import { reservedBy } from './amounts.ts'
 
 /** How often a tenant's hold lets one call through. Its quota may have been raised, or the header may be wrong. */

@@ -1,7 +1,7 @@
 /** Remembers what the steps without an estimate have reported, so that a limit can hold the next ones. */
 
-import { MAX_RESOURCES } from '../../../../protocols/replicated-jobs/constants.ts'
-import { type Amounts, MAX_LABEL_CHARS } from '../../../../protocols/replicated-jobs/limits.ts'
+import { MAX_LABEL_CHARS, MAX_RESOURCES } from '../../../../protocols/replicated-jobs/constants.ts'
+import type { Amounts } from '../../../../protocols/replicated-jobs/messages.ts'
 import type { Subject } from '../limit-table.ts'
 
 const MAX_TYPES = 1_024

@@ -6,9 +6,9 @@ import type {
   Estimate,
   HoldSelector,
   Limit,
-  ReportedUsage
-} from '../../../../protocols/replicated-jobs/limits.ts'
-import type { UpdateOf } from '../../../../protocols/replicated-jobs/messages.ts'
+  ReportedUsage,
+  UpdateOf
+} from '../../../../protocols/replicated-jobs/messages.ts'
 import { BoundedMap } from '../../../base/core/collections/bounded-map.ts'
 import { MAX_RETRY_AFTER } from '../../../base/core/retry.ts'
 import { keyFingerprint } from '../id-index.ts'
