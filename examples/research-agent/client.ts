@@ -4,7 +4,7 @@ import { type Report, researcher } from './contracts.ts'
 
 /** Orders a report. A repeat with the same `id` finds the first job. The budget includes the job's children. */
 export async function submit(front: Agent, tenant: string, id: string, topic: string): Promise<void> {
-  await front.client(researcher).research.submit(topic, { id, tenant, budget: { tokens: 20_000 } })
+  await front.client(researcher).research.submit(topic, { id, tenant, budget: { tokens: 100_000 } })
 }
 
 /** Yields the whole text so far after each token, until the job ends. */

@@ -8,7 +8,6 @@ import { type Report, reader, researcher } from './contracts.ts'
 
 const env = z.object({ OPENAI_BASE_URL: z.url(), OPENAI_MODEL: z.string() }).parse(process.env)
 const model = createOpenAI({ baseURL: env.OPENAI_BASE_URL })(env.OPENAI_MODEL)
-const uses = { tokens: 2_000 } // The estimate for one call, which must fit into the job's budget.
 const WEEK = 7 * 86_400_000
 
 type Context = OperationContext<typeof researcher.requests.research>
@@ -20,7 +19,7 @@ async function research({ data: topic }: Message<string>, ctx: Context): Promise
     execute: ({ question }) => ctx.child('read', reader, question)
   })
   // A named conversation keeps its stored answers when a deployment changes the instructions.
-  const text = await durable(ctx, { name: 'report', uses }).streamText({
+  const text = await durable(ctx, { name: 'report' }).streamText({
     model,
     instructions: 'Write a short report, and name your sources.',
     prompt: `Research: ${topic}`,
@@ -31,7 +30,7 @@ async function research({ data: topic }: Message<string>, ctx: Context): Promise
   const answer = await ctx.waitFor(['approve', 'reject'], { timeout: WEEK })
   if (answer?.name !== 'approve') return { text }
 
-  const { generateText } = durable(ctx, { name: 'headline', uses })
+  const { generateText } = durable(ctx, { name: 'headline' })
   const headline = await generateText({ model, prompt: `Headline: ${topic}\n${text}` })
   return { text, approvedBy: answer.data.by, headline: headline.text }
 }

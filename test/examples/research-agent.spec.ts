@@ -25,6 +25,12 @@ const paidIn = (ledger: Call[]) => ledger.filter(({ state }) => state === 'finis
 const nameOf = ({ task, subject }: Call) => `${task} ${subject}`
 const distinct = <T>(values: T[]) => [...new Set(values)].sort()
 
+/** The tokens of a subject's finished calls, and the number of its other calls that were not refused. */
+function spendingOf(ledger: Call[], subject: string) {
+  const calls = ledger.filter((call) => call.subject === subject && typeof call.state !== 'number')
+  return { billed: calls.reduce((sum, call) => sum + call.tokens, 0), cut: calls.length - paidIn(calls).length }
+}
+
 function assertJobsMatchLedger({ jobs, ledger, shown }: Evidence): void {
   const paid = paidIn(ledger)
   const answers = new Map(paid.map((call) => [nameOf(call), call.text]))
@@ -34,17 +40,23 @@ function assertJobsMatchLedger({ jobs, ledger, shown }: Evidence): void {
   const reports = jobs.filter(({ agent }) => agent === 'researcher')
   const readers = jobs.filter(({ agent }) => agent === 'reader')
   assert.deepEqual([reports.length, readers.length], [86, 172])
-  for (const { id, result, totalUsage, budget } of reports) {
+  for (const { id, result, usage, totalUsage, budget } of reports) {
     // Only the jobs of the first deployment end before the release that adds the headline.
     const added = id.startsWith('restart') ? {} : { headline: answers.get(`Headline ${id}`) }
     assert.deepEqual(result, { text: answers.get(`Report ${id}`), approvedBy: 'ada', ...added })
     assert.equal(shown[id], result.text)
-    const calls = paid.filter(({ subject }) => subject.split('/')[0] === id)
-    const tokens = calls.reduce((sum, call) => sum + call.tokens, 0)
-    assert.deepEqual({ id, totalUsage, budget }, { id, totalUsage: { tokens }, budget: { tokens: 20_000 } })
-    assert.ok(tokens <= 20_000, id)
+    // A call of `durable()` that was cut counts its prompt, and at most a usual answer.
+    const own = spendingOf(ledger, id)
+    const estimated = usage!.tokens - own.billed
+    assert.ok(estimated >= own.cut && estimated <= own.cut * 1_300, `${id}: ${estimated} tokens for ${own.cut} calls`)
+    const children = readers.filter(({ data }) => data.split('/')[0] === id)
+    const tokens = children.reduce((sum, child) => sum + child.usage!.tokens, usage!.tokens)
+    assert.deepEqual({ id, totalUsage, budget }, { id, totalUsage: { tokens }, budget: { tokens: 100_000 } })
+    assert.ok(tokens <= 100_000, id)
   }
-  for (const { id, data, result } of readers) {
+  for (const { id, data, result, usage } of readers) {
+    const { billed, cut } = spendingOf(ledger, data)
+    assert.deepEqual({ id, usage }, { id, usage: { tokens: billed + cut * 2_000 } })
     assert.deepEqual(
       result,
       paid.filter(({ subject }) => subject === data).map(({ text }) => text)

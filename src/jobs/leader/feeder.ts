@@ -92,7 +92,7 @@ export class Feeder {
   /** Returns to the jobs that were skipped once their reason has gone, and shrinks the windows that are too large. */
   review(): void {
     const now = this.#components.clock.monotonic()
-    const { roster, scheduler, dispatcher } = this.#components
+    const { roster, scheduler, dispatcher, sending } = this.#components
     let loaded: Map<Occupancy | undefined, JobSend[]> | undefined
     const unstarted = (window: Window): JobSend[] => (loaded ??= dispatcher.gate.unstarted()).get(window) ?? []
     if (roster.silent.size === 0) this.#inherited = undefined
@@ -108,8 +108,9 @@ export class Feeder {
       }
       if (now >= window.probesAt) [window.probes, window.probesAt] = [PROBES.jobs, now + PROBES.intervalMs]
       const sends = window.size !== undefined && window.jobs > 0 ? unstarted(window) : []
-      window.isPinned = sends.length > 0 && sends.every(({ wanted }) => (wanted?.peer ?? wanted?.key) !== undefined)
-      if (sends.length > 0) this.#trim(window, sends, now)
+      const workers = sends.length > 0 ? (sending.router.group(queue.flow.agent)?.targets.size ?? 0) : 0
+      window.isPinned = workers > 1 && sends.every(({ wanted }) => (wanted?.peer ?? wanted?.key) !== undefined)
+      if (sends.length > 0) this.#trim(window, sends, workers, now)
       if (queue.taken < queue.flow.queue.size) this.#wake(window)
     }
     for (const window of this.#growing.size > 0 ? this.#windows.values() : [])
@@ -236,9 +237,9 @@ export class Feeder {
   }
 
   /** Puts back the jobs that wait for a slot: those beyond the demand, and those whose places another flow could use. */
-  #trim(window: Window, sends: readonly JobSend[], now: number): void {
-    const { scheduler, dispatcher, sending } = this.#components
-    const surplus = window.trim(sends, sending.router.group(window.queue.flow.agent)?.targets.size ?? 0, now)
+  #trim(window: Window, sends: readonly JobSend[], workers: number, now: number): void {
+    const { scheduler, dispatcher } = this.#components
+    const surplus = window.trim(sends, workers, now)
     const blocking = sends
       .slice(0, sends.length - surplus.length)
       .filter((send) => window.isLate(send, now) && scheduler.blocksOthers(send.row))
