@@ -622,7 +622,17 @@ export interface InboxReply {
   readonly through: number
 }
 
-const CORRECTION = f.map({ agent: TEXT, id: TEXT, sequence: f.count, usage: REPORTED_USAGE, isLate: optionalFlag })
+const CORRECTION = f.map({
+  agent: TEXT,
+  id: TEXT,
+  sequence: f.count,
+  usage: REPORTED_USAGE,
+  isLate: optionalFlag,
+  /** The attempt, if another gateway can take it over. */
+  portable: f.optional(f.count),
+  /** The position of an outcome that has the same usage, and that may have been stored. */
+  unlessStored: f.optional(f.count)
+})
 
 /**
  * Changes what one call of a step counts. It applies in any state of the job, and even after the run is over.

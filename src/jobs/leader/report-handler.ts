@@ -14,6 +14,7 @@ import {
 } from '../../../protocols/replicated-jobs/constants.ts'
 import { NO_VALUE } from '../../../protocols/replicated-jobs/fields.ts'
 import type {
+  Correction,
   Facts,
   ReportHeader,
   ReportReply,
@@ -30,12 +31,14 @@ import type { Applied } from '../../consensus/paged/proposer.ts'
 import { isConfirmedUnhandled } from '../../delivery/core/failure-policy.ts'
 import { isRefusal } from '../../delivery/transient-error.ts'
 import { keyFingerprint } from '../core/id-index.ts'
+import type { JobTable } from '../core/job-table.ts'
 import { NONE, Status } from '../core/rows.ts'
 import { amountOf } from '../core/spending/amounts.ts'
 import { stemOf } from '../core/spending/past-reports.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
 import { jobContinues, nameSteps } from './step-reader.ts'
+import { departureKey } from './takeover.ts'
 
 const MAX_WORKERS = 65_536
 /** No worker stores a larger error. */
@@ -162,13 +165,16 @@ export class ReportHandler {
 
   /** They precede the steps of their report, so that a budget has them before the next step asks. */
   #correct(worker: string, { series, first, items }: NonNullable<ReportHeader['corrections']>): void {
-    const { proposer, access, dispatcher } = this.#components
+    const { state, proposer, access, dispatcher } = this.#components
     // A voter was rolled back since the runs began. Their steps then count.
     if (proposer.version < 4) return
     proposer.upgrade(4)
-    for (const [i, { usage, isLate, ...address }] of items.entries()) {
+    for (const [i, { usage, isLate, portable, unlessStored, ...address }] of items.entries()) {
       const facts = { usage, serial: [series, first + i] as [number, number] }
       if (!access.mayHost(worker, address.agent)) continue
+      if (portable !== undefined && dispatcher.departures.has(departureKey(address.sequence, portable, worker)))
+        continue
+      if (unlessStored !== undefined && hasStored(state.table, address, unlessStored)) continue
       proposer.add({ kind: 'counted', ...address, attempt: 0, worker, ...NO_VALUE, facts })
       if (isLate) dispatcher.paidLate.add(address.sequence)
     }
@@ -291,6 +297,7 @@ export class ReportHandler {
     const code = DataCode.bytes
     for (const [i, data] of unsaved.entries()) {
       const facts = withShownAttempt(send, factsOf(decoded[i]!))
+      if (decoded[i]!.details?.usage !== undefined && proposer.version > 3) proposer.upgrade(4)
       const index = proposer.add({
         kind: 'step',
         agent,
@@ -327,6 +334,11 @@ export class ReportHandler {
   }
 }
 
+function hasStored(table: JobTable, { agent, id }: Pick<Correction, 'agent' | 'id'>, position: number): boolean {
+  const row = table.find(agent, id)
+  return row === NONE || table.rows.status[row] === Status.succeeded || position < (table.steps.get(row)?.length ?? 0)
+}
+
 /** What the table must know about a step, which it does not decode. */
 function factsOf(step: StoredStep): Facts<'step'> | undefined {
   const { details } = step
@@ -336,7 +348,7 @@ function factsOf(step: StoredStep): Facts<'step'> | undefined {
   return details.hasUndo || isUndoStep(details) ? { ...usage, undoing: details.hasUndo ? 'has' : 'is' } : usage
 }
 
-/** The usage of a worker that sends corrections equals its `granted`, so it changes nothing. */
+/** The usage of a call that has sent corrections equals its `granted`, so it changes nothing. */
 function reportOf({ key, name, value, details }: StoredStep, usage: StepUsage): Facts<'step'>['usage'] {
   const unestimated = usage.used.filter(
     ([resource, amount]) => amount > 0 && amount <= MAX_AMOUNT && amountOf(usage.granted, resource) === 0

@@ -418,6 +418,7 @@ export class JobWorker implements RunHost {
     if (run.phase === 'ended') return
     run.hasMoved = hasMoved
     run.dropped = true
+    run.steps?.forget()
     this.#settling.follow(run)
     this.#claims.delete(run)
     this.#components.handling.abortCancelled()
@@ -542,6 +543,7 @@ export class JobWorker implements RunHost {
   forget(run: ReportedRun): void {
     this.#settling.follow(run)
     if (run instanceof JobRun && run.needsClaim) this.#claims.delete(run)
+    if (run instanceof JobRun) run.steps?.forget()
     if (this.#runs.get(run.key) === run) this.#runs.delete(run.key)
   }
 

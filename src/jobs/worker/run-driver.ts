@@ -133,6 +133,9 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   #hasPaidFailure = false
   /** The meter of the latest call that had one, if that call has failed. */
   #lastFailed: StepMeter | undefined
+  /** The meters of an outside worker's calls that wait for their outcomes to be stored. */
+  #unsavedMeters: Set<StepMeter> | undefined
+  #isForgotten = false
   #leftBySteps: WeakSet<object> | undefined
   #signal: AbortSignal | undefined
   /** Ends the attempt once its calls have finished. */
@@ -148,6 +151,8 @@ export class RunDriver<A extends Attempt> implements StepRunner {
 
   /** Returns the effects, which it has performed. */
   send(event: RunEvent): readonly RunEffect[] {
+    if (event.kind === 'saved')
+      for (const meter of this.#unsavedMeters ?? []) if (!meter.saved(event.end)) this.#unsavedMeters!.delete(meter)
     const effects = this.machine.handle(event, this.#worker.clock.monotonic())
     for (const effect of effects) this.#perform(effect)
     return effects
@@ -247,6 +252,13 @@ export class RunDriver<A extends Attempt> implements StepRunner {
 
   abort(error: MeshError, kind: Abort['kind'] = error.code === 'ERR_STOPPED' ? 'stopped' : 'aborted'): void {
     this.send({ kind: 'abort', abort: { kind, error } })
+  }
+
+  /** The worker reports nothing more of this run. */
+  forget(): void {
+    this.#isForgotten = true
+    if (!this.#attempt.continuesElsewhere) for (const meter of this.#unsavedMeters ?? []) meter.runEnded()
+    this.#unsavedMeters = undefined
   }
 
   load(): Promise<void> {
@@ -597,14 +609,14 @@ export class RunDriver<A extends Attempt> implements StepRunner {
   }
 
   #meterFor({ key, spec }: LiveCall, granted: Amounts, grantedAt: number, estimated: readonly string[]): StepMeter {
-    const { agent, id, adapter } = this.#attempt
-    const address = { agent, id, sequence: this.#sequence }
+    const { agent, id, attempt, adapter } = this.#attempt
+    const address = { agent, id, sequence: this.#sequence, ...(adapter.mayChangeNode && { portable: attempt }) }
     const corrections = this.machine.run.sendsCorrections ? this.#worker.corrections : undefined
     const call = { key, granted, grantedAt, estimated, provider: spec.model?.provider, stem: stemOf(spec.ownName) }
-    return new StepMeter(
-      { ...call, address, hasUses: spec.uses !== undefined, isPortable: adapter.mayChangeNode },
-      corrections
-    )
+    const meter = new StepMeter({ ...call, address, hasUses: spec.uses !== undefined }, corrections)
+    if (adapter.mayChangeNode) (this.#unsavedMeters ??= new Set()).add(meter)
+    if (this.#isForgotten) this.forget()
+    return meter
   }
 
   async #check({ check }: LiveCall, notification: StoredNotification): Promise<void> {

@@ -19,16 +19,19 @@ const DEFAULT_HOLD_MS = 1_000
 
 /** `grantedAt` is by the leader's clock, and 0 for a call without a grant. */
 export interface MeteredCall extends Pick<ReportedUsage, 'key' | 'granted' | 'grantedAt' | 'provider' | 'stem'> {
-  readonly address: Pick<Correction, 'agent' | 'id' | 'sequence'>
+  readonly address: Pick<Correction, 'agent' | 'id' | 'sequence' | 'portable'>
   /** The user has estimated it. */
   readonly hasUses: boolean
   /** The resources for which the step itself has an estimate or a guess. */
   readonly estimated: readonly string[]
-  /** Another gateway may repeat its reports, so they are passed on only at its end. */
-  readonly isPortable: boolean
 }
 
-/** A call counts what it reports. Otherwise it counts its estimate if it may have been served, and nothing if not. */
+/**
+ * A call counts what it reports. Otherwise it counts its estimate if it may have been served, and nothing if not.
+ *
+ * An outside worker repeats its calls at a gateway that takes the job over. Such a call counts with its outcome, which is
+ * stored only once. It sends corrections only after that, or when the run is over without it.
+ */
 export class StepMeter implements Meter, CorrectionSource {
   readonly #call: MeteredCall
   /** Undefined if the voters take usage only with the step's outcome. */
@@ -41,11 +44,15 @@ export class StepMeter implements Meter, CorrectionSource {
   #retryAfter = 0
   #holdMs = 0
   #isLate = false
+  #awaitsOutcome: boolean
+  /** The outcome with its usage, until that is known to be stored. */
+  #outcome: { readonly position: number; readonly used: Amounts } | undefined
 
   constructor(call: MeteredCall, corrections: Corrections | undefined) {
     this.#call = call
     this.#corrections = corrections
     this.#counted = call.granted
+    this.#awaitsOutcome = call.address.portable !== undefined
   }
 
   get isPaid(): boolean {
@@ -59,7 +66,8 @@ export class StepMeter implements Meter, CorrectionSource {
   get usage(): StepUsage | undefined {
     const { granted, grantedAt } = this.#call
     const amounts = this.#amounts
-    if (this.#corrections === undefined) return { used: amounts, granted, grantedAt, holdMs: this.#holdMs }
+    if (this.#corrections === undefined || this.#awaitsOutcome)
+      return { used: amounts, granted, grantedAt, holdMs: this.#holdMs }
     // This copy is only for the record. Without one, the repeated errors of an outage need no entries.
     const used = amounts.filter(([resource, amount]) => amount > 0 || this.#reported.has(resource))
     const shown = used.slice(0, MAX_RESOURCES)
@@ -77,7 +85,7 @@ export class StepMeter implements Meter, CorrectionSource {
       this.#reported.set(resource, Math.min(MAX_AMOUNT, sum(this.#reported.get(resource) ?? 0, amount)))
     }
     this.#isLate ||= isLate && this.isPaid
-    if (this.#state !== 'running' || !this.#call.isPortable) this.#corrections?.addSoon(this)
+    if (!this.#awaitsOutcome) this.#corrections?.addSoon(this)
   }
 
   /** The function has ended, or has timed out. `now` is in ms since 1970. */
@@ -89,7 +97,24 @@ export class StepMeter implements Meter, CorrectionSource {
       if (transient) this.#retryAfter = Math.min(Math.ceil(transient.retryAfter ?? DEFAULT_HOLD_MS), MAX_RETRY_AFTER)
     }
     if (this.#call.hasUses) [this.#holdMs, this.#retryAfter] = [this.#retryAfter, 0]
-    this.#corrections?.add(this)
+    if (!this.#awaitsOutcome) this.#corrections?.add(this)
+  }
+
+  recorded(position: number): void {
+    if (this.#awaitsOutcome) this.#outcome = { position, used: this.#amounts }
+  }
+
+  /** The voters have the journal before the position `end`. Returns whether the call still waits for its outcome. */
+  saved(end: number): boolean {
+    if (this.#outcome === undefined || this.#outcome.position >= end) return this.#awaitsOutcome
+    ;[this.#counted, this.#holdMs, this.#outcome] = [this.#outcome.used, 0, undefined]
+    return (this.#awaitsOutcome = false)
+  }
+
+  /** The run stores no more outcomes. */
+  runEnded(): void {
+    if (this.#awaitsOutcome && this.#state !== 'running') this.#corrections?.add(this)
+    this.#awaitsOutcome = false
   }
 
   /**
@@ -105,6 +130,7 @@ export class StepMeter implements Meter, CorrectionSource {
   /** The function is not called. */
   unused(): void {
     this.#state = 'refused'
+    this.#awaitsOutcome = false
     this.#corrections?.add(this)
   }
 
@@ -113,14 +139,16 @@ export class StepMeter implements Meter, CorrectionSource {
     const [state, granted, holdMs, unestimated] = [this.#state, this.#counted, this.#holdMs, this.#unestimated]
     const used = (this.#counted = this.#amounts)
     const late = this.#isLate && { isLate: true }
+    const outcome = this.#outcome && { unlessStored: this.#outcome.position }
     this.#holdMs = 0
     this.#isLate = false
+    this.#outcome = undefined
     const more = {
       ...((state === 'running' || state === 'returned') && { state }),
       ...(provider !== undefined && { provider }),
       ...(unestimated.length > 0 && { stem, unestimated })
     }
-    return { ...address, ...late, usage: { key, used, granted, grantedAt, holdMs, ...more } }
+    return { ...address, ...late, ...outcome, usage: { key, used, granted, grantedAt, holdMs, ...more } }
   }
 
   get #amounts(): Amounts {

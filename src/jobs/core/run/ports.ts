@@ -55,6 +55,8 @@ export interface Meter {
   readonly usage: StepDetails['usage']
   /** It has reported a resource for which it had no estimate. */
   readonly hasUnestimated: boolean
+  /** An outcome with its `usage` has this position in the journal. */
+  recorded(position: number): void
 }
 
 /** `JobRun` describes these. They may change between two events. */

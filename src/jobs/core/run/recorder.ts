@@ -122,7 +122,9 @@ export class Recorder {
             hasUndo,
             usage
           }
-      return this.#add({ key, name: spec.name, isChild, ms, value: isReference ? env.noValue : value, details })
+      const entry = this.#add({ key, name: spec.name, isChild, ms, value: isReference ? env.noValue : value, details })
+      call.meter?.recorded(entry.position)
+      return entry
     } catch (error) {
       if (error !== journal.refusal) finalErrors.add(error)
       throw error
@@ -149,6 +151,7 @@ export class Recorder {
     const details = { ...NO_DETAILS, kind: 'error', seen, parts, digest, usage, ...timing, ...failure } as const
     const entry = this.#decide({ key, name: spec.name, isChild, ms, value, details })
     call.conflict = conflict
+    if (entry !== undefined) call.meter?.recorded(entry.position)
     // Other steps wait for its refund, or have to wait for its provider.
     if (usage !== undefined) run.report(true)
     return entry

@@ -94,7 +94,7 @@ export class Spending {
     }
   }
 
-  /** A worker that sends no corrections reports the usage of a call with its outcome. */
+  /** A gateway and a worker of 0.4.0 report the usage of a call with its outcome. */
   stepStored(row: number, reported: ReportedUsage): void {
     const table = this.#table
     const { key, used, granted, grantedAt, holdMs } = reported
