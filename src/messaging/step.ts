@@ -50,8 +50,8 @@ export interface StepOptions<Value = never> {
   readonly undo?: ((value: Value, context: Required<StepContext>) => unknown) | undefined
 }
 
-/** The key of a `ModelCallFacts` among the options of a step. */
-export const MODEL_CALL: unique symbol = Symbol('model call')
+/** The key of a `ModelCallFacts` among the options of a step. `durable()` may come from another copy of this package. */
+export const MODEL_CALL: unique symbol = Symbol.for('phoenix-mesh.model-call')
 
 export interface ModelCallFacts {
   /** A 429 holds only the calls with the same provider. */
