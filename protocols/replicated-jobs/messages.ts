@@ -212,7 +212,7 @@ export const FACTS = {
   /** Without an estimate, the update counts a start of the job. */
   spent: { estimate: f.optional(f.map(ESTIMATE)) },
   budgeted: { budget: f.optional(AMOUNTS) },
-  /** `serial` is the `series` of the worker's corrections, and the number of this one. */
+  /** `serial` is the `series` of the worker's corrections, and the number of this one. A takeover has neither member. */
   counted: { usage: f.optional(REPORTED_USAGE), serial: f.optional(f.tuple(f.count, f.count)) },
   /** The `name`, `key` and `nonce` of its call. */
   notified: { notification: f.optional(f.tuple(f.string, f.string, f.count)) }

@@ -162,6 +162,7 @@ function usageUpdate(table: JobTable, time: number, change: ValueOf<typeof usage
   if (action === 'start') return update(table, id, 'spent')
   if (action === 'acquire') return update(table, id, 'spent', 0, { estimate })
   if (action === 'park') return update(table, id, 'delayed', 0, { parked })
+  if (action === 'count' && step === 't' && nonce === 0) return update(table, id, 'counted')
   if (action === 'count') {
     const grantedAt = table.usage.estimates.get(table.find(agentOf(id), id))?.get(key)?.at ?? time
     const state = ['running', 'returned', undefined][(job + nonce) % 3]

@@ -261,6 +261,7 @@ const corrected = encodeCommand(1, { ...limits, progressBytes: 99, version: 4 },
     const facts = { usage: { ...report, holdMs: 9 }, serial: [7, 2 + i] as [number, number] }
     return { kind: 'counted' as const, ...address, id, sequence: 2 + i, facts, ...value }
   }),
+  { kind: 'counted', ...address, attempt: 1, ...value },
   { kind: 'lift', selector: { agent: 'worker', tenant: 'gamma' } }
 ])
 const tenantless = encodeCommand(1, { ...limits, progressBytes: 99, version: 3 }, [

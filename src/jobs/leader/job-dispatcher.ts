@@ -85,7 +85,7 @@ const BLOCKS_WORKERS = new MeshError(
 const ABORT_WAIT_MS = 2_000
 /** The least time that a job has to start again after its worker has stopped or died. */
 const MOVE_MS = 60_000
-const MAX_REMEMBERED = 16_384
+const MAX_PAID_LATE = 16_384
 const TURN_LOST = new MeshError(
   'ERR_WORKER_LOST',
   'The worker stopped while it ran the task. The task may have had effects, so it is not repeated.'
@@ -102,9 +102,7 @@ export class JobDispatcher implements AttemptRunnerOwner<JobSend> {
   /** The running jobs that only wait. */
   readonly idle: Set<JobSend> = new Set()
   /** The sequence numbers of the jobs with a failed call that has reported a use later. Their next failure counts as paid. */
-  readonly paidLate: Set<number> = new BoundedSet(MAX_REMEMBERED)
-  /** The attempts that have left a gateway, by `departureKey()`. The next gateway counts their calls. */
-  readonly departures: Set<string> = new BoundedSet(MAX_REMEMBERED)
+  readonly paidLate: Set<number> = new BoundedSet(MAX_PAID_LATE)
   readonly #components: JobDispatcherComponents
   readonly #templates: JobTemplates
   readonly #runner: AttemptRunner<JobSend>

@@ -112,7 +112,8 @@ export class JobProposer extends Proposer<Section> {
   add(change: Change): number {
     if (change.kind !== 'succeeded' && change.kind !== 'reach' && change.kind !== 'spent') this.hurry()
     if (change.kind === 'schedule') return this.addSection(change, 1, change.definition?.job.length ?? 0)
-    if (change.kind === 'counted') return this.addSection(change, 1, usageBytes(change.facts!.usage!))
+    if (change.kind === 'counted' && change.facts?.usage)
+      return this.addSection(change, 1, usageBytes(change.facts.usage))
     if (!('data' in change)) return this.addSection(change, 1, 0)
     const setbacks = 'setbacks' in change ? change.setbacks : undefined
     const bytes =

@@ -38,7 +38,6 @@ import { stemOf } from '../core/spending/past-reports.ts'
 import type { Dispatching } from './job-dispatcher.ts'
 import type { JobSend } from './job-send.ts'
 import { jobContinues, nameSteps } from './step-reader.ts'
-import { departureKey } from './takeover.ts'
 
 const MAX_WORKERS = 65_536
 /** No worker stores a larger error. */
@@ -169,13 +168,11 @@ export class ReportHandler {
     // A voter was rolled back since the runs began. Their steps then count.
     if (proposer.version < 4) return
     proposer.upgrade(4)
-    for (const [i, { usage, isLate, portable, unlessStored, ...address }] of items.entries()) {
+    for (const [i, { usage, isLate, portable: attempt = 0, unlessStored, ...address }] of items.entries()) {
       const facts = { usage, serial: [series, first + i] as [number, number] }
       if (!access.mayHost(worker, address.agent)) continue
-      if (portable !== undefined && dispatcher.departures.has(departureKey(address.sequence, portable, worker)))
-        continue
       if (unlessStored !== undefined && hasStored(state.table, address, unlessStored)) continue
-      proposer.add({ kind: 'counted', ...address, attempt: 0, worker, ...NO_VALUE, facts })
+      proposer.add({ kind: 'counted', ...address, attempt, worker, ...NO_VALUE, facts })
       if (isLate) dispatcher.paidLate.add(address.sequence)
     }
   }
@@ -334,6 +331,7 @@ export class ReportHandler {
   }
 }
 
+/** Whether the job's journal has this position. A job that has succeeded has stored all its steps. */
 function hasStored(table: JobTable, { agent, id }: Pick<Correction, 'agent' | 'id'>, position: number): boolean {
   const row = table.find(agent, id)
   return row === NONE || table.rows.status[row] === Status.succeeded || position < (table.steps.get(row)?.length ?? 0)

@@ -28,8 +28,11 @@ export async function takeOver(
     if (known.worker !== from) return { holder: known.worker }
     const send = dispatcher.adopt(known, peer, known.attempts)
     const { time, attempts: attempt, template, draft } = send
-    dispatcher.departures.add(departureKey(send.sequence, attempt, from))
-    dispatcher.departures.delete(departureKey(send.sequence, attempt, peer))
+    // From now on only the new holder counts the attempt's calls. A group below version 3 has no usage.
+    if (state.version > 2 && proposer.version > 3) {
+      proposer.upgrade(4)
+      proposer.add({ kind: 'counted', agent, id, sequence: send.sequence, attempt, worker: peer, ...NO_VALUE })
+    }
     const run = { time, attempt, attributes: encodeAttributes(template.attributes), lease: send.portable![1] }
     dispatcher.record(send, 'running')
     const { wakes, redoneAt, retryAt } = send
@@ -45,10 +48,6 @@ export async function takeOver(
   const usesSteps =
     table.steps.has(row) || table.usage.estimates.has(row) || parts.some(({ step }) => step !== undefined)
   return { ...reply, run: { ...reply.run, nextPart, parts: usesSteps ? parts : undefined } }
-}
-
-export function departureKey(sequence: number, attempt: number, gateway: string): string {
-  return `${sequence} ${attempt} ${gateway}`
 }
 
 /** The new holder stores the parts of an unfinished step with its outcome. It needs only the labels of the others. */

@@ -66,8 +66,10 @@ function writeSpending(out: ByteWriter, { limits, spending }: JobTable): void {
     out.text(key).number(tenants.length)
     for (const tenant of tenants) out.text(tenant)
   }
-  out.number(spending.serials.size)
-  for (const [series, serial] of spending.serials) out.number(series).number(serial)
+  for (const map of [spending.serials, spending.takeovers]) {
+    out.number(map.size)
+    for (const [key, value] of map) out.number(key).number(value)
+  }
   out.number(spending.reports.types.size)
   for (const [key, stems] of spending.reports.types) {
     out.text(key).number(stems.size)
@@ -140,6 +142,6 @@ export function readLimits(input: ByteReader, table: JobTable): void {
   })
   if (table.version < 4) return
   times(() => limits.holds.streaks.set(input.text(8 * MAX_TEXT_BYTES), times(text)))
-  times(() => spending.serials.set(input.number(), input.number()))
+  for (const map of [spending.serials, spending.takeovers]) times(() => map.set(input.number(), input.number()))
   times(() => spending.reports.types.set(text(), new Map(times(() => [text(), AMOUNTS.read(input)] as const))))
 }

@@ -26,13 +26,28 @@ async function reportedCall(uses) {
       await advance(500)
     }
   }
+  let { jobs } = kit
+  async function restartLeader() {
+    kit.crash('voter')
+    jobs = (await kit.start('voter', { controlPlane: { expect: 1 } })).jobs
+  }
   /** The job's state and usage, and the use of the limit. */
   async function counted() {
     await advance(20_000)
-    const [job, [limit]] = await kit.run(Promise.all([kit.jobs.get('worker', 'job'), kit.jobs.limits()]))
+    const [job, [limit]] = await kit.run(Promise.all([jobs.get('worker', 'job'), jobs.limits()]))
     return [job.state, job.usage?.tokens, limit.used].join(' ')
   }
-  return { ...kit, ...attempt, advance, untilOutcome, counted, cut: () => links('cut'), heal: () => links('heal') }
+  return {
+    ...kit,
+    ...attempt,
+    advance,
+    untilOutcome,
+    counted,
+    restartLeader,
+    cancel: () => kit.run(jobs.cancel('worker', 'job')),
+    cut: () => links('cut'),
+    heal: () => links('heal')
+  }
 }
 
 for (const uses of [{ tokens: 4_000 }, undefined])
@@ -72,18 +87,32 @@ for (const uses of [{ tokens: 4_000 }, undefined])
       assert.match(await call.counted(), / 1200 1200$/)
     })
 
-    it('if a gateway that was cut off gives the worker up while the call goes on elsewhere [slow]', async () => {
-      await using call = await reportedCall(uses)
-      call.cut()
-      for (let i = 0; i < 8; i++) {
-        await call.send('b', { op: 'working', frame: '1.0' })
-        await call.advance(5_000)
-      }
-      call.heal()
-      await call.advance(10_000)
-      call.push('b', ENDS.returns)
-      await call.untilOutcome('b')
-      await call.send('b', { op: 'return', after: 1 })
-      assert.equal(await call.counted(), 'succeeded 1200 1200')
-    })
+    for (const hasNewLeader of [false, true])
+      for (const end of ['succeeded', 'cancelled'])
+        for (const returns of ['before', 'after'])
+          it(`if a gateway that was cut off returns ${returns} the job has ${end}${hasNewLeader ? ', to a new leader' : ''} [slow]`, async () => {
+            await using call = await reportedCall(uses)
+            const work = async (times) => {
+              for (let i = 0; i < times; i++) {
+                await call.send('b', { op: 'working', frame: '1.0' })
+                await call.advance(5_000)
+              }
+            }
+            call.cut()
+            await work(2)
+            if (hasNewLeader) await call.restartLeader()
+            // The former gateway gives the worker up meanwhile.
+            await work(6)
+            if (returns === 'before') call.heal()
+            await work(4)
+            if (end === 'cancelled') await call.cancel()
+            else {
+              call.push('b', ENDS.returns)
+              await call.untilOutcome('b')
+              await call.send('b', { op: 'return', after: 1 })
+            }
+            call.heal()
+            await call.advance(20_000)
+            assert.equal(await call.counted(), `${end} 1200 1200`)
+          })
   })

@@ -18,6 +18,35 @@ async function countingMesh(work, options = {}) {
 }
 
 describe('what a call counts', () => {
+  it("is the provider's figure at 2 Mbit/s, through a 20 s outage and a change of address [slow]", async () => {
+    let billed = 0
+    const work = async (_, ctx) => {
+      for (const uses of [{ tokens: 900 }, undefined, { tokens: 50 }]) {
+        const ask = async ({ used }) => {
+          billed += 100
+          used({ tokens: 100 })
+          await kit.delay(1_000)
+          return 'x'.repeat(100_000)
+        }
+        await ctx.step('ask', ask, { uses })
+      }
+    }
+    await using kit = await countingMesh(work, { voters: 3 })
+    const worker = kit.mesh.nodes.length - 1
+    kit.mesh.setLink(worker, { bandwidth: 250_000, latency: [30, 50] })
+    const jobs = await kit.sendMany(20)
+    await kit.mesh.advance(4_000)
+    kit.mesh.partition([worker], [0, 1, 2, 3])
+    await kit.mesh.advance(20_000)
+    kit.mesh.heal()
+    await kit.mesh.advance(10_000)
+    kit.mesh.changeAddress(worker)
+    await kit.succeeded(20)
+    const usage = await Promise.all(jobs.map(({ id }) => kit.counted(id)))
+    assert.ok(billed >= 6_000)
+    assert.deepEqual([usage.reduce((sum, [tokens]) => sum + tokens, 0), usage[0][1]], [billed, billed])
+  })
+
   it('is its estimate if it may have been served, and nothing if it was refused', async () => {
     const refused = [status(400), status(429), status(503), network('ECONNREFUSED'), network('ENOTFOUND')]
     const served = [status(504), network('ECONNRESET'), new SyntaxError('not JSON')]

@@ -21,6 +21,8 @@ import { PastReports } from './past-reports.ts'
 
 /** The worker processes whose repeated corrections are recognised. */
 const MAX_SERIES = 16_384
+/** The latest takeovers whose former gateways are recognised. */
+const MAX_TAKEOVERS = 16_384
 
 export interface SpendingTable {
   readonly version: number
@@ -43,6 +45,8 @@ export class Spending {
   readonly reports: PastReports = new PastReports()
   /** By worker process, the number of its last correction. */
   readonly serials: BoundedMap<number, number> = new BoundedMap(MAX_SERIES)
+  /** By attempt, the gateway that has last taken it over. Both are fingerprints. */
+  readonly takeovers: BoundedMap<number, number> = new BoundedMap(MAX_TAKEOVERS)
   readonly #table: SpendingTable
 
   constructor(table: SpendingTable) {
@@ -109,9 +113,17 @@ export class Spending {
       table.limits.holds.holdAll(source, this.time + holdMs, this.time)
   }
 
-  /** Returns false for a correction that has been applied before. */
-  correct(row: number, { worker, facts }: UpdateOf<'counted'>): boolean {
+  /**
+   * Returns false for a correction that has been applied before, or that comes from a gateway that the attempt has left.
+   * An update without usage records a takeover.
+   */
+  correct(row: number, { sequence, attempt, worker, facts }: UpdateOf<'counted'>): boolean {
     const { usage, serial: [series, serial] = [0, 0] } = facts ?? {}
+    if (attempt > 0) {
+      const [key, gateway] = [keyFingerprint(String(sequence), String(attempt)), keyFingerprint(worker, '')]
+      if (usage === undefined) this.takeovers.touch(key, gateway)
+      else if ((this.takeovers.get(key) ?? gateway) !== gateway) return false
+    }
     const sender = keyFingerprint(worker, String(series))
     if (usage === undefined || serial <= (this.serials.get(sender) ?? 0)) return false
     this.serials.touch(sender, serial)
