@@ -55,6 +55,29 @@ describe('a gateway that drains while the value of an outer step is being saved'
   })
 })
 
+describe('a nested step that fails just as its handler does', () => {
+  it('keeps the delay of its own retry', async () => {
+    await using kit = await workerMesh('a')
+    const outer = { op: 'step', call: 1, name: 'outer' }
+    const loser = { op: 'step', call: 2, name: 'loser', frame: '1.0', retries: 1 }
+    const error = { message: 'busy', status: 429, retryAfter: 20_000 }
+    const runsLoser = (events) => Array.isArray(events) && events.some(({ kind, call }) => kind === 'run' && call === 2)
+    await kit.submit()
+    const first = await kit.begin('a')
+    await first.send('a', outer)
+    await first.send('a', loser)
+    await first.send('a', { op: 'throw', frame: '1.0', error: { message: 'bad' } })
+    await first.send('a', { op: 'throw', frame: '2.0', error }, { op: 'throw', after: 1, causes: [1] })
+    const { send } = await kit.begin('a')
+    await send('a', outer)
+    const failedAt = kit.world.time.now
+    let events = await send('a', loser)
+    for (let i = 0; i < 10 && !runsLoser(events); i++) events = await send('a')
+    assert.ok(runsLoser(events))
+    assert.ok(kit.world.time.now - failedAt > 15_000, `It ran after ${kit.world.time.now - failedAt} ms.`)
+  })
+})
+
 describe('a gateway that is joining the mesh', () => {
   it('leaves a job to its live holder, which stores a step that has outlived its outer one', async () => {
     await using kit = await workerMesh('a')

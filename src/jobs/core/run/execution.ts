@@ -214,21 +214,23 @@ export class Execution {
 
   #threw(call: Call, error: unknown): void {
     const run = this.#run
-    // The outer step has already listed the errors to retry, and nothing can follow this one any more.
-    const isMoot =
-      run.finishing === 'failure' && call.outer?.outcome?.details.kind === 'error' && call.inner === undefined
     // A run whose handler has ended is not told of a stop.
     const mayBeStopping =
       run.finishing === undefined ? run.facts.isLeaving && run.facts.mayRestart : run.finishing === 'failure'
     call.result = { error }
-    if (isMoot || error === run.env.attemptOver || (error && error === run.journal.refusal))
+    if (error === run.env.attemptOver || (error && error === run.journal.refusal))
       this.#delivery.finish(call, { error })
     // The call has used a part of this node that the stop has closed already.
-    else if (propertyOf(error, 'code') === 'ERR_STOPPED' && mayBeStopping) {
+    else if (propertyOf(error, 'code') === 'ERR_STOPPED' && mayBeStopping && !this.#isMoot(call)) {
       call.outer?.makeVoid()
       if (run.finishing === undefined) run.awaitMove(call)
       else run.await(call, 'end')
     } else this.#failed(call, error)
+  }
+
+  /** The outer step has already listed the errors to retry, and nothing can follow this call's error any more. */
+  #isMoot({ outer, inner }: Call): boolean {
+    return this.#run.finishing === 'failure' && outer?.outcome?.details.kind === 'error' && inner === undefined
   }
 
   #failed(call: Call, error: unknown): void {
@@ -247,7 +249,9 @@ export class Execution {
       this.retryAfterNested(call)
       return
     }
-    const outcome = this.#recorder.error(call, Math.round(run.now - call.startedAt), error)
+    const outcome = this.#isMoot(call)
+      ? undefined
+      : this.#recorder.error(call, Math.round(run.now - call.startedAt), error)
     if (outcome === undefined) this.#delivery.finish(call, { error })
     else if (run.facts.adapter.mayChangeNode) {
       // The handler may go on at another gateway, so it is told only what the voters have.
