@@ -79,7 +79,9 @@ export class OverlayLinks implements LinkHandler, Traffic {
         for (const link of this.#linksTo(peer)) {
           const readable = readableOn(link, message)
           const { kind, body } = readable === message ? frame : encodeMessage(readable)
-          link.send(kind, body, isCounted(message))
+          // An ack ends the peer's wait in `announced`, so it must not overtake the changes that were sent before it.
+          if (message.kind === 'ack') link.sendInOrder(kind, body)
+          else link.send(kind, body, isCounted(message))
           if (body.length >= PROGRESS_BYTES || (isCounted(message) && this.isSending(peer)))
             this.#transfers.set(peer, { link, transfer: link.progress.mark() })
         }

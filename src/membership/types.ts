@@ -21,7 +21,10 @@ export interface Membership {
   /** Sets a local entry, starts disseminating it and returns its version. */
   set(key: string, value: unknown): number
   delete(key: string): number
-  /** Resolves once every live member has acknowledged our entries up to `version` (at once when there are none). */
+  /**
+   * Resolves once every live member has acknowledged our entries up to `version` (at once when there are none). In a
+   * full mesh, the entries that those members sent earlier have arrived by then.
+   */
   announced(version: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
   /** Resolves once the view was exchanged both ways with at least `peers` members. */
   joined(peers: number, options?: { signal?: AbortSignal | undefined }): Promise<void>

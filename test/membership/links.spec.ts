@@ -71,6 +71,15 @@ describe('membership over links', () => {
     }
   })
 
+  it("has a peer's earlier changes once it has acknowledged ours, even if they waited for credit", async () => {
+    const { world, nodes } = await mesh(2, { seed: 1, latency: [20, 20] })
+    const [own, other] = nodes
+    await world.time.advance(5_000)
+    for (let i = 0; i < 300; i++) other!.membership.set(`entry/${i}`, 'x'.repeat(10_000))
+    await world.time.run(own!.membership.announced(own!.membership.set('agent/caller/1', {})), 5_000)
+    assert.equal(own!.membership.member(other!.peer)?.entries.size, 300)
+  })
+
   it('dials every member at once after losing all connections', async () => {
     const { world, nodes } = await mesh(6, { seed: 1, latency: [1, 5] })
     for (const { label, host } of nodes) {

@@ -52,8 +52,8 @@ export class AnnouncementTracker {
    * The highest local version that every live member has acknowledged. It is 0 during the first join attempt, and
    * infinite if there is no member to wait for.
    *
-   * A new, unconnected member holds it at 0 for one failure timeout, because a connection is expected. After that,
-   * other members are relied on to inform it.
+   * A new member holds it at 0 until it has connected and sent its own entries, because a caller that has registered
+   * expects to find that member's agents. After one failure timeout, other members are relied on to inform both.
    */
   get version(): number {
     const { known, contacts, now, options, ready, sparse } = this.#view
@@ -62,9 +62,8 @@ export class AnnouncementTracker {
     for (const member of known.values()) {
       if (!member.isLive) continue
       const contact = contacts.get(member.peer)
-      if (contact === undefined) {
-        if (!sparse && now - member.since < options.failureTimeout) return 0
-      } else if (!contact.declined && !contact.unresponsive) version = Math.min(version, contact.acked)
+      if (!sparse && !contact?.received && now - member.since < options.failureTimeout) return 0
+      if (contact && !contact.declined && !contact.unresponsive) version = Math.min(version, contact.acked)
     }
     return version
   }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { Network } from './network.ts'
+import type { OverlayMessage } from '../../../protocols/overlay/messages.ts'
+import { Network, sign } from './network.ts'
 import { assertConverges, begin, chaos, eachSeed, names, someOf } from './seeds.ts'
 
 describe('joining and leaving, simulated', () => {
@@ -22,6 +23,43 @@ describe('joining and leaving, simulated', () => {
     assertConverges(network, 15_000, `${peers.length} nodes`)
     const everyPair = () => peers.every((peer) => network.neighbours(peer).length === peers.length - 1)
     assert.ok(network.runUntil(everyPair, 30_000) !== undefined, 'not every pair is connected')
+  })
+
+  it('waits for the entries of a new member that has ours from a third node', () => {
+    const network = new Network({ seed: 1, delay: [10, 10] })
+    const own = network.start('own')
+    network.set('own', 'agent/caller/1', 1)
+    network.run(100)
+    const { machine } = own
+    const receive = (message: OverlayMessage) => network.feed(own, { kind: 'receive', from: 'other', message })
+    const record = { ...machine.self, peer: 'other' }
+    const claim = { incarnation: record.incarnation, refutation: 0, state: 'alive' as const }
+    const log = { from: 0, to: 0, done: true, full: false, floor: 0, entries: [] }
+    const item = { peer: 'other', ...claim, accuser: undefined, record: sign(record), ...log }
+    network.feed(own, { kind: 'connected', peer: 'other' })
+    receive({ kind: 'delta', last: false, items: [item] })
+    const items = [{ peer: 'own', ...claim, expires: record.expires, version: 1 }]
+    receive({ kind: 'digest', reply: false, complete: true, closed: false, items })
+    assert.equal(machine.announced.version, 0)
+    receive({ kind: 'delta', last: true, items: [{ ...item, to: 1, entries: [{ key: 'a', version: 1, value: 1 }] }] })
+    assert.equal(machine.announced.version, 1)
+  })
+
+  eachSeed('of two nodes that join together, the later one to announce has the entries of the other', (seed) => {
+    for (let round = 0; round < 50; round++) {
+      const network = new Network({ seed: seed * 50 + round, delay: [0, 200] })
+      network.start('hub')
+      const peers = round % 2 === 0 ? ['a', 'b'] : ['b', 'a']
+      const [first, second] = peers.map((peer) => network.start(peer, { bootstrap: ['hub'] }))
+      for (const { peer, machine } of [first!, second!]) {
+        network.set(peer, 'agent/echo', 1)
+        assert.notEqual(
+          network.runUntil(() => machine.announced.version >= machine.version, 4_000, 1),
+          undefined
+        )
+      }
+      assert.equal(second!.machine.member(first!.peer)?.version, first!.machine.version, `round ${round}`)
+    }
   })
 
   eachSeed('islands that came to be while the bootstrap host was away become one mesh', (seed, random) => {
