@@ -1,7 +1,6 @@
 /** Runs the documentation's console examples in a shell and checks their output. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { until } from './until.ts'
 
 /** A command from a `console` block, with its expected output. */
@@ -25,10 +24,12 @@ export class Terminal implements AsyncDisposable {
   readonly #shell: ChildProcess
   #screen = ''
   #marks = 0
+  /** The shell has exited, and so has every program that shares its output. */
+  #isClosed = false
 
   constructor(cwd: string, env: NodeJS.ProcessEnv) {
     // Use a separate process group, so that its children can be stopped with it.
-    this.#shell = spawn('bash', [], { cwd, env, detached: true })
+    this.#shell = spawn('bash', [], { cwd, env, detached: true }).on('close', () => (this.#isClosed = true))
     for (const stream of [this.#shell.stdout!, this.#shell.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => (this.#screen += text))
     }
@@ -64,12 +65,14 @@ export class Terminal implements AsyncDisposable {
     })
   }
 
-  /** Sends Ctrl-C and closes the terminal. */
+  /** Sends Ctrl-C and waits for all programs, because a node outlives its shell and still writes to its folder. */
   async [Symbol.asyncDispose](): Promise<void> {
-    const exit = once(this.#shell, 'exit')
     this.#shell.stdin!.end()
     process.kill(-this.#shell.pid!, 'SIGINT')
-    await exit
+    await until('the programs of a terminal to stop', () => this.#isClosed).catch((error: Error) => {
+      process.kill(-this.#shell.pid!, 'SIGKILL')
+      throw new Error(`${error.message}; there was:\n${this.#screen}`)
+    })
   }
 }
 

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isLocked } from '../../src/storage/folder/folder-lock.ts'
 import { freePort } from '../kit/free-port.ts'
 import { fences, readRepositoryFile } from '../kit/markdown.ts'
 import { Terminal, type Typed, typed } from '../kit/terminal.ts'
@@ -45,9 +44,6 @@ export async function followFirstMesh({ folder, env }: Project): Promise<void> {
     for (const line of lines) await terminal.prints(line)
     assert.doesNotMatch(terminal.screen, /founders seen|more than one control plane/)
   }
-
-  await terminals.disposeAsync()
-  for (const data of ['data', 'data-2']) await untilStopped(join(folder, data))
 }
 
 /** Needs the files of `phoenix init`. */
@@ -74,9 +70,6 @@ export async function followFirstJob({ folder, env }: Project): Promise<void> {
   assert.equal(paidCalls(first).length, 2)
   assert.deepEqual(paidCalls(second), paidCalls(first).slice(1))
   assert.deepEqual(paidCalls(voter), [])
-
-  await terminals.disposeAsync()
-  await untilStopped(join(folder, 'data'))
 }
 
 /**
@@ -104,10 +97,6 @@ async function applyDiff(path: string, diff: string): Promise<void> {
   const parts = (await readFile(path, 'utf8')).split(without(/^\+.*\n/gm))
   assert.equal(parts.length, 2, `This diff must apply in one place:\n${diff}`)
   await writeFile(path, parts.join(without(/^-.*\n/gm)))
-}
-
-async function untilStopped(dataDir: string): Promise<void> {
-  await until(`the node of ${dataDir} to stop`, async () => !(await isLocked(dataDir)), TIMEOUT_MS)
 }
 
 async function leaveRunning(terminal: Terminal, step: Typed): Promise<void> {
