@@ -22,8 +22,8 @@ export interface Membership {
   set(key: string, value: unknown): number
   delete(key: string): number
   /**
-   * Resolves once every live member has acknowledged our entries up to `version` (at once when there are none). In a
-   * full mesh, the entries that those members sent earlier have arrived by then.
+   * Resolves once every live member has acknowledged our entries up to `version` (at once when there are none). An
+   * ack follows the changes that its sender has already sent, so on a slow link this also waits for their transfer.
    */
   announced(version: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
   /** Resolves once the view was exchanged both ways with at least `peers` members. */

@@ -52,8 +52,8 @@ export class AnnouncementTracker {
    * The highest local version that every live member has acknowledged. It is 0 during the first join attempt, and
    * infinite if there is no member to wait for.
    *
-   * A new member holds it at 0 until it has connected and sent its own entries, because a caller that has registered
-   * expects to find that member's agents. After one failure timeout, other members are relied on to inform both.
+   * A new member holds it at 0 until it has connected and sent its own entries, because a newly registered agent
+   * may call that member's agents at once. After one failure timeout, dissemination through other members takes over.
    */
   get version(): number {
     const { known, contacts, now, options, ready, sparse } = this.#view
