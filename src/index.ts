@@ -313,6 +313,7 @@ export type {
   ScheduledJobOptions,
   ScheduleOptions,
   ScheduleRecord,
+  UnreadNotification,
   WatchJobOptions
 } from './jobs/types.ts'
 export type { LinkEvent } from './links/link-table.ts'

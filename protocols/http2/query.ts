@@ -150,7 +150,10 @@ export const PARAMETERS = {
     limit: ['integer', 'The most jobs in the page. Default 100', [1, 1_000]],
     after: ['string', 'The cursor from the previous page']
   },
-  record: { data: ['boolean', "Include the job's data"], steps: ['boolean', 'Include the last 1,000 steps'] },
+  record: {
+    data: ['boolean', "Include the job's data"],
+    steps: ['boolean', 'Include the last 1,000 steps and the unread notifications']
+  },
   retry: {
     ...RETRY,
     budget: ['amounts', "Set this amount of the job's budget first, such as tokens:3000000; repeatable"]

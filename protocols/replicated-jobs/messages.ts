@@ -581,6 +581,25 @@ export interface JobStep {
 
 export type WireStep = Omit<JobStep, 'value'> & { readonly value?: Value }
 
+/** A notification that no wait has taken. */
+export interface UnreadNotification {
+  /** The `id` that `notify()` was given, or else a generated one. */
+  readonly id: string
+  readonly name: string
+  readonly storedAt: number
+  /** The size of its data. */
+  readonly bytes: number
+  /** Absent if it has none, or if `truncated` is set. */
+  readonly data?: unknown
+  /**
+   * Set if the data is left out. Without `data: true`, `get()` returns the oldest 4 MiB. It also leaves out data that is
+   * malformed, or that would take the list beyond this node's `limits.decodedBytes`.
+   */
+  readonly truncated?: true
+}
+
+export type WireUnread = Omit<UnreadNotification, 'data'> & { readonly value?: Value }
+
 export interface StepsReply {
   /** The job's sequence number and the generation of its steps. They make the keys of steps unique. */
   readonly sequence: number
@@ -822,8 +841,8 @@ export const OPERATIONS = {
   report: REPORT_HEADER,
   resync: { epoch: f.count },
   pages: PAGES,
-  /** `outcomes` adds the values and errors to the `steps`. */
-  get: { ...ADDRESS, data: f.flag, steps: optionalFlag, outcomes: optionalFlag },
+  /** `outcomes` adds the values and errors to the `steps`. `unread` adds the unread notifications. 0.4.0 ignores it. */
+  get: { ...ADDRESS, data: f.flag, steps: optionalFlag, outcomes: optionalFlag, unread: optionalFlag },
   /** A worker loads the steps of its run, from this position on. It reads those of this `version`, by default 2. */
   steps: { ...ADDRESS, attempt: f.count, from: f.count, version: optionalCount },
   /** A worker reads the unread notifications of its run that follow the number `after`. */
@@ -933,6 +952,7 @@ export interface WireRecord extends JobAddress {
   /** Only in the reply to `get`. */
   readonly history?: readonly JobAttempt[] | undefined
   readonly steps?: readonly WireStep[] | undefined
+  readonly unread?: readonly WireUnread[] | undefined
   readonly unreachedSteps?: readonly string[] | undefined
   readonly traceId: string | undefined
   readonly data: Value | undefined

@@ -105,7 +105,7 @@ class JobHandle:
         return result
 
     def get(self, *, data: bool = False, steps: bool = False, timeout: Duration | None = None) -> JobRecord:
-        """Reads the job's record, on request with its data and its last 1,000 steps."""
+        """Reads the job's record, on request with its data, and its last 1,000 steps and unread notifications."""
         return self._driver.run(self._calls.get(data, steps, timeout))
 
     def watch(self, *, after: int = 0, timeout: Duration | None = None) -> Generator[JobUpdate, None, None]:

@@ -34,6 +34,8 @@ class JobRecord:
     """Only from `get(steps=True)`."""
     raw: dict[str, Any] = field(repr=False)
     """The whole record as the gateway sent it, with members such as `history`, `tenant` and `undo`."""
+    unread: list[dict[str, Any]] = field(default_factory=list)
+    """The `id`, `name` and `data` of the notifications that no wait has taken. Only from `get(steps=True)`."""
 
     @property
     def is_finished(self) -> bool:
@@ -84,5 +86,6 @@ def record_of(raw: dict[str, Any]) -> JobRecord:
         waiting_for=raw.get("waitingFor"),
         usage=raw.get("usage", {}),
         steps=raw.get("steps", []),
+        unread=raw.get("unread", []),
         raw=raw,
     )

@@ -180,6 +180,14 @@ def test_a_job_can_be_cancelled(mesh: Mesh) -> None:
     assert (type(error), error.code) == (JobFailed, "ERR_ABORTED")
 
 
+def test_a_record_has_the_notifications_that_no_wait_took(mesh: Mesh) -> None:
+    job = mesh.submit(AGENT, [None], type="script")
+    job.notify("other", {"text": "late"}, id="m1")
+    job.cancel()
+    assert job.get().unread == []
+    assert [(one["id"], one["data"]) for one in job.get(steps=True).unread] == [("m1", {"text": "late"})]
+
+
 def test_an_unknown_job_is_an_error(mesh: Mesh, text: str) -> None:
     job = mesh.job(AGENT, text)
     calls = (job.get, job.result, job.cancel, job.retry, lambda: job.notify("x"), lambda: list(job.watch()))

@@ -15,7 +15,8 @@ import type {
   JobTenant,
   JobUndo,
   LimitSelector,
-  ScheduleRecord
+  ScheduleRecord,
+  UnreadNotification
 } from '../jobs/types.ts'
 import { escapeControls } from '../telemetry/escape.ts'
 import { formatJson, table } from './output.ts'
@@ -187,6 +188,7 @@ export function formatJob(job: JobRecord, children: readonly JobRecord[] = []): 
     ...(job.history ?? []).flatMap((each, i, all) => [...gapLines(all[i - 1], each), ...attemptLines(each)]),
     ...(job.steps ?? []).flatMap(stepLines),
     ...(job.unreachedSteps ?? []).flatMap((unreached) => fieldLines({ unreached })),
+    ...(job.unread ?? []).flatMap(unreadLines),
     ...children.flatMap((child) => fieldLines({ child: `${child.agent} ${child.id} ${stateOf(child)}` }))
   ].join('\n')
 }
@@ -241,7 +243,12 @@ function stepLines(step: JobStep): string[] {
   ]
 }
 
-function valueLines({ value, truncated }: JobStep): string[] {
+function unreadLines({ id, name, storedAt, bytes, data, truncated }: UnreadNotification): string[] {
+  const unread = `${JSON.stringify(name)} with id ${JSON.stringify(id)} from ${formatTime(storedAt)}, ${bytes} bytes`
+  return [...fieldLines({ unread }), ...valueLines({ value: data, ...(truncated && { truncated }) })]
+}
+
+function valueLines({ value, truncated }: Pick<JobStep, 'value' | 'truncated'>): string[] {
   if (truncated) return indented('(stored, but too large for the record)')
   if (value === undefined) return []
   const json = formatJson(value)

@@ -14,7 +14,8 @@ import type {
   JobState,
   JobStep,
   NotifyStatus,
-  ScheduleRecord
+  ScheduleRecord,
+  UnreadNotification
 } from '../jobs/types.ts'
 import type {
   DeadLetterPage,
@@ -49,6 +50,8 @@ export interface Calls {
   jobTimeline(params: JobName): JobTimeline
   /** A step of the timeline, with its whole value or error. */
   jobStep(params: JobName & Pick<JobStep, 'name' | 'endedAt'>): ShownStep | null
+  /** An unread notification of the timeline, with its whole data. */
+  jobUnread(params: JobName & { notificationId: string }): ShownUnread | null
   jobData(params: JobName): Preview | null
   /** Returns the job's state if only its descendants were cancelled, and false if nothing was. */
   cancelJob(params: JobName): boolean | 'succeeded' | 'failed'
@@ -98,8 +101,13 @@ export interface ShownStep extends Omit<JobStep, 'value'> {
   value?: Preview | undefined
 }
 
+export interface ShownUnread extends Omit<UnreadNotification, 'data'> {
+  data?: Preview | undefined
+}
+
 export interface JobTimeline {
   steps: readonly ShownStep[]
+  unread?: readonly ShownUnread[] | undefined
   children: JobPage
 }
 

@@ -61,6 +61,7 @@ export function routesOf(
     filteredJobs: forward('dashboardFilteredJobs'),
     jobTimeline: forward('dashboardJobTimeline'),
     jobStep: forward('dashboardJobStep'),
+    jobUnread: forward('dashboardJobUnread'),
     jobFailures: forward('dashboardJobFailures'),
     countJobs: forward('dashboardCountJobs'),
     pauses: forward('dashboardPauses'),

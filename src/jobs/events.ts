@@ -1,6 +1,6 @@
 /** The events of replicated jobs. */
 
-import type { LimitSelector } from './types.ts'
+import type { JobState, LimitSelector } from './types.ts'
 
 export type JobEvent =
   /** Raised on the group's leader when a job has failed for good. `jobs.retry()` queues it again. */
@@ -35,8 +35,8 @@ export type JobEvent =
   | { kind: 'job-parking-unsafe'; agent: string; id: string; reason: 'long-timer' | 'foreign-promises' | 'old-leader' }
   /** Raised on the leader when a job has succeeded without reaching these stored steps. It names up to 20. */
   | { kind: 'job-steps-unreached'; agent: string; id: string; steps: string[] }
-  /** Raised on the leader when a job has succeeded without taking `count` of its notifications. */
-  | { kind: 'job-notifications-unread'; agent: string; id: string; count: number }
+  /** Raised on the leader when a job has ended in this `state` without taking `count` of its notifications. */
+  | { kind: 'job-notifications-unread'; agent: string; id: string; count: number; state: JobState }
   /** Raised on the leader when it gives up the `undo` of `step`, or of all remaining steps if that is undefined. */
   | { kind: 'job-undo-failed'; agent: string; id: string; step: string | undefined; code: string; message: string }
   /** Raised on the leader when no reachable member can supply a job's data. The job waits, and later ones go ahead. */

@@ -2,7 +2,7 @@
 
 import type { Payload } from '../../protocols/envelope/message/message.ts'
 import type { AttemptError, JobAttempt } from '../../protocols/replicated-jobs/history.ts'
-import type { JobStep } from '../../protocols/replicated-jobs/messages.ts'
+import type { JobStep, UnreadNotification } from '../../protocols/replicated-jobs/messages.ts'
 import type {
   GetJobOptions,
   JobFilter,
@@ -30,6 +30,7 @@ export type {
   ListJobsOptions,
   NotifyOptions,
   NotifyStatus,
+  UnreadNotification,
   WatchJobOptions
 }
 

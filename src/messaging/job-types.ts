@@ -2,7 +2,7 @@
 
 import type { Payload, Priority } from '../../protocols/envelope/message/message.ts'
 import type { JobAttempt } from '../../protocols/replicated-jobs/history.ts'
-import type { JobStep } from '../../protocols/replicated-jobs/messages.ts'
+import type { JobStep, UnreadNotification } from '../../protocols/replicated-jobs/messages.ts'
 import type { JobState, WaitOptions } from './types.ts'
 
 /** Why a job or one of its attempts failed. */
@@ -61,6 +61,11 @@ export interface JobRecord<Data = Payload, Result = Payload, Progress = Payload>
   readonly waitingFor?: JobWaitingFor
   /** The number of notifications that no wait has taken. Absent if there are none. */
   readonly unreadNotifications?: number
+  /**
+   * The unread notifications, oldest first, also after the job has ended. Present only if there are any, and `get()` was
+   * called with `steps: true`.
+   */
+  readonly unread?: readonly UnreadNotification[] | undefined
   /** Set from when a job with `undo` steps has failed or was cancelled, until `retry()`. */
   readonly undo?: JobUndo
   /** The attempts so far, including a running one. A job that resumes after a wait continues its attempt. */
@@ -128,9 +133,9 @@ export type JobUpdate<Data = Payload, Result = Payload, Progress = Payload> = (
 }
 
 export interface GetJobOptions extends WaitOptions {
-  /** Includes the job's data in the record. Default false. */
+  /** Includes the job's data in the record, and with `steps` all the data of its unread notifications. Default false. */
   data?: boolean | undefined
-  /** Includes the job's steps with their values or errors. Default false. */
+  /** Includes the job's steps with their values or errors, and its unread notifications. Default false. */
   steps?: boolean | undefined
 }
 

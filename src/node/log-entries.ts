@@ -183,8 +183,9 @@ export function messageOf(event: NodeEvent): string {
       )
     case 'job-notifications-unread':
       return (
-        `job-notifications-unread: job ${event.id} of agent "${event.agent}" succeeded without taking ${event.count} ` +
-        'of its notifications. They came after its last wait, or it waits for other names.'
+        `job-notifications-unread: job ${event.id} of agent "${event.agent}" ` +
+        `${event.state === 'cancelled' ? 'was cancelled' : event.state} without taking ${event.count} of its notifications. ` +
+        'To read them, use jobs.get() with steps: true, or phoenix jobs show.'
       )
     case 'job-undo-failed':
       return (

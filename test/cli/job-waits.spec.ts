@@ -40,6 +40,7 @@ describe('phoenix jobs with waits and undo', () => {
     const { stdout } = await jobs('show', 'editor', 'draft')
     assert.match(stdout, /^waits for +notification "approve" or "a\\u001b\[2J\\nstate", no deadline$/m)
     assert.match(stdout, /^unread +1 notification$/m)
+    assert.match(stdout, /^unread +"early" with id "call \d+" from \d{4}-\S+, 0 bytes$/m)
     assert.doesNotMatch(stdout, /^(due|reason)/m)
     const listed = async (name: string) => (await jobs('list', '--waiting-for', name)).stdout.trim().split('\n')
     const [head, ...rows] = await listed('cool-off')
@@ -64,6 +65,23 @@ describe('phoenix jobs with waits and undo', () => {
     assert.deepEqual(await notify('unknown', 'approve'), [1, 'ERR_NO_JOB'])
     assert.deepEqual(await notify('tired', '*'), [1, 'ERR_CONFIG'])
     assert.equal((await jobs('notify', 'editor', 'tired', 'poke', '--id', '')).code, 2)
+  })
+
+  it('shows the data of the notifications that a finished job has not taken', async () => {
+    await submit('nap', 'late')
+    await node.jobs.notify('editor', 'late', HOSTILE, { n: 2n ** 64n }, { id: 'm1' })
+    await node.jobs.cancel('editor', 'late')
+    const { stdout } = await jobs('show', 'editor', 'late')
+    assert.match(stdout, /^unread +"a\\u001b\[2J\\nstate" with id "m1" .*\n +\| .*18446744073709551616/m)
+    assert.match((await jobs('show', 'editor', 'late', '--json')).stdout, /"unread":.*"m1".*"0x10000000000000000"/)
+  })
+
+  it('shows a job whose unread notifications are too large as JSON [slow]', async function () {
+    this.timeout(120_000)
+    await submit('nap', 'full')
+    for (let i = 0; i < 15; i++) await node.jobs.notify('editor', 'full', 'text', '\x01'.repeat(2 ** 20 - 8))
+    const { code, stdout } = await jobs('show', 'editor', 'full')
+    assert.deepEqual([code, stdout.match(/too large for the record/g)?.length], [0, 10])
   })
 
   it('reports an undo while it runs, and its failures', async () => {

@@ -110,6 +110,16 @@ needs('chromium').describe('waiting jobs in a browser [slow]', () => {
     await page.unrouteAll()
   })
 
+  it('shows the notifications that a finished job has not taken', async () => {
+    await node.jobs.notify('editor', 'nap', MARKUP, `${MARKUP}${'x'.repeat(300)} the end`)
+    await node.jobs.cancel('editor', 'nap')
+    await open('nap')
+    await card('Unread notifications').getByText('poke').waitFor()
+    await card('Unread notifications').getByRole('button', { name: 'more characters' }).click()
+    await page.getByRole('dialog').getByText('the end').waitFor()
+    await button('Close').click()
+  })
+
   it('shows an undo and its failure', async () => {
     await open('trip')
     await button('Cancel trip').click()

@@ -103,6 +103,15 @@ describe('the waits of jobs over HTTP', function () {
       })
     })
 
+    it('finds its notification in the record of a job that has not taken it', async () => {
+      await submit()
+      await notify('paid?id=1', '{"by":"ada"}', { 'content-type': 'application/json' })
+      await a.post(`${path()}/cancel`)
+      assert.equal((await record()).unread, undefined)
+      const { unread } = await get(`${path()}?steps=true`)
+      assert.partialDeepStrictEqual(unread, [{ id: '1', name: 'paid', data: { by: 'ada' } }])
+    })
+
     it('gets a problem for an unknown job and for bad input', async () => {
       assert.equal(await notify('paid'), '404 ERR_NO_JOB')
       await submit()

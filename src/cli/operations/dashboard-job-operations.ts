@@ -6,9 +6,17 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import * as v from 'valibot'
 import { parseText } from '../../../protocols/envelope/json/json.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { JobPage, JobSummary, ShownStep } from '../../dashboard/api.ts'
+import type { JobPage, JobSummary, ShownStep, ShownUnread } from '../../dashboard/api.ts'
 import { parseJobFilter } from '../../jobs/filter-text.ts'
-import type { JobError, JobFilter, JobRecord, JobStep, Jobs, ListJobsOptions } from '../../jobs/types.ts'
+import type {
+  JobError,
+  JobFilter,
+  JobRecord,
+  JobStep,
+  Jobs,
+  ListJobsOptions,
+  UnreadNotification
+} from '../../jobs/types.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { MeshObserver } from '../../monitoring/types.ts'
 import type { Operations } from '../../system/control/types.ts'
@@ -38,6 +46,7 @@ const shape = {
   page: v.object({ after: text }),
   job: v.object({ agent: v.string(), id: v.string(), discardSteps: v.optional(v.boolean()) }),
   step: v.object({ agent: v.string(), id: v.string(), name: v.string(), endedAt: v.number() }),
+  unread: v.object({ agent: v.string(), id: v.string(), notificationId: v.string() }),
   notify: v.object({
     agent: v.string(),
     id: v.string(),
@@ -100,15 +109,25 @@ export function dashboardJobOperations(jobs: Jobs, observer: () => MeshObserver)
     },
     dashboardJobTimeline: async (params, signal) => {
       const { agent, id } = parseParameters(shape.job, params)
-      const { steps = [] } = (await jobs.get(agent, id, { steps: true, ...reading(signal) })) ?? {}
+      const { steps = [], unread } = (await jobs.get(agent, id, { steps: true, ...reading(signal) })) ?? {}
       const children = await readPage(jobs, { parent: { agent, id } }, MAX_CHILDREN, signal)
-      return { steps: steps.map(stepSummaryOf), children }
+      return {
+        steps: steps.map(stepSummaryOf),
+        children,
+        unread: unread?.map((each) => shownUnread(each, 0, MAX_LISTED_CHARS))
+      }
     },
     dashboardJobStep: async (params, signal) => {
       const { agent, id, name, endedAt } = parseParameters(shape.step, params)
       const job = await jobs.get(agent, id, { steps: true, signal })
       const step = job?.steps?.find((each) => each.name === name && each.endedAt === endedAt)
       return step === undefined ? null : shownStep(step, 2, MAX_VALUE_CHARS)
+    },
+    dashboardJobUnread: async (params, signal) => {
+      const { agent, id, notificationId } = parseParameters(shape.unread, params)
+      const job = await jobs.get(agent, id, { data: true, steps: true, signal })
+      const unread = job?.unread?.find((each) => each.id === notificationId)
+      return unread === undefined ? null : shownUnread(unread, 2, MAX_VALUE_CHARS)
     },
     dashboardJobFailures: async (params, signal) =>
       (await jobs.failures({ ...filterOf(params), ...reading(signal) }))
@@ -177,6 +196,10 @@ async function search(jobs: Jobs, id: string, { agent, state }: JobFilter, wait:
 
 function shownStep({ value, ...step }: JobStep, indent: number, maxChars: number): ShownStep {
   return { ...step, value: value === undefined ? undefined : previewOf(value, indent, maxChars) }
+}
+
+function shownUnread({ data, ...known }: UnreadNotification, indent: number, maxChars: number): ShownUnread {
+  return { ...known, data: data === undefined ? undefined : previewOf(data, indent, maxChars) }
 }
 
 /** The page polls up to a thousand steps, so it gets only the beginning of each value or error. */

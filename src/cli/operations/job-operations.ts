@@ -6,10 +6,10 @@ import { toJson } from '../../../protocols/envelope/json/json.ts'
 import { splitLimit } from '../../../protocols/http2/query.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../consensus/paged/leader-client.ts'
 import { noSchedule, requireJob, requireSchedule, unchangedError, watchUntil } from '../../jobs/records.ts'
-import type { JobError, JobRecord, ScheduleOptions } from '../../jobs/types.ts'
+import type { JobError, JobRecord, ScheduleOptions, UnreadNotification } from '../../jobs/types.ts'
 import type { Node } from '../../node/node.ts'
 import { systemClock } from '../../system/clock.ts'
-import type { Operation, Operations } from '../../system/control/types.ts'
+import { MAX_LINE, type Operation, type Operations } from '../../system/control/types.ts'
 import { cancelJob } from './cancel-job.ts'
 import { parseParameters } from './parameters.ts'
 
@@ -126,7 +126,18 @@ function toPrintedJob({ progress, result, data, ...record }: JobRecord): object 
     failures: record.undo.failures.map((failure) => ({ ...failure, error: toPrintedError(failure.error) }))
   }
   const values = { progress: toPrinted(progress), result: toPrinted(result), data: toPrinted(data) }
-  return { ...record, error, undo, steps, ...values }
+  return { ...record, error, undo, steps, unread: record.unread && toPrintedUnread(record.unread), ...values }
+}
+
+/** JSON can take six times the stored size, and the whole record must fit into one line of the control socket. */
+function toPrintedUnread(unread: readonly UnreadNotification[]): object[] {
+  let bytes = 0
+  return unread.map(({ data, ...known }) => {
+    if (data === undefined) return known
+    const printed = toPrinted(data)
+    bytes += Buffer.byteLength(JSON.stringify(printed))
+    return bytes > MAX_LINE / 2 ? { ...known, truncated: true } : { ...known, data: printed }
+  })
 }
 
 function toPrintedError(error: JobError): object {

@@ -1,7 +1,8 @@
 /** Implements `node.jobs`. */
 
 import { ByteWriter } from '../../../protocols/envelope/bytes/bytes.ts'
-import type { DecodeLimit } from '../../../protocols/envelope/decoded-size/check.ts'
+import { type DecodeLimit, estimateSize } from '../../../protocols/envelope/decoded-size/check.ts'
+import { DataCode } from '../../../protocols/envelope/header/outgoing.ts'
 import { readDataWithin } from '../../../protocols/envelope/header/read-data.ts'
 import type { Payload, Priority } from '../../../protocols/envelope/message/message.ts'
 import { decodeDetails, fromAnswerShape } from '../../../protocols/error-details.ts'
@@ -16,7 +17,8 @@ import type {
   PollReply,
   Value,
   WireFilter,
-  WireRecord
+  WireRecord,
+  WireUnread
 } from '../../../protocols/replicated-jobs/messages.ts'
 import type { AwaitedJob, JobWaits } from '../../agent/agent-port.ts'
 import { invalidOption } from '../../base/core/option-errors.ts'
@@ -63,6 +65,7 @@ import type {
   RetryJobOptions,
   ScheduleOptions,
   ScheduleRecord,
+  UnreadNotification,
   WatchJobOptions
 } from '../types.ts'
 import { encodeValue } from '../values.ts'
@@ -103,7 +106,7 @@ export class JobsApi implements TurnJobs {
   async get(agent: string, id: string, options: GetJobOptions = {}, type?: string): Promise<JobRecord | undefined> {
     checkCall(agent, id, options, 'data', 'steps')
     const [data, steps] = [flagOf('data', options.data), flagOf('steps', options.steps)]
-    const call = { op: 'get', agent, id, data, steps, outcomes: steps } as const
+    const call = { op: 'get', agent, id, data, steps, outcomes: steps, unread: steps } as const
     const record = await this.#call<WireRecord | undefined>(call, options)
     if (record !== undefined) checkType(record, type)
     return record && this.#recordOf(record)
@@ -518,7 +521,21 @@ export class JobsApi implements TurnJobs {
     return value && readDataWithin(new Uint8Array(value.data), value.code, this.#components.decoding)
   }
 
-  #recordOf(wire: WireRecord): JobRecord {
+  /** Any notifier can write this data. So the values share one limit, and one that cannot be decoded fails no call. */
+  #unreadOf(unread: readonly WireUnread[]): UnreadNotification[] {
+    let left = this.#components.decoding.decodedBytes
+    return unread.map(({ value, ...known }) => {
+      if (value === undefined || value.code === NO_VALUE.code) return known
+      try {
+        if (value.code === DataCode.messagepack) left -= estimateSize(value.data, 'messagepack', left)
+        return { ...known, data: this.#decode(value) }
+      } catch {
+        return { ...known, truncated: true }
+      }
+    })
+  }
+
+  #recordOf({ unread, ...wire }: WireRecord): JobRecord {
     const { data, truncated, progress, result, error, priority, steps, undo, usage, totalUsage, budget, ...record } =
       wire
     return {
@@ -534,6 +551,7 @@ export class JobsApi implements TurnJobs {
         undo: { ...undo, failures: undo.failures.map(({ step, error }) => ({ step, error: errorOf(error) })) }
       }),
       ...(steps && { steps: steps.map((step) => (step.value ? { ...step, value: this.#decode(step.value) } : step)) }),
+      ...(unread && { unread: this.#unreadOf(unread) }),
       ...(data !== undefined && { data: this.#decode(data) }),
       ...(truncated && { truncated })
     }

@@ -4,8 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { NEW_CALLS } from '../../../protocols/replicated-jobs/constants.ts'
 import type { Call } from '../../../protocols/replicated-jobs/messages.ts'
 import type { Timer } from '../../base/ports.ts'
-import type { Flow, TableObserver } from '../core/job-table.ts'
-import { Status } from '../core/rows.ts'
+import { type Flow, STATE_OF, type TableObserver } from '../core/job-table.ts'
 import { Scheduler } from '../core/scheduler.ts'
 import { liftHolds, listLimits, setLimit } from '../limits/limit-calls.ts'
 import { describeLimits, listedLimits } from '../limits/limit-use.ts'
@@ -289,16 +288,17 @@ export class Leadership implements TableObserver {
   }
 
   changed(row: number): void {
-    const { inboxes, rows } = this.#state.table
-    const count = inboxes.size > 0 && rows.status[row] === Status.succeeded && inboxes.get(row)?.unread.size
+    const { table } = this.#state
+    const count = table.inboxes.size > 0 && table.isFinished(row) && table.inboxes.get(row)?.unread.size
     this.queries.changed(row)
     this.#feeder.changed(row)
     this.#term.quotas.changed(row)
     this.#term.parked.changed(row)
     if (!count) return
-    const { agent } = this.#state.table.flowOf(row)
+    const { agent } = table.flowOf(row)
+    const state = STATE_OF[table.rows.status[row]!]!
     void this.#state.readPartly(row, undefined, ({ job: { id } }) =>
-      this.#term.emit({ kind: 'job-notifications-unread', agent, id, count })
+      this.#term.emit({ kind: 'job-notifications-unread', agent, id, count, state })
     )
   }
 }

@@ -21,6 +21,7 @@ import {
   type WireRecord,
   type WireState
 } from '../../../protocols/replicated-jobs/messages.ts'
+import { handled } from '../../base/deadline.ts'
 import { Limiter } from '../../base/limiter.ts'
 import { type Flow, STATE_OF } from '../core/job-table.ts'
 import { selectorOf } from '../core/limit-table.ts'
@@ -37,7 +38,7 @@ import { JobRights } from './job-rights.ts'
 import { JobScan, type JobSummary } from './job-scan.ts'
 import { isResumed } from './job-send.ts'
 import type { ParkedJobs } from './parked-jobs.ts'
-import { describeSteps, nameSteps } from './step-reader.ts'
+import { describeSteps, describeUnread, nameSteps } from './step-reader.ts'
 import { describeUndo, undoOf } from './undo-log.ts'
 
 type JobCall = CallOf<'get' | 'poll' | 'cancel' | 'retry' | 'restart' | 'extend' | 'notify'>
@@ -138,18 +139,23 @@ export class Queries {
     const { state, confirm } = this.#components
     await confirm()
     return this.#reads.run(async () => {
-      const record = isWanted() ? await this.#find(peer, call, call.data) : undefined
-      if (record === undefined) return undefined
       const row = state.table.find(call.agent, call.id)
+      const sequence = state.table.rows.sequence[row]
+      const record = isWanted() ? await this.#find(peer, call, call.data) : undefined
+      // If the job was deleted meanwhile, its row or its id may now be another owner's.
+      if (record === undefined || state.table.rows.sequence[row] !== sequence) return undefined
+      // A reader that may not see the history may not see what the steps have returned or thrown, or a wait would return.
+      const seesValues = record.history !== undefined
+      const hasUnread = call.unread && seesValues && record.unreadNotifications !== undefined
+      const unread = hasUnread ? handled(describeUnread(state, row, call.data)) : undefined
       const hasSteps = record.state === 'succeeded' && state.table.steps.has(row)
       const unreached = hasSteps && (await state.readPartly(row, call.id, ({ update }) => update?.setbacks?.unreached))
       const unreachedSteps = unreached ? await nameSteps(state, row, unreached) : []
-      // A reader that may not see the history may not see what the steps have returned or thrown either.
-      const outcomes = call.outcomes === true && record.history !== undefined
       return {
         ...record,
         ...(unreachedSteps.length > 0 && { unreachedSteps }),
-        ...(call.steps && { steps: await describeSteps(state, row, outcomes) })
+        ...(call.steps && { steps: await describeSteps(state, row, call.outcomes === true && seesValues) }),
+        ...(unread && { unread: await unread })
       }
     })
   }

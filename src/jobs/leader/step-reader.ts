@@ -1,4 +1,4 @@
-/** Reads the stored steps of a job, for its worker and for its record. */
+/** Reads the stored steps of a job, for its worker and for its record, and the unread notifications for its record. */
 
 import { readData } from '../../../protocols/envelope/header/read-data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -13,7 +13,8 @@ import type {
   StoredStep,
   UpdateOf,
   Value,
-  WireStep
+  WireStep,
+  WireUnread
 } from '../../../protocols/replicated-jobs/messages.ts'
 import { NO_DETAILS } from '../../../protocols/replicated-jobs/messages.ts'
 import { decodeStep, withoutDetails } from '../../../protocols/replicated-jobs/step-codec.ts'
@@ -152,6 +153,28 @@ function shownError({ code, data }: Value): { error: AttemptError } {
   return { error: decodeTrace(encodeTrace(error))! }
 }
 
+/**
+ * Describes the readable notifications that no wait has taken. A record is the only way to get them from a job that has
+ * succeeded, so `allData` lifts the limit on their data. `MAX_UNREAD` still bounds it.
+ */
+export async function describeUnread(state: JobState, row: number, allData: boolean): Promise<WireUnread[]> {
+  const entries = [...(state.table.inboxes.get(row)?.unread.values() ?? [])]
+  const places = { pages: entries.map(([page]) => page), items: entries.map(([, item]) => item) }
+  const unread: WireUnread[] = []
+  let bytes = 0
+  for await (const found of read<'notified'>(state, places, 0, entries.length)) {
+    if (found === undefined || found instanceof MeshError) continue
+    const { code, data, facts } = found.update
+    const [name, id] = facts!.notification!
+    const known = { id, name, storedAt: found.time, bytes: data.length }
+    bytes += data.length
+    const isShown = allData || bytes <= SHOWN_BYTES || data.length === 0
+    // A view would keep its page in memory.
+    unread.push(isShown ? { ...known, value: { code, data: new Uint8Array(data) } } : { ...known, truncated: true })
+  }
+  return unread
+}
+
 /** The names of the values among these steps. */
 export async function nameSteps(state: JobState, row: number, positions: readonly number[]): Promise<string[]> {
   const names: string[] = []
@@ -180,17 +203,22 @@ export async function* storedSteps(
   }
 }
 
-type Found = { update: UpdateOf<'step'>; time: number } | MeshError | undefined
+type Found<Kind extends 'step' | 'notified'> = { update: UpdateOf<Kind>; time: number } | MeshError | undefined
 
-/** Yields undefined for a step that is lost on every voter. */
-async function* read({ pages }: JobState, steps: Steps, from: number, to: number): AsyncGenerator<Found> {
-  const one = (page: number, item: number): Promise<Found> =>
+/** Yields undefined for an update that is lost on every voter. */
+async function* read<Kind extends 'step' | 'notified' = 'step'>(
+  { pages }: JobState,
+  places: Pick<Steps, 'pages' | 'items'>,
+  from: number,
+  to: number
+): AsyncGenerator<Found<Kind>> {
+  const one = (page: number, item: number): Promise<Found<Kind>> =>
     pages.read(page).then(
-      ({ items, time }) => ({ update: items[item] as UpdateOf<'step'>, time }),
+      ({ items, time }) => ({ update: items[item] as UpdateOf<Kind>, time }),
       (error: MeshError) => (pages.lost.has(page) ? undefined : error)
     )
   for (let at = from; at < to; at += READ_AHEAD) {
-    const next = steps.pages.slice(at, Math.min(to, at + READ_AHEAD))
-    yield* await Promise.all(next.map((page, i) => one(page, steps.items[at + i]!)))
+    const next = places.pages.slice(at, Math.min(to, at + READ_AHEAD))
+    yield* await Promise.all(next.map((page, i) => one(page, places.items[at + i]!)))
   }
 }

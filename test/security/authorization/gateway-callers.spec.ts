@@ -104,7 +104,9 @@ describe('authority: a gateway and its callers', function () {
     const status = async (caller: string) => (await http(caller, 'POST', `jobs/worker/${id}/notify/go`)).status
     assert.deepEqual([await status('app'), await status('web')], [200, 403])
     assert.equal((await http('app', 'GET', `jobs/worker/${id}`)).status, 403)
-    assert.equal((await plain.jobs.get('worker', id))!.unreadNotifications, 1)
+    assert.equal((await http('app', 'GET', `jobs/worker/${id}?steps=true&data=true`)).status, 403)
+    const record = await plain.jobs.get('worker', id, { steps: true })
+    assert.partialDeepStrictEqual(record, { unreadNotifications: 1, unread: [{ name: 'go' }] })
     await plain.jobs.cancel('worker', id)
     await plain.jobs.purge({ idPrefix: id })
   })

@@ -34,7 +34,7 @@ export const jobs: Register = (program, cli) => {
   addFlags(jobsCommand(group, 'list', 'List jobs, newest first', '', '--state failed --since 2h --json'), JOB_FILTER)
     .option('--limit <n>', 'the most jobs to list; 0 lists all', count, 100)
     .action((flags: ListFlags) => list(cli, flags))
-  jobCommand('show', 'Show a job with its data, outcome, attempts, steps and children').action(
+  jobCommand('show', 'Show a job with its data, outcome, attempts, steps, unread notifications and children').action(
     (agent: string, id: string, flags: JobFlags) => show(cli, agent, id, flags)
   )
   jobCommand('result', 'Wait for a job to finish and print its result', 'worker order-7 --progress --timeout 5m')

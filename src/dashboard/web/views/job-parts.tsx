@@ -1,5 +1,7 @@
 /** The parts that the list of jobs and a job's page share. */
 
+import type { ComponentChildren } from 'preact'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Failure, JobSummary, Preview } from '../../api.ts'
 import { Badge, Empty, FailureNotice, Loaded, Notice } from '../components/basics.tsx'
 import { useCall } from '../hooks.ts'
@@ -54,6 +56,25 @@ export function JobsFailure({ failure, isStale }: { failure: Failure; isStale: b
 export function Data({ of }: { of: { agent: string; id: string } | { name: string } }) {
   const from = useCall('id' in of ? 'jobData' : 'scheduleData', of, Number.POSITIVE_INFINITY)
   return <Loaded from={from}>{(data) => (data ? <Value of={data} /> : <Empty title="It no longer exists" />)}</Loaded>
+}
+
+type ValueDialogProps = { title: string; onClose(): void; children: ComponentChildren }
+
+/** A modal dialog for a value of which a table shows only the beginning. */
+export function ValueDialog({ title, onClose, children }: ValueDialogProps) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  useLayoutEffect(() => dialog.current!.showModal(), [])
+  return (
+    <dialog ref={dialog} class="step-dialog" aria-label={title} onClose={onClose}>
+      <h2>{title}</h2>
+      {children}
+      <div class="actions">
+        <button type="button" onClick={() => dialog.current!.close()}>
+          Close
+        </button>
+      </div>
+    </dialog>
+  )
 }
 
 export function Value({ of }: { of: Preview }) {

@@ -1,6 +1,6 @@
 /** The timeline on a job's page. */
 
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import type { JobDetails, JobTimeline, ShownStep } from '../../api.ts'
 import { Card, Empty, Filter, Loaded } from '../components/basics.tsx'
 import { type Column, Table } from '../components/table.tsx'
@@ -10,7 +10,7 @@ import { type TimelineRow, timelineRows } from '../model/job-timeline.ts'
 import { traceText } from '../model/jobs.ts'
 import { amountsText } from '../model/limits.ts'
 import { href } from '../route.ts'
-import { JobLink, StateBadge } from './job-parts.tsx'
+import { JobLink, StateBadge, ValueDialog } from './job-parts.tsx'
 
 /** `jobs.get()` reads this many steps, among which are the results of children. */
 const MAX_STEPS = 1_000
@@ -88,20 +88,12 @@ function StepOutcome({ job, step }: StepProps) {
 
 function StepDialog({ job: { agent, id }, step: { name, endedAt }, onClose }: StepProps & { onClose(): void }) {
   const from = useCall('jobStep', { agent, id, name, endedAt }, Number.POSITIVE_INFINITY)
-  const dialog = useRef<HTMLDialogElement>(null)
-  useLayoutEffect(() => dialog.current!.showModal(), [])
   return (
-    <dialog ref={dialog} class="step-dialog" aria-label={`Step ${name}`} onClose={onClose}>
-      <h2>Step {name}</h2>
+    <ValueDialog title={`Step ${name}`} onClose={onClose}>
       <Loaded from={from}>
         {(step) => (step ? <pre>{outcomeText(step)}</pre> : <Empty title="The record no longer has this step" />)}
       </Loaded>
-      <div class="actions">
-        <button type="button" onClick={() => dialog.current!.close()}>
-          Close
-        </button>
-      </div>
-    </dialog>
+    </ValueDialog>
   )
 }
 

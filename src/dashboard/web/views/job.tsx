@@ -16,6 +16,7 @@ import { type JobActions, useJobActions } from './job-actions.tsx'
 import { TenantLink, Usage } from './job-limits.tsx'
 import { Data, JOB_POLL_MS, JobLink, JobsFailure, SLOW_POLL_MS, StateBadge, Value } from './job-parts.tsx'
 import { Timeline } from './job-timeline.tsx'
+import { Unread } from './job-unread.tsx'
 import { UndoNotice, Waits } from './job-waits.tsx'
 
 type DetailsProps = { mesh: Mesh; job: JobDetails; actions: JobActions; children: ComponentChildren }
@@ -52,6 +53,7 @@ export function JobPage({ mesh, agent, id, search }: JobPageProps) {
           ) : (
             <Details mesh={mesh} job={job} actions={actions}>
               <Timeline job={job} polled={timeline} now={mesh.snapshot.at} search={search} />
+              {timeline.value?.unread && <Unread mesh={mesh} job={job} unread={timeline.value.unread} />}
             </Details>
           )
         }

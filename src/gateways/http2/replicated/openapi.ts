@@ -84,6 +84,7 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
       unreachedSteps: NAMES,
       waitingFor: ref('JobWaitingFor'),
       unreadNotifications: INTEGER,
+      unread: { ...listOf('UnreadNotification'), description: 'With steps: the unread notifications, oldest first' },
       undo: ref('JobUndo'),
       parent: record({ agent: STRING, id: STRING }),
       paused: BOOLEAN,
@@ -116,6 +117,10 @@ export const REPLICATED_SCHEMAS: Readonly<Record<string, object>> = {
   JobStep: record(
     { name: STRING, attempt: INTEGER, startedAt: TIME, endedAt: TIME, bytes: INTEGER },
     { value: {}, error: ref('AttemptError'), usage: ref('Amounts'), truncated: BOOLEAN }
+  ),
+  UnreadNotification: record(
+    { id: STRING, name: STRING, storedAt: TIME, bytes: INTEGER },
+    { data: {}, truncated: { ...BOOLEAN, description: 'The data is left out. Beyond 4 MiB, it needs data=true' } }
   ),
   JobFailureGroup: record({ ...FAILURE, count: INTEGER, lastAt: TIME, lastId: STRING }),
   JobPause: record({ agent: STRING, since: TIME }, { type: STRING }),
